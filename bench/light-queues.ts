@@ -13,7 +13,7 @@ import { type Effort, type Figures, REFUSED, sendFigures, sendOptions } from './
 
 const PROCESS = join(import.meta.dirname, 'store-process.js');
 const FEW = 8;
-/** RocketMQ: maxLmqConsumeQueueNum. */
+/** RocketMQ calls this maxLmqConsumeQueueNum. */
 const USUAL = 20_000;
 
 /** How much is measured. */

@@ -39,7 +39,29 @@ const LAYERS = [
 ];
 /** The floors inside the large folders, lowest first. The sub-folders of all others must have no circle. */
 const FLOORS: Record<string, string[]> = {
-  store: ['segment','scan','commit-log','consume-queue','checkpoint','index-file','timer','time-order','names','notes','dispatch','read','cut','recovery','put','flush','retention','compaction','rows','replication','ledger'],
+  store: [
+    'segment',
+    'scan',
+    'commit-log',
+    'consume-queue',
+    'checkpoint',
+    'index-file',
+    'timer',
+    'time-order',
+    'names',
+    'notes',
+    'dispatch',
+    'read',
+    'cut',
+    'recovery',
+    'put',
+    'flush',
+    'retention',
+    'compaction',
+    'rows',
+    'replication',
+    'ledger',
+  ],
   client: ['message', 'connection', 'producer', 'offsets', 'fetch', 'rebalance', 'consumer', 'admin'],
   proxy: ['protocol', 'transport', 'messages', 'brokers', 'clients', 'calls', 'remoting'],
 };

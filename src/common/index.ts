@@ -31,7 +31,6 @@ export {
   PrettyTable,
   type PrettyValue,
   prettyDocument,
-  prettyEntry,
   prettyJson,
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
@@ -42,5 +41,5 @@ export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOf
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
 export { SeldomWarning } from './seldom.ts';
-export { ENCODING_BYTES, type TextEncoding, textEncoding } from './text-encoding.ts';
+export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
 export { bytesText, countOf, countText, durationText, percentText, rateText, timeText } from './units.ts';

@@ -1,83 +1,67 @@
 // `gantry/client` offers producers, consumers and the admin client.
 
 export {
-  type Abortable,
-  type AbortSignalLike,
   AdminClient,
   type AdminClientOptions,
-  allocateAveragely,
+  type QueryOptions,
+  type Target,
+  type TopicSettings,
+} from '../client/admin/admin-client.ts';
+export type {
+  ClusterInfo,
+  ConsumerConnection,
+  ConsumerProgress,
+  QueueProgress,
+  QueueStats,
+} from '../client/admin/admin-types.ts';
+export { deadLetterCopy, type ReplayOptions, replayDeadLetters } from '../client/admin/dead-letters.ts';
+export type { Abortable, AbortSignalLike } from '../client/connection/abort.ts';
+export { BrokerError } from '../client/connection/client-errors.ts';
+export { ClientInstance } from '../client/connection/client-instance.ts';
+export type { ClientOptions } from '../client/connection/client-options.ts';
+export { clientSecurity, type SecurityOptions } from '../client/connection/client-security.ts';
+export type { ConsumeFromWhere, MessageModel } from '../client/connection/heartbeat.ts';
+export type { BrokerData, QueueData, TopicRoute } from '../client/connection/route.ts';
+export type { ConsumeContext, ConsumeStatus, MessageListener } from '../client/consumer/consume-service.ts';
+export type { OrderlyContext, OrderlyListener, OrderlyStatus } from '../client/consumer/orderly-service.ts';
+export type { PopLimits } from '../client/consumer/pop-service.ts';
+export { type PollOptions, PullConsumer, type PullConsumerOptions } from '../client/consumer/pull-consumer.ts';
+export { type MessageHandler, PushConsumer, type PushConsumerOptions } from '../client/consumer/push-consumer.ts';
+export { deadLetterTopic } from '../client/consumer/send-back.ts';
+export { type ReceiveOptions, SimpleConsumer, type SimpleConsumerOptions } from '../client/consumer/simple-consumer.ts';
+export type { PullLimits } from '../client/fetch/pull-loop.ts';
+export { decompressBody } from '../client/message/compression.ts';
+export { type EncodedMessage, encodeMessage, sendHeader } from '../client/message/message-encoder.ts';
+export {
+  type Message,
+  type MessageJson,
+  ReceivedMessage,
+  type SendResult,
+  type SendStatus,
+} from '../client/message/message-types.ts';
+export type { MessageContent, OutgoingMessage } from '../client/message/outgoing.ts';
+export type { MessageQueue } from '../client/message/queues.ts';
+export { MessageSelector } from '../client/message/subscription.ts';
+export type { Boundary } from '../client/offsets/initial-offset.ts';
+export type { TraceOptions } from '../client/producer/message-trace.ts';
+export {
   type BatchSendResult,
-  type Boundary,
-  type BrokerData,
-  BrokerError,
-  ClientInstance,
-  type ClientOptions,
-  type ClusterInfo,
-  type ConsumeContext,
-  type ConsumeFromWhere,
-  type ConsumerConnection,
-  type ConsumerProgress,
-  type ConsumeStatus,
-  clientSecurity,
-  deadLetterCopy,
-  deadLetterTopic,
-  decompressBody,
-  type EncodedMessage,
-  ErrorCode,
-  encodeMessage,
-  GantryError,
+  Producer,
+  type ProducerOptions,
+  type Reply,
+  type SendOptions,
+  selectByShardingKey,
+} from '../client/producer/producer.ts';
+export { parseRecallHandle, type RecallHandle } from '../client/producer/recall-handle.ts';
+export {
   type HalfMessage,
   type LocalTransaction,
   type LocalTransactionState,
-  type Logger,
-  type Message,
-  type MessageContent,
-  type MessageHandler,
-  type MessageJson,
-  type MessageListener,
-  type MessageModel,
-  type MessageQueue,
-  MessageSelector,
-  type OrderlyContext,
-  type OrderlyListener,
-  type OrderlyStatus,
-  type OutgoingMessage,
-  type PollOptions,
-  type PopLimits,
-  Producer,
-  type ProducerOptions,
-  PullConsumer,
-  type PullConsumerOptions,
-  type PullLimits,
-  PushConsumer,
-  type PushConsumerOptions,
-  parseRecallHandle,
-  type QueryOptions,
-  type QueueData,
-  type QueueProgress,
-  type QueueStats,
-  type RecallHandle,
-  ReceivedMessage,
-  type ReceiveOptions,
-  type ReplayOptions,
-  type Reply,
-  replayDeadLetters,
-  type SecurityOptions,
-  type SendOptions,
-  type SendResult,
-  type SendStatus,
-  SimpleConsumer,
-  type SimpleConsumerOptions,
-  selectByShardingKey,
-  sendHeader,
-  silentLogger,
-  stderrLogger,
-  type Target,
-  type TopicRoute,
-  type TopicSettings,
-  type TraceOptions,
   type TransactionChecker,
   TransactionProducer,
   type TransactionProducerOptions,
   type TransactionSendResult,
-} from '../client/index.ts';
+} from '../client/producer/transaction-producer.ts';
+export { allocateAveragely } from '../client/rebalance/allocate-averagely.ts';
+export { stderrLogger } from '../client/stderr-logger.ts';
+export { ErrorCode, GantryError, type Logger, silentLogger } from '../common/index.ts';

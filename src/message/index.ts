@@ -1,4 +1,4 @@
-export { BATCH_MEMBER_BYTES, type BatchInput, BatchMember, encodeBatch, readBatchMember } from './batch.ts';
+export { type BatchInput, BatchMember, encodeBatch, readBatchMember } from './batch.ts';
 export { delayFault, delayWish } from './delay-wish.ts';
 export { innerMessages, isInnerBatch } from './inner-batch.ts';
 export {
@@ -39,7 +39,6 @@ export {
   hostField,
   hostText,
   OffsetMessageIds,
-  type UniqueIdSeed,
   UniqueIds,
   writeHexWord,
 } from './message-id.ts';

@@ -79,9 +79,6 @@ export interface BrokerMemberGroup {
   cluster: string | undefined;
 }
 
-/** The permission bits of a topic. RocketMQ calls this PermName. */
-export const Perm = { INHERIT: 1, WRITE: 2, READ: 4 } as const;
-
 /** The broker id of a master. */
 export const MASTER_ID = 0;
 

@@ -2,7 +2,7 @@
 // RouteInfoManager. It has no socket, clock or log: callers pass the time in, and get back which channels to close and
 // which brokers to tell.
 
-import { SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
+import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
 import {
   addresses,
   type BrokerGroup,
@@ -18,7 +18,6 @@ import {
   type ClusterInfo,
   type DataVersion,
   MASTER_ID,
-  Perm,
   type QueueData,
   type QueueMappingInfo,
   type RegisteredTables,

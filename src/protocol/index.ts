@@ -1,4 +1,5 @@
 export * from './names.ts';
 export * as topicNames from './names.ts';
+export * from './permissions.ts';
 export * from './queue-sharing.ts';
 export * from './tag-expression.ts';

@@ -34,7 +34,7 @@ export { HeaderView, missingText, notANumberText } from './header-view.ts';
 export { unescapeInto, unescapeText } from './json-unescape.ts';
 export { KeptBody } from './kept-body.ts';
 export { type AnswerListener, type LoopbackChannel, type LoopbackPeer, textsOf } from './loopback-channel.ts';
-export { type Claim, type Claimant, MemoryBudget } from './memory-budget.ts';
+export { type Claim, MemoryBudget } from './memory-budget.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';

@@ -167,10 +167,10 @@ test('a Java broker finds every message after a kill: the checkpoint never falls
   for (let i = 0; i < 400; i++) {
     assert.equal(await send(store, 'T', `message ${i} ${'x'.repeat(300)}`), PutMessageStatus.PUT_OK);
     const { wrote, committed } = store.watermarks;
-    const vouched = StoreCheckpoint.load(disk, '/store/checkpoint').logicsPhysicalOffset;
+    const covered = StoreCheckpoint.load(disk, '/store/checkpoint').logicsPhysicalOffset;
     assert.ok(
-      Math.floor(committed / 4096) - Math.floor(vouched / 4096) <= 7,
-      `${committed} is too far from ${vouched}`,
+      Math.floor(committed / 4096) - Math.floor(covered / 4096) <= 7,
+      `${committed} is too far from ${covered}`,
     );
     assert.ok(wrote - committed < 4096 * 4);
   }

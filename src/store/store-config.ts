@@ -11,8 +11,6 @@ export interface MessageStoreConfig extends ConfigOf<typeof STORE_SETTINGS, 'sto
 export type FlushDiskType = MessageStoreConfig['flushDiskType'];
 export type BrokerRole = MessageStoreConfig['brokerRole'];
 export type DamagedRecordPolicy = MessageStoreConfig['gantryDamagedRecord'];
-/** The log is written from buffers with write calls, or through mapped pages of its files. `auto` means `buffered`. */
-export type SegmentKind = MessageStoreConfig['gantrySegments'];
 
 /** Returns the defaults. They are those of RocketMQ 5.5.0, except where conf/broker.conf names another. */
 export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig {

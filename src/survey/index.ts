@@ -12,7 +12,6 @@ export { applyReset, expectMasters, type Move, planReset, type ResetWish } from 
 export {
   type BrokerPlace,
   MASTER_ID,
-  type RoutedBroker,
   type Routes,
   routesAt,
   servingBrokers,

@@ -9,7 +9,7 @@ export const ONLY_BROKEN: ReadonlySet<number> = new Set<number>([
   RequestCode.WIPE_WRITE_PERM_OF_BROKER,
 ]);
 
-/** RocketMQ: the end of a transaction that is neither commit nor rollback has no answer. */
+/** As in RocketMQ, the end of a transaction that is neither commit nor rollback has no answer. */
 export const UNANSWERED: number = RequestCode.END_TRANSACTION;
 
 const LONG = 'x'.repeat(300);

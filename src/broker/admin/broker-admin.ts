@@ -70,7 +70,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
 function nobodySendsTo({ topics }: Context, topic: string, queueId: number): boolean {
   if (topics.systemTopics.isSystem(topic)) return false;
   const config = topics.select(topic);
-  // The ordinals of a compaction log must go on.
+  // The queue offsets of a compaction log must not begin again.
   if (config?.isCompacted) return false;
   return config === undefined || queueId >= Math.max(config.readQueueNums, config.writeQueueNums);
 }

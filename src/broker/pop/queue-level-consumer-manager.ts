@@ -101,7 +101,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     offsets: readonly number[],
   ): string {
     const { queues } = this.#of(topic, group);
-    const info = new OrderInfo(attemptId, popTime, invisibleTime, offsets, this.environment.clock.now());
+    const info = new OrderInfo(attemptId, popTime, invisibleTime, offsets, this.deps.clock.now());
     let order = queues.get(queueId);
     if (order === undefined) {
       order = { info, timer: undefined };
@@ -130,13 +130,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     invisibleTime: number,
   ): boolean {
     const info = this.#find(topic, group, queueId)?.info;
-    return info?.blocks(attemptId, invisibleTime, this.environment.clock.now()) ?? false;
-  }
-
-  /** Tells whether a pop is a repeated attempt whose response was lost. */
-  isAttempt(attemptId: string | undefined, topic: string, group: string, queueId: number): boolean {
-    const known = this.#find(topic, group, queueId)?.info.attemptId;
-    return known !== undefined && known === attemptId;
+    return info?.blocks(attemptId, invisibleTime, this.deps.clock.now()) ?? false;
   }
 
   /** Returns the offset behind the messages of the last pop, or 0 if there was none. */
@@ -191,7 +185,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
    */
   clean(): void {
     const { queuesOf, hasGroup } = this.#tables;
-    const now = this.environment.clock.now();
+    const now = this.deps.clock.now();
     for (const [key, { topic, group, queues }] of this.#table) {
       const count = hasGroup(group) ? (queuesOf(topic) ?? 0) : 0;
       for (const [queueId, order] of queues) {
@@ -276,7 +270,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
    */
   #retime(topic: string, group: string, queueId: number, order: QueueOrder, callerWakes = false): void {
     if (!this.#running || !this.#tables.enableNotifyAfterPopOrderLockRelease()) return;
-    const { clock } = this.environment;
+    const { clock } = this.deps;
     const now = clock.now();
     const freeAt = order.info.freeAt(now);
     if (freeAt === undefined) return;

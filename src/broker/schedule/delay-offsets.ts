@@ -69,7 +69,7 @@ export class DelayOffsets extends ConfigManager {
     this.#safe = new Map(this.#offsets);
     this.#pending = undefined;
     // A slave adopts several times a second.
-    const now = this.environment.clock.monotonic();
+    const now = this.deps.clock.monotonic();
     if (!this.changed || now - this.#adoptedSaveMs < this.#config.flushDelayOffsetInterval) return;
     this.#adoptedSaveMs = now;
     this.persistInSlices();
@@ -83,7 +83,7 @@ export class DelayOffsets extends ConfigManager {
       const max = store.maxOffsetInQueue(SCHEDULE_TOPIC, level - 1);
       const corrected = Math.min(Math.max(offset, min), Math.max(min, max));
       if (corrected === offset) continue;
-      this.environment.logger.warn(
+      this.deps.logger.warn(
         `delay level ${level}: position ${offset} is outside its queue, ${min} to ${max}; it continues at ${corrected}`,
       );
       this.set(level, corrected);
@@ -99,7 +99,7 @@ export class DelayOffsets extends ConfigManager {
     this.markChanged();
     if (++this.#updates >= this.#config.delayOffsetUpdateVersionStep) {
       this.#updates = 0;
-      this.dataVersion.next(this.environment.clock.now());
+      this.dataVersion.next(this.deps.clock.now());
     }
   }
 

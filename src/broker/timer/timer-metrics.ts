@@ -24,7 +24,7 @@ export class TimerMetrics extends ConfigManager {
   }
 
   add(topic: string, value: number): void {
-    const now = this.environment.clock.now();
+    const now = this.deps.clock.now();
     const metric = this.#counts.get(topic);
     if (metric === undefined) this.#counts.set(topic, { count: value, timeStamp: now });
     else {
@@ -47,7 +47,7 @@ export class TimerMetrics extends ConfigManager {
   /** Sets the result of a recount. */
   set(topic: string, count: number): void {
     if (this.count(topic) === count) return;
-    this.#counts.set(topic, { count, timeStamp: this.environment.clock.now() });
+    this.#counts.set(topic, { count, timeStamp: this.deps.clock.now() });
     this.markChanged();
   }
 

@@ -1,13 +1,10 @@
-// Defines the configuration of one topic, and the permission bits. RocketMQ calls them TopicConfig and PermName. A
+// Defines the configuration of one topic, and what its permission bits allow. RocketMQ calls it TopicConfig. A
 // TopicConfig is never modified: an update puts a new object into the table. So code that keeps one can detect a change
 // by comparing objects, or by the table's `version`.
 
-export const Perm = {
-  PRIORITY: 8,
-  READ: 4,
-  WRITE: 2,
-  INHERIT: 1,
-} as const;
+import { Perm } from '../../protocol/index.ts';
+
+export { Perm };
 
 export function isReadable(perm: number): boolean {
   return (perm & Perm.READ) !== 0;

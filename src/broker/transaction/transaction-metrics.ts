@@ -31,7 +31,7 @@ export class TransactionMetrics extends ConfigManager {
     try {
       return super.load();
     } catch (error) {
-      this.environment.logger.warn(`the counts of open transactions begin anew: ${errorText(error)}`);
+      this.deps.logger.warn(`the counts of open transactions begin anew: ${errorText(error)}`);
       return 'defaults';
     }
   }
@@ -46,7 +46,7 @@ export class TransactionMetrics extends ConfigManager {
   }
 
   add(topic: string, change: number): void {
-    const now = this.environment.clock.now();
+    const now = this.deps.clock.now();
     const entry = this.#counts.get(topic);
     if (entry === undefined) this.#counts.set(topic, { count: change, timeStamp: now });
     else {
@@ -72,7 +72,7 @@ export class TransactionMetrics extends ConfigManager {
   /** Starts a timer for the save, unless one is running. */
   #saveLater(): void {
     if (this.#stopped) return;
-    this.#timer ??= this.environment.clock.after(this.#config.transactionMetricFlushInterval, () => {
+    this.#timer ??= this.deps.clock.after(this.#config.transactionMetricFlushInterval, () => {
       this.#timer = undefined;
       this.persistInSlices(() => {
         if (this.changed) this.#saveLater();

@@ -2,7 +2,7 @@
 // and TopicPublishInfo.
 
 import { GantryError } from '../../common/index.ts';
-import { LOGIC_BROKER_PREFIX } from '../../protocol/index.ts';
+import { LOGIC_BROKER_PREFIX, Perm } from '../../protocol/index.ts';
 import { compareText, type MessageQueue } from '../message/queues.ts';
 
 /** The queues of a topic on one broker name. */
@@ -46,8 +46,6 @@ export interface TopicRoute {
   logicQueues: LogicQueue[];
 }
 
-const PERM_READ = 4;
-const PERM_WRITE = 2;
 /** The master's key in `brokerAddrs`. */
 export const MASTER_ID = '0';
 
@@ -158,7 +156,7 @@ export function publishQueues(topic: string, route: TopicRoute): MessageQueue[] 
   for (const data of route.brokerDatas) if (data.brokerAddrs[MASTER_ID] !== undefined) masters.add(data.brokerName);
   return [...route.queueDatas]
     .sort((a, b) => compareText(a.brokerName, b.brokerName))
-    .filter((data) => (data.perm & PERM_WRITE) !== 0 && masters.has(data.brokerName))
+    .filter((data) => (data.perm & Perm.WRITE) !== 0 && masters.has(data.brokerName))
     .flatMap((data) => queuesOf(topic, data.brokerName, data.writeQueueNums));
 }
 
@@ -166,7 +164,7 @@ export function publishQueues(topic: string, route: TopicRoute): MessageQueue[] 
 export function subscribeQueues(topic: string, route: TopicRoute): MessageQueue[] {
   if (route.logicQueues.length > 0) return logicQueues(topic, route);
   return route.queueDatas
-    .filter((data) => (data.perm & PERM_READ) !== 0)
+    .filter((data) => (data.perm & Perm.READ) !== 0)
     .flatMap((data) => queuesOf(topic, data.brokerName, data.readQueueNums));
 }
 

@@ -28,7 +28,7 @@ export const LITE_TOPICS = {
     type: 'long',
     default: 120_000,
     unit: 'ms',
-    text: 'Time between two searches for lite topics whose life is over. They are deleted.',
+    text: 'Time between two searches for lite topics that have expired. They are deleted.',
   },
   minLiteTTl: {
     type: 'long',

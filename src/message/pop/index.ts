@@ -1,15 +1,12 @@
 export {
   type BatchAck,
-  type BatchAckBody,
   decodeBatchAcks,
   decodeBits,
   encodeBatchAcks,
   encodeBits,
 } from './batch-ack.ts';
-export { isJavaInt, isSafeLong } from './java-numbers.ts';
 export {
   addItem,
-  infoKey,
   messageOffsetsItem,
   offsetOrderCountItem,
   parseMessageOffsets,
@@ -22,17 +19,14 @@ export {
   ACK_TIME_INTERVAL_MS,
   BATCH_ACK_TAG,
   CK_TAG,
-  isPopRetryTopicV2,
   MAX_POP_MESSAGES,
   normalTopicOf,
   POP_ORDER_REVIVE_QUEUE,
   popQueueKey,
   popRetryTopic,
-  RetryFlag,
   realTopicOf,
   retryFlagOf,
   reviveTopic,
-  splitRetryTopicV2,
 } from './pop-names.ts';
 export {
   type AckMsg,

@@ -69,8 +69,3 @@ export function parseMessageOffsets(info: string | undefined): Map<string, numbe
   }
   return offsets;
 }
-
-/** Returns the key of a queue's item. */
-export function infoKey(topic: string, queueId: number): string {
-  return `${retryFlagOf(topic)}@${queueId}`;
-}

@@ -7,7 +7,6 @@ import {
   popRetryTopicV2,
   REVIVE_TOPIC_PREFIX,
   retryTopic,
-  withoutRetryPrefix,
 } from '../../protocol/index.ts';
 
 /** The tags of the records of the revive topic: a check point, an acknowledgement, several of them. */
@@ -35,10 +34,6 @@ export function reviveTopic(clusterName: string): string {
 /** Returns the retry topic that a broker writes for a topic and a group. */
 export function popRetryTopic(topic: string, group: string, enableRetryTopicV2: boolean): string {
   return enableRetryTopicV2 ? popRetryTopicV2(topic, group) : popRetryTopicV1(topic, group);
-}
-
-export function isPopRetryTopicV2(topic: string): boolean {
-  return isRetryTopic(topic) && topic.includes('+');
 }
 
 /** Returns the retry flag for a topic name. RocketMQ calls this ExtraInfoUtil#getRetry. */
@@ -69,13 +64,6 @@ export function normalTopicOf(topic: string, group: string): string {
   const prefix = retryTopic(group);
   const mark = topic[prefix.length];
   return topic.startsWith(prefix) && (mark === '_' || mark === '+') ? topic.slice(prefix.length + 1) : topic;
-}
-
-/** Splits a V2 retry topic into topic and group; undefined for any other topic. */
-export function splitRetryTopicV2(name: string): { topic: string; group: string } | undefined {
-  const parts = name.split('+');
-  if (!isRetryTopic(name) || parts.length !== 2) return undefined;
-  return { topic: parts[1]!, group: withoutRetryPrefix(parts[0]!) };
 }
 
 /**

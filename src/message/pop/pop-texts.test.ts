@@ -136,7 +136,6 @@ test('the texts of an answer to a pop', () => {
       ['2@0', [3]],
     ]),
   );
-  assert.equal(pop.infoKey(retry, 0), '1@0');
   const counts = pop.addItem(pop.queueOrderCountItem('T', 0, 0), pop.offsetOrderCountItem('T', 0, 5, 2));
   assert.equal(counts, '0 0 0;0 qo0%5 2');
   assert.deepEqual(
@@ -161,8 +160,6 @@ test('retry topics of both kinds', () => {
   );
   for (const topic of ['T', '%RETRY%G_T', '%RETRY%G+T']) assert.equal(pop.normalTopicOf(topic, 'G'), 'T');
   assert.equal(pop.normalTopicOf('%RETRY%G', 'G'), '%RETRY%G');
-  assert.deepEqual(pop.splitRetryTopicV2('%RETRY%G_1+T_2'), { topic: 'T_2', group: 'G_1' });
-  assert.equal(pop.splitRetryTopicV2('%RETRY%G_T'), undefined);
   assert.equal(pop.reviveTopic('C'), 'rmq_sys_REVIVE_LOG_C');
   assert.equal(pop.popQueueKey('T', 'G', 3), 'T@G@3');
 });

@@ -2,17 +2,15 @@
 // MessageQueueSelector.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
+import { Perm } from '../../protocol/index.ts';
 import type { Brokers, Queue, TopicQueues } from './brokers.ts';
 
-const READ = 4;
-export const WRITE = 2;
-
 export function readable({ perm }: TopicQueues): boolean {
-  return (perm & READ) !== 0;
+  return (perm & Perm.READ) !== 0;
 }
 
 export function writable({ perm }: TopicQueues): boolean {
-  return (perm & WRITE) !== 0;
+  return (perm & Perm.WRITE) !== 0;
 }
 
 /**

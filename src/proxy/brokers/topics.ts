@@ -4,11 +4,12 @@
 
 import type { TopicRoute } from '../../client/index.ts';
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { Perm } from '../../protocol/index.ts';
 import type { TopicInfo, TopicQueues } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterTables, TopicSettings } from './cluster-tables.ts';
 import type { OwnBroker, TopicConfig } from './own-broker.ts';
-import { WRITE, writable } from './queue-choice.ts';
+import { writable } from './queue-choice.ts';
 import { Remembered } from './remembered.ts';
 
 export interface TopicsDependencies {
@@ -107,7 +108,7 @@ export class Topics {
       : found.remote?.settings;
     const messageType = settings?.messageType ?? (own?.createsTopics ? 'MIXED' : 'NORMAL');
     const isAllHere = queues.every(({ brokerName }) => own?.isMasterOf(brokerName));
-    const awaitsMaster = !isAllHere && !queues.some(writable) && ((settings?.perm ?? 0) & WRITE) !== 0;
+    const awaitsMaster = !isAllHere && !queues.some(writable) && ((settings?.perm ?? 0) & Perm.WRITE) !== 0;
     const info = queues.length === 0 ? undefined : { queues, awaitsMaster, messageType };
     found.made = { route, own: topic, ownPermission, info };
     return info;
@@ -123,7 +124,7 @@ function queuesOf(
   if (own !== undefined && topic !== undefined && !queues.some(({ brokerName }) => brokerName === own.name)) {
     // `mqadmin wipeWritePerm` moves sends to the other brokers, and it changes only the route.
     const isWiped = queues.some(writable) && listed.some((data) => data.brokerName === own.name && !writable(data));
-    const perm = topic.perm & own.permission & (isWiped ? ~WRITE : -1);
+    const perm = topic.perm & own.permission & (isWiped ? ~Perm.WRITE : -1);
     const { readQueueNums, topicSysFlag, writeQueueNums } = topic;
     queues.push({ brokerName: own.name, perm, readQueueNums, topicSysFlag, writeQueueNums });
   }

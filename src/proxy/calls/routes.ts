@@ -1,9 +1,9 @@
 // QueryRoute and QueryAssignment tell a client a topic's queues and their endpoints. RocketMQ calls this RouteActivity.
 
-import { ANY_QUEUE } from '../../protocol/index.ts';
+import { ANY_QUEUE, Perm } from '../../protocol/index.ts';
 import { splitAddress } from '../../remoting/index.ts';
 import type { TopicInfo, TopicQueues } from '../brokers/brokers.ts';
-import { readable, WRITE, writable } from '../brokers/queue-choice.ts';
+import { readable, writable } from '../brokers/queue-choice.ts';
 import { acceptedTypes } from '../messages/message-type.ts';
 import { groupName, topicName } from '../messages/names.ts';
 import { Code, Permission } from '../protocol/codes.ts';
@@ -42,7 +42,7 @@ export async function queryRoute(
   const acceptMessageTypes = acceptedTypes(messageType);
   // A producer that got no writable queue would not send until its next poll of the route, long after the master is
   // back.
-  const shown = awaitsMaster ? queues.map((data) => ({ ...data, perm: data.perm | WRITE })) : queues;
+  const shown = awaitsMaster ? queues.map((data) => ({ ...data, perm: data.perm | Perm.WRITE })) : queues;
   const messageQueues = shown.flatMap((data) => queuesOf(data, request.topic!, endpoints, acceptMessageTypes));
   return { status: OK, messageQueues };
 }

@@ -1,3 +1,3 @@
 export { QueueNames } from './queue-names.ts';
-export { reportNames, type SharedFolder, sharedFolders, sharingText } from './shared-folders.ts';
+export { reportNames, sharedFolders, sharingText } from './shared-folders.ts';
 export { nameRulesOf, TopicFolders, withTopicFolders } from './topic-folders.ts';

@@ -86,7 +86,7 @@ test('offsets that a client made up are set aside, and what stands behind is dis
   await b.store.close();
 });
 
-test('a write that fails gives the light queues their ordinals back, and batch queues their offsets', async () => {
+test('a write that fails gives the light queues their offsets back, and batch queues their offsets', async () => {
   const b = new Bench(NOW);
   await b.open();
   assert.equal(await offsetsOf(b, '%LMQ%a'), '0');
@@ -143,7 +143,7 @@ test('limits of a message that names light queues: no slack beyond maxMessageSiz
   assert.equal(b.tryPut('T', {}, 3990).status, PutMessageStatus.PUT_OK);
   assert.equal(b.tryPut('T', { ...light, k: 'v'.repeat(32_740) }).status, PutMessageStatus.MESSAGE_ILLEGAL);
   assert.equal(b.tryPut('T', { k: 'v'.repeat(32_767) }).status, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED);
-  assert.equal(await offsetsOf(b, '%LMQ%a'), '0', 'what was refused took no ordinal');
+  assert.equal(await offsetsOf(b, '%LMQ%a'), '0', 'what was refused took no offset');
   await b.store.close();
 });
 

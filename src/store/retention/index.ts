@@ -1,4 +1,4 @@
 export { isTimeToDelete, parseHours } from './hours.ts';
-export type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
+export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './removal.ts';
 export { Retention } from './retention.ts';
 export { TopicDeletion } from './topic-deletion.ts';

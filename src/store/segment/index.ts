@@ -1,11 +1,9 @@
-export { MappedMemory, type MappedMemoryDependencies } from './mapped-memory.ts';
 export { type Block, ReadCache, type Ready } from './read-cache.ts';
-export { ReadLane, type ReadLaneDependencies } from './read-lane.ts';
+export { ReadLane } from './read-lane.ts';
 export {
   cutSegments,
   loadSegments,
   SegmentFile,
-  type SegmentFolder,
   segmentAt,
   segmentName,
   shortRead,

@@ -232,7 +232,7 @@ export const javaConsumer: Suite = {
       },
     },
     {
-      // RocketMQ: a third of such groups misses messages; --system java is asked for the rest of the scenario only.
+      // With RocketMQ, a third of such groups misses messages; --system java is asked for the rest of the scenario only.
       name: 'new groups miss no message that comes while they start',
       async run(env) {
         const { namesrvAddr, brokerAddr } = env.broker;

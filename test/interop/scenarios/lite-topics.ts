@@ -53,7 +53,7 @@ async function shownBy(broker: RunningBroker, code: number, fields: Record<strin
     string,
     unknown
   >;
-  // RocketMQ: "not set any response code" beside some that are well.
+  // RocketMQ answers some of these with "not set any response code".
   return { code: answer.code, remark: answer.code === 0 ? undefined : answer.remark, body };
 }
 
