@@ -5,7 +5,7 @@ import { readBrokerSettings, type Settings } from '../common/config/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
-import type { MessageStore } from '../store/index.ts';
+import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
 import type { OpenTables } from '../tables/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import type { BrokerConfig } from './broker-config.ts';
@@ -120,6 +120,8 @@ export interface BrokerContextOptions {
   readonly announce?: () => Promise<void>;
   /** Whether the log of a slave is known to be a copy of its master's. Default: it is. */
   readonly isFollowing?: () => boolean;
+  /** Whether slaves can connect. By default they can't. */
+  readonly hasHaPort?: boolean;
   /** Tells snapshots about the server and the replicas. Without it, they show none. */
   readonly serverState?: ServerState;
 }
@@ -230,6 +232,12 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       settings: options.settings ?? readBrokerSettings({}),
       tables: [config, store.config],
       blackList: config.configBlackList,
+      // A master may begin or cease to wait for its slaves. Any other change of role needs a start.
+      isLive: (key, role) =>
+        key === 'brokerRole' &&
+        options.hasHaPort === true &&
+        !isConfirmedByOthers(store.config) &&
+        ![role, store.config.brokerRole].includes('SLAVE'),
     }),
     brokerAddress,
     storeHost,

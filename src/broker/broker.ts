@@ -249,6 +249,7 @@ export class Broker {
         filters,
         ...(options.settings === undefined ? {} : { settings: options.settings }),
         reach: nameServers,
+        hasHaPort: options.haPort !== undefined,
         serverState: {
           network: () => ({
             listenHost: host,

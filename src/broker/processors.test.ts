@@ -427,7 +427,7 @@ test('settings: shown, changed in memory and in their file, refused', async () =
   const before = read();
   for (const [text, responseCode] of [
     ['configBlackList=x', 16],
-    ['brokerName=other', 16],
+    ['storePathRootDir=/other', 16],
     ['noSuchSetting=1', 1],
     ['autoCreateTopicEnable=maybe', 1],
     ['autoCreateTopicEnable=true\nnoSuchSetting=1', 1],

@@ -1,17 +1,18 @@
-// Shows and changes settings while the broker runs. A change takes effect in memory and is written into the file that
-// the broker was started with. Only the line of that setting is changed or added; comments and order stay.
+// Shows and changes settings while the broker runs. A change is written into the file that the broker was started with,
+// and counts at once if the setting is live. Only the line of that setting is changed or added; comments and order stay.
 //
 // Unlike RocketMQ, it doesn't overwrite the file with all settings, and it refuses unknown names and invalid values.
 // RocketMQ calls this Configuration.
 
 import { availableParallelism } from 'node:os';
 import {
-  allowedValues,
+  type Change,
+  type ChangePlan,
   decodeProperties,
   editProperties,
   parseProperties,
-  parseValue,
   type Settings,
+  type SettingValue,
 } from '../common/config/index.ts';
 import { errorText, GantryError, type Logger } from '../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
@@ -27,16 +28,22 @@ export interface RuntimeConfigOptions {
   readonly tables: readonly object[];
   /** Names of settings that can't be changed, separated by `;`. */
   readonly blackList: string;
+  /** Names the changes that count at once in the broker's present state, although their setting is not live. */
+  readonly isLive?: (key: string, value: SettingValue) => boolean;
 }
 
 export class RuntimeConfig {
   readonly dataVersion: DataVersion;
   readonly #options: RuntimeConfigOptions;
-  #forNextStart: Record<string, unknown> = {};
+  readonly #hasPopDatabase: boolean;
 
   constructor(options: RuntimeConfigOptions) {
     this.#options = options;
+    this.#hasPopDatabase = ['popConsumerKVServiceInit', 'popConsumerKVServiceEnable'].some(
+      (key) => this.value(key) === true,
+    );
     this.dataVersion = new DataVersion(options.nowMs);
+    for (const table of options.tables) options.settings.follow(table);
   }
 
   /** The current value of a setting. */
@@ -60,92 +67,79 @@ export class RuntimeConfig {
       .join('');
   }
 
-  /**
-   * Changes all given settings, or none if one is invalid. `body` has the format of a properties file. Returns the
-   * names.
-   * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
-   * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the change lasts
-   * until the next start
-   */
+  /** Calls `listener` after each request that has changed one of the settings. The config objects have the new values. */
+  onChange(keys: readonly string[], listener: () => void): void {
+    this.#options.settings.onChange(keys, listener);
+  }
+
+  /** Does the same as `change`, and returns the names of the settings. */
   update(body: Uint8Array, from: string, nowMs: number): string[] {
-    const changes = parseProperties(decodeProperties(body).text, 'the request');
-    this.#requireAllowed(changes);
-    this.#takeOver(changes, from);
+    return this.change(body, from, nowMs).changes.map(({ key }) => key);
+  }
+
+  /**
+   * Changes all given settings, or none if one is refused. `body` has the format of a properties file. `accept` gets
+   * the changed names and all values that would then be saved for the next start, and throws to refuse them.
+   * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
+   * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the changes that
+   * count at once last until the next start
+   */
+  change(
+    body: Uint8Array,
+    from: string,
+    nowMs: number,
+    accept?: (keys: readonly string[], values: object) => void,
+  ): ChangePlan {
+    const { isLive, logger, settings } = this.#options;
+    const entries = parseProperties(decodeProperties(body).text, 'the request');
+    this.#requireAllowed(entries);
+    const plan = settings.plan(entries, from, isLive);
+    const { changes, remark } = plan;
+    const values = Object.fromEntries(changes.map(({ key, value }) => [key, value]));
+    accept?.(Object.keys(values), { ...settings.saved(), ...values });
+    if (values['popConsumerKVServiceEnable'] === true && !this.#hasPopDatabase) {
+      throw refusal('popConsumerKVServiceEnable=true needs a start with popConsumerKVServiceInit=true');
+    }
+    const later = changes.filter(({ effect }) => effect === 'nextStart');
+    if (later.length > 0 && settings.file === undefined) {
+      const names = later.map(({ key }) => key).join(', ');
+      throw refusal(`only a start reads ${names}, and the broker has no configuration file to save the change in`);
+    }
+    const atOnce = changes.filter(({ effect }) => effect !== 'nextStart');
+    settings.apply(atOnce);
     this.dataVersion.next(nowMs);
-    this.#options.logger.info(
-      'settings are changed',
-      Object.fromEntries(changes.map(({ key, value }) => [key, value])),
+    const failure = later.length === 0 ? 'in effect until the next start, but not saved' : 'not saved';
+    if (atOnce.length > 0)
+      logger.info('settings are changed', Object.fromEntries(atOnce.map(({ key, value }) => [key, value])));
+    this.#save(
+      changes,
+      later.length > 0 && atOnce.length > 0
+        ? `${failure}, though live settings are changed until the next start`
+        : failure,
     );
-    this.#save(changes, 'in effect until the next start, but not saved');
-    return changes.map(({ key }) => key);
+    settings.apply(later);
+    if (remark !== undefined) logger.warn(`settings: ${remark}`, values);
+    return plan;
   }
 
   /**
    * Saves settings that only a start reads. `accept` gets all values that were saved in this way, and throws to refuse
    * them.
-   * @throws GantryError as `update` does, and also if the broker has no configuration file.
+   * @throws GantryError as `change` does.
    */
   saveForNextStart(changes: ReadonlyArray<{ key: string; value: string }>, accept: (values: object) => void): void {
-    const { settings, logger } = this.#options;
-    this.#requireAllowed(changes);
-    const values = { ...this.#forNextStart };
-    for (const { key, value } of changes) {
-      values[key] = parseValue(settings.setting(key), value);
-      if (values[key] === undefined)
-        throw new GantryError(
-          'CONFIG_VALUE',
-          `${key}=${value} is not allowed: use ${allowedValues(settings.setting(key))}`,
-        );
-    }
-    accept(values);
-    if (settings.file === undefined) {
-      const text = 'these settings need a restart, and the broker has no configuration file to save them in';
-      throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: 16 });
-    }
-    this.#save(changes, 'not saved');
-    this.#forNextStart = values;
-    logger.info(
-      'settings are saved for the next start',
-      Object.fromEntries(changes.map(({ key, value }) => [key, value])),
-    );
+    const body = changes.reduce((before, { key, value }) => editProperties(before, key, value), '');
+    this.change(Buffer.from(body), 'a request', this.dataVersion.timestamp, (_, values) => accept(values));
   }
 
   #requireAllowed(changes: ReadonlyArray<{ key: string }>): void {
     const blackList = this.#options.blackList.split(';');
     if (changes.some(({ key }) => blackList.includes(key))) {
-      throw new GantryError('CONFIG_UNSUPPORTED', 'Can not update config in black list. (configBlackList)', {
-        responseCode: 16,
-      });
+      throw refusal('Can not update config in black list. (configBlackList)');
     }
   }
 
-  #takeOver(changes: ReadonlyArray<{ key: string; value: string }>, from: string): void {
-    const { settings, tables } = this.#options;
-    const undo: Array<{ key: string; value: string; origin: string }> = [];
-    const typed = new Map<string, string | number | boolean | null>();
-    try {
-      for (const { key, value } of changes) {
-        const before = settings.knows(key) ? String(settings.value(key) ?? '') : '';
-        const origin = settings.knows(key) ? settings.origin(key) : '';
-        typed.set(key, settings.change(key, value, from));
-        undo.push({ key, value: before, origin });
-      }
-      if (typed.get('popConsumerKVServiceEnable') === true && settings.value('popConsumerKVServiceInit') !== true) {
-        const text = 'popConsumerKVServiceEnable=true needs a start with popConsumerKVServiceInit=true';
-        throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: 16 });
-      }
-    } catch (error) {
-      for (const { key, value, origin } of undo.reverse()) settings.change(key, value, origin);
-      throw error;
-    }
-    for (const [key, value] of typed) {
-      for (const table of tables) {
-        if (Object.hasOwn(table, key)) (table as Record<string, unknown>)[key] = value;
-      }
-    }
-  }
-
-  #save(changes: ReadonlyArray<{ key: string; value: string }>, ifFailed: string): void {
+  #save(changes: readonly Change[], ifFailed: string): void {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
     if (path === undefined) {
@@ -154,7 +148,7 @@ export class RuntimeConfig {
     }
     try {
       const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
-      const edited = changes.reduce((before, { key, value }) => editProperties(before, key, value), text);
+      const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
       saveDurably(fs, path, Buffer.from(edited, encoding));
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
@@ -163,4 +157,8 @@ export class RuntimeConfig {
       });
     }
   }
+}
+
+function refusal(text: string): GantryError {
+  return new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: 16 });
 }

@@ -35,6 +35,7 @@ export {
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
 export { type Lag, NOT_READ_MS, totalLag } from './lag.ts';
+export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';
 export { nearestName } from './nearest.ts';
 export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';

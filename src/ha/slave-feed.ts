@@ -53,6 +53,8 @@ export class SlaveFeed implements HAReceiver {
   #input: Gatherer;
   #buffer = new Uint8Array(0);
   #view = viewOf(this.#buffer);
+  /** The value that haTransferBatchSize had when the bytes in the buffer were read. */
+  #frameBytes = 0;
   #isBusy = false;
   #isClosed = false;
   #readAt: number;
@@ -164,7 +166,8 @@ export class SlaveFeed implements HAReceiver {
     const { store, epochs } = this.#options;
     const { committed } = store.watermarks;
     const { haFlowControlEnable, maxHaTransferByteInSecond } = store.config;
-    let length = Math.min(committed - this.next, this.#buffer.length - this.#headroom);
+    this.#frameBytes = store.config.haTransferBatchSize;
+    let length = Math.min(committed - this.next, this.#buffer.length - this.#headroom, WRITE_FRAMES * this.#frameBytes);
     if (epochs !== undefined) length = Math.min(length, epochs.nextStart(this.next) - this.next);
     if (haFlowControlEnable) length = Math.min(length, maxHaTransferByteInSecond - this.flow.thisSecond);
     if (length <= 0) return;
@@ -191,7 +194,8 @@ export class SlaveFeed implements HAReceiver {
   /** Splits the bytes in the buffer into frames. The last one stays where it is, and the others move to the front. */
   #writeFrames(length: number): void {
     const { store, epochs } = this.#options;
-    const { haTransferBatchSize: maxBytes, mappedFileSizeCommitLog: fileSize } = store.config;
+    const maxBytes = this.#frameBytes;
+    const fileSize = store.config.mappedFileSizeCommitLog;
     // A Java slave cannot take a frame that runs over the end of a file.
     const total = Math.min(length, fileSize - (this.next % fileSize));
     const header = headerBytes(this.#elected);

@@ -72,7 +72,7 @@ for (const [name, request, code, remark] of [
   ['the black list itself', 'configBlackList=', 16, 'Can not update config in black list.'],
   ['an unknown key', 'orderMesageEnable=true', 1, /orderMesageEnable.*orderMessageEnable/],
   ['a value of the wrong type', 'enableTopicList=maybe', 1, /enableTopicList=maybe/],
-  ['a setting that only a start reads', 'listenPort=1', 16, /listenPort/],
+  ['a setting that decides who gets access', 'gantrySignatureRequired=true', 16, /gantrySignatureRequired/],
   ['a malformed escape', 'a=\\uZZZZ', 1, 'string2Properties error'],
 ] as const) {
   test(`an update with ${name} is refused and changes nothing`, () => {

@@ -3,6 +3,7 @@
 // the whole table.
 
 import {
+  type Change,
   type ConfigOf,
   decodeProperties,
   defaultsOf,
@@ -36,6 +37,12 @@ export interface UpdateRefused {
   remark: string;
 }
 
+/** The answer to an update. Its remark gives the reason of a refusal, or names what doesn't count at once. */
+interface UpdateAnswer {
+  code: number;
+  remark?: string;
+}
+
 export class NamesrvSettings {
   /** The current values, always the same object. */
   readonly config: NamesrvConfig;
@@ -48,7 +55,7 @@ export class NamesrvSettings {
     this.#settings = settings;
     this.#fs = fs;
     this.#logger = logger;
-    this.config = settings.fill(defaultNamesrvConfig());
+    this.config = settings.follow(settings.fill(defaultNamesrvConfig()));
   }
 
   /** Returns the path that a setting names, or undefined if it names none. */
@@ -78,50 +85,54 @@ export class NamesrvSettings {
       .join('');
   }
 
+  /** Does the same as `change`, and returns only a refusal. */
+  update(properties: string): UpdateRefused | undefined {
+    const { code, remark = '' } = this.change(properties);
+    return code === ResponseCode.SUCCESS ? undefined : { code, remark };
+  }
+
   /**
    * Changes settings, given as properties text, and their lines in the configuration file. If one is refused, none is
    * changed. Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't write all settings over the
    * file.
    */
-  update(properties: string): UpdateRefused | undefined {
-    let changes: Map<string, string>;
+  change(properties: string): UpdateAnswer {
+    let entries: ReadonlyArray<{ key: string; value: string }>;
     try {
-      changes = new Map(parseProperties(properties, 'the request').map((entry) => [entry.key, entry.value]));
+      entries = parseProperties(properties, 'the request');
     } catch {
       return { code: ResponseCode.SYSTEM_ERROR, remark: 'string2Properties error' };
     }
     const fixed = [...ALWAYS_FIXED, ...this.config.configBlackList.split(';')];
-    if (fixed.some((key) => changes.has(key))) {
+    if (entries.some(({ key }) => fixed.includes(key))) {
       return { code: ResponseCode.NO_PERMISSION, remark: 'Can not update config in black list.' };
     }
-    const before = new Map<string, string>();
     try {
-      for (const [key, value] of changes) this.#change(key, value, before);
+      const { changes, remark } = this.#settings.plan(entries, 'a command');
+      const later = changes.filter(({ effect }) => effect === 'nextStart').map(({ key }) => key);
+      if (later.length > 0 && this.#settings.file === undefined) {
+        const why = `only a start reads ${later.join(', ')}, and there is no configuration file to save the change in`;
+        return { code: ResponseCode.NO_PERMISSION, remark: why };
+      }
       this.#save(changes);
+      this.#settings.apply(changes);
+      if (remark === undefined) return { code: ResponseCode.SUCCESS };
+      this.#logger.warn(`settings: ${remark}`);
+      return { code: ResponseCode.SUCCESS, remark };
     } catch (error) {
-      for (const [key, value] of before) this.#change(key, value, new Map());
       const code = error instanceof GantryError ? error.responseCode : undefined;
       return { code: code ?? ResponseCode.SYSTEM_ERROR, remark: errorText(error) };
     }
-    return undefined;
   }
 
-  #change(key: string, text: string, before: Map<string, string>): void {
-    const old = this.#settings.knows(key) ? this.#settings.value(key) : undefined;
-    const value = this.#settings.change(key, text, 'a command');
-    before.set(key, String(old));
-    if (Object.hasOwn(this.config, key)) (this.config as unknown as Record<string, unknown>)[key] = value;
-  }
-
-  #save(changes: ReadonlyMap<string, string>): void {
+  #save(changes: readonly Change[]): void {
     const path = this.#settings.file?.path ?? this.path('configStorePath');
     if (path === undefined) {
       this.#logger.warn('settings were changed until the next start only: there is no configuration file');
       return;
     }
     const { text, encoding } = decodeProperties(readWhole(this.#fs, path) ?? new Uint8Array());
-    let edited = text;
-    for (const [key, value] of changes) edited = editProperties(edited, key, value);
+    const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
     saveDurably(this.#fs, path.includes('/') ? path : `./${path}`, Buffer.from(edited, encoding));
   }
 }

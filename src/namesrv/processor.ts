@@ -293,9 +293,10 @@ export class NamesrvProcessor {
     }
     const text = Buffer.from(request.bodyCopy()).toString('utf8');
     if (text !== '') {
-      const refusal = settings.update(text);
-      if (refusal !== undefined) return request.respond(refusal.code, refusal.remark);
+      const { code, remark } = settings.change(text);
+      if (code !== ResponseCode.SUCCESS) return request.respond(code, remark);
       logger.info(`settings changed by ${request.channel.remoteAddress}: ${text.trim().replaceAll('\n', ', ')}`);
+      if (remark !== undefined) return request.respond(code, remark);
     }
     succeed(request);
   }

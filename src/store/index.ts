@@ -56,6 +56,7 @@ export {
   type DamagedRecordPolicy,
   defaultStoreConfig,
   type FlushDiskType,
+  isConfirmedByOthers,
   type MessageStoreConfig,
 } from './store-config.ts';
 export { type Stretch, TimeOrder } from './time-order/index.ts';

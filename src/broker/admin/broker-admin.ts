@@ -11,7 +11,7 @@ import { forEachInTurns } from '../in-turns.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { type DoubleWriteContext, registerDoubleWriteAdmin, saveQueueLayout } from './double-write-admin.ts';
+import { checkQueueLayout, type DoubleWriteContext, registerDoubleWriteAdmin } from './double-write-admin.ts';
 import { getRuntimeInfo } from './runtime-info.ts';
 
 type Context = SnapshotSource &
@@ -28,12 +28,12 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
     request.respond(ResponseCode.SUCCESS, null, { version }, Buffer.from(context.settings.text(), 'utf8'));
   });
   registry.register(RequestCode.UPDATE_BROKER_CONFIG, (request) => {
-    if (saveQueueLayout(context, request.bodyCopy()))
-      return request.respond(ResponseCode.SUCCESS, 'saved for the next start');
     const from = `request of ${request.channel.remoteAddress}`;
-    const changed = context.settings.update(request.bodyCopy(), from, context.clock.now());
-    if (changed.includes('brokerPermission')) context.topics.touchAll();
-    request.respond(ResponseCode.SUCCESS);
+    const { changes, remark } = context.settings.change(request.bodyCopy(), from, context.clock.now(), (keys, values) =>
+      checkQueueLayout(context, keys, values),
+    );
+    if (changes.some(({ key }) => key === 'brokerPermission')) context.topics.touchAll();
+    request.respond(ResponseCode.SUCCESS, remark);
   });
   registerDoubleWriteAdmin(registry, context);
   registry.register(RequestCode.GET_BROKER_RUNTIME_INFO, (request) => getRuntimeInfo(context, request));

@@ -1,6 +1,5 @@
 // Requests about a move between queues in files and in RocksDB: the comparison, and the settings of the next start.
 
-import { decodeProperties, parseProperties } from '../../common/config/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
@@ -56,29 +55,25 @@ export function registerDoubleWriteAdmin(registry: HandlerRegistry, context: Dou
 }
 
 /**
- * Saves the settings of an UPDATE_BROKER_CONFIG for the next start, if they are all about where queues lie. False if
- * not.
+ * Checks the values that an UPDATE_BROKER_CONFIG leaves for the next start, if one of its `keys` says where queues lie.
  * @throws GantryError if that start would rely on queues that are not known to be complete, or would fail.
  */
-export function saveQueueLayout(
-  { doubleWriteCheck, fs, settings, store }: DoubleWriteContext,
-  body: Uint8Array,
-): boolean {
-  const changes = parseProperties(decodeProperties(body).text, 'the request');
-  if (changes.length === 0 || changes.some(({ key }) => !LAYOUT_KEYS.includes(key))) return false;
-  settings.saveForNextStart(changes, (values) => {
-    const config = { ...store.config, ...values };
-    const [now, next] = [queueLayout(store.config), queueLayout(config)];
-    const { objection } = doubleWriteCheck;
-    const side = (['leader', 'reader'] as const).find((role) => next[role] !== now.leader && next[role] !== now[role]);
-    if (side !== undefined && objection !== undefined) {
-      const advice = `gantry store migrate --to ${next[side] === 'default' ? 'file' : 'rocksdb'} tells the next step`;
-      const text = `the switch to ${SIDE_NAMES[next[side]]} is not safe: ${objection}; ${advice}`;
-      throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: ResponseCode.NO_PERMISSION });
-    }
-    if (!next.sides.includes('defaultRocksDB')) return;
-    if (fs === nodeFileSystem) requireRocksDbLibrary('this change');
-    checkedDatabasePath(fs, config);
-  });
-  return true;
+export function checkQueueLayout(
+  { doubleWriteCheck, fs, store }: DoubleWriteContext,
+  keys: readonly string[],
+  values: object,
+): void {
+  if (!keys.some((key) => LAYOUT_KEYS.includes(key))) return;
+  const config = { ...store.config, ...values };
+  const [now, next] = [queueLayout(store.config), queueLayout(config)];
+  const { objection } = doubleWriteCheck;
+  const side = (['leader', 'reader'] as const).find((role) => next[role] !== now.leader && next[role] !== now[role]);
+  if (side !== undefined && objection !== undefined) {
+    const advice = `gantry store migrate --to ${next[side] === 'default' ? 'file' : 'rocksdb'} tells the next step`;
+    const text = `the switch to ${SIDE_NAMES[next[side]]} is not safe: ${objection}; ${advice}`;
+    throw new GantryError('CONFIG_UNSUPPORTED', text, { responseCode: ResponseCode.NO_PERMISSION });
+  }
+  if (!next.sides.includes('defaultRocksDB')) return;
+  if (fs === nodeFileSystem) requireRocksDbLibrary('this change');
+  checkedDatabasePath(fs, config);
 }

@@ -6,7 +6,7 @@
 //   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
 //   LiteHold            pops that wait for messages         LiteLags        unread messages
 
-import type { Clock, Logger, Random, Timer } from '../../common/index.ts';
+import { type Clock, everyLive, type Logger, type Random, type Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { PollingLimits } from '../longpolling/waiting-request.ts';
@@ -96,9 +96,21 @@ export class LiteService {
       if (!this.subscriptions.isEmpty && isLiteQueue(queue)) this.events.arrived(queue);
     });
     this.#timers.push(
-      clock.every(config.liteEventCheckInterval, () => this.events.scan()),
-      clock.every(config.liteSubscriptionCheckInterval, () => this.subscriptions.clean()),
-      clock.every(config.liteTtlCheckInterval, () => void this.lifecycle.clean()),
+      everyLive(
+        clock,
+        () => config.liteEventCheckInterval,
+        () => this.events.scan(),
+      ),
+      everyLive(
+        clock,
+        () => config.liteSubscriptionCheckInterval,
+        () => this.subscriptions.clean(),
+      ),
+      everyLive(
+        clock,
+        () => config.liteTtlCheckInterval,
+        () => void this.lifecycle.clean(),
+      ),
       clock.every(ORDER_CLEAN_MS, () => this.order.clean()),
     );
   }

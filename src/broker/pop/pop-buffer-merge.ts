@@ -92,7 +92,8 @@ export class PopBufferMerge {
   /** Applies acknowledgements of one check point. Returns false if they must be stored instead. */
   ack(ack: AckMsg, offsets: readonly number[]): boolean {
     const { clock, config, logger } = this.#deps;
-    if (!config.enablePopBufferMerge || this.#stopped) return false;
+    // Pops that are in memory stay there for their time when the setting is turned off.
+    if ((!config.enablePopBufferMerge && this.#entries.size === 0) || this.#stopped) return false;
     const key = mergeKey(ack);
     const entry = this.#entries.get(key);
     const now = clock.now();

@@ -25,7 +25,7 @@ import { ReplicasManager } from './replicas-manager.ts';
 import { pause, Rounds } from './rounds.ts';
 import { watchRoute } from './route-watch.ts';
 
-export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'fs'>;
+export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'fs' | 'settings'>;
 
 /** While a slave has no master, it registers with the name servers this often. Each topic adds 1 ms. */
 const FIND_MASTER_MS = 1000;
@@ -40,7 +40,7 @@ export class Replication {
   readonly #deps: ReplicationDependencies;
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
-  readonly #group: MemberGroup | undefined;
+  #group: MemberGroup | undefined;
   /** Only a master with a fixed role has this. */
   readonly #copyBack: CopyBack | undefined;
   readonly #search: Rounds;
@@ -64,6 +64,11 @@ export class Replication {
     if (this.ha instanceof DefaultHAService && !role.isSlave)
       this.#copyBack = new CopyBack(deps, this.ha, registration);
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(deps, registration, this);
+    deps.settings.onChange(['lockInStrictMode'], () => {
+      if (this.#group !== undefined || !config.lockInStrictMode) return;
+      this.#group = new MemberGroup(deps, registration, this);
+      void this.#group.start();
+    });
     registration.whenMasterNamed((masterAddr, haAddress) => void this.follow(masterAddr, haAddress));
     this.#search = new Rounds({
       clock,

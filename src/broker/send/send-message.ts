@@ -68,6 +68,7 @@ type Context = Pick<
   | 'offsets'
   | 'logger'
   | 'mappings'
+  | 'settings'
   | 'random'
   | 'schedule'
   | 'stats'
@@ -102,8 +103,8 @@ export class SendMessageProcessor {
   /** The logic queue of the current send, if its topic is static. */
   #logic: LogicQueue | undefined;
 
-  readonly #answer: SendAnswer;
-  readonly #batchAnswer: BatchAnswer;
+  #answer: SendAnswer;
+  #batchAnswer: BatchAnswer;
   readonly #longBatches: LongBatchSends;
 
   readonly #acks: TurnAnswers;
@@ -124,9 +125,10 @@ export class SendMessageProcessor {
     this.#unsaved = new HeldSends(context);
     this.#rules = new SendRules(context, uniqueIds, this.#unsaved);
     this.#longBatches = new LongBatchSends(context, this.#topics, once);
-    const { config } = context;
-    this.#answer = new SendAnswer(config.regionId, config.traceOn, context.storeHost);
-    this.#batchAnswer = new BatchAnswer(config.regionId, config.traceOn, context.storeHost);
+    [this.#answer, this.#batchAnswer] = answerWriters(context);
+    context.settings.onChange(['regionId', 'traceOn'], () => {
+      [this.#answer, this.#batchAnswer] = answerWriters(context);
+    });
     const pool = new ConnectionAnswersPool();
     this.#acks = new TurnAnswers(context.store, pool, false);
     this.#waitingAcks = new TurnAnswers(context.store, pool, true);
@@ -548,4 +550,8 @@ export class SendMessageProcessor {
     this.#acks.endTurn();
     this.#waitingAcks.endTurn();
   }
+}
+
+function answerWriters({ config: { regionId, traceOn }, storeHost }: Context): [SendAnswer, BatchAnswer] {
+  return [new SendAnswer(regionId, traceOn, storeHost), new BatchAnswer(regionId, traceOn, storeHost)];
 }

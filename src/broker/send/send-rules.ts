@@ -44,7 +44,18 @@ import type { SendTopic } from './send-topics.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'groups' | 'locks' | 'offsets' | 'random' | 'schedule' | 'stats' | 'store' | 'timer' | 'topics'
+  | 'clock'
+  | 'config'
+  | 'groups'
+  | 'locks'
+  | 'offsets'
+  | 'random'
+  | 'schedule'
+  | 'settings'
+  | 'stats'
+  | 'store'
+  | 'timer'
+  | 'topics'
 >;
 
 const DELAY = nameBytes(PropertyName.DELAY);
@@ -97,8 +108,8 @@ export class SendRules {
   readonly #uniqueIds: UniqueIds;
   readonly #unsaved: HeldSends;
   readonly #halves: HalfSends;
-  readonly #regionPair: Uint8Array;
-  readonly #tracePair: Uint8Array;
+  #regionPair: Uint8Array;
+  #tracePair: Uint8Array;
   readonly #clusterPair: Uint8Array;
   /** This holds UNIQ_KEY and a generated id. It is reused for each message that arrives without an id. */
   readonly #idPair: Uint8Array;
@@ -111,8 +122,10 @@ export class SendRules {
     this.#uniqueIds = uniqueIds;
     this.#unsaved = unsaved;
     this.#halves = new HalfSends(context);
-    this.#regionPair = Buffer.from(`${PropertyName.MSG_REGION}\u0001${config.regionId}`);
-    this.#tracePair = Buffer.from(`${PropertyName.TRACE_ON}\u0001${config.traceOn}`);
+    [this.#regionPair, this.#tracePair] = tracePairs(context);
+    context.settings.onChange(['regionId', 'traceOn'], () => {
+      [this.#regionPair, this.#tracePair] = tracePairs(context);
+    });
     this.#clusterPair = Buffer.from(`${PropertyName.CLUSTER}\u0001${config.brokerClusterName}`);
     this.#idPair = Buffer.from(`${PropertyName.UNIQ_KEY}\u0001${' '.repeat(uniqueIds.length)}`);
     for (const { hash } of SPECIAL) this.#specialBytes[hash & 0xff] = 1;
@@ -297,4 +310,11 @@ function redirect(put: PutRequest, topic: string, queueId: number): void {
 function remove(table: PropertyTable, name: NameBytes): void {
   const index = table.find(name);
   if (index >= 0) table.remove(index);
+}
+
+function tracePairs({ config }: Context): [region: Uint8Array, traceOn: Uint8Array] {
+  return [
+    Buffer.from(`${PropertyName.MSG_REGION}\u0001${config.regionId}`),
+    Buffer.from(`${PropertyName.TRACE_ON}\u0001${config.traceOn}`),
+  ];
 }

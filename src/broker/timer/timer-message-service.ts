@@ -16,7 +16,7 @@
 // RocketMQ's TimerMessageStore differs. It uses six polling threads. It drops a message after three failed puts,
 // whereas here the message waits. There a damaged message stops all others; here it is set aside, logged and counted.
 
-import { errorText, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, everyLive, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../store/index.ts';
@@ -346,7 +346,11 @@ export class TimerMessageService implements RetentionFloor {
     this.#drainFor = -1;
     state.running = true;
     this.#startAt = state.clock.now() + state.config.disappearTimeAfterStart;
-    this.#beatTimer = state.clock.every(state.config.timerFlushIntervalMs, () => this.#beat());
+    this.#beatTimer = everyLive(
+      state.clock,
+      () => state.config.timerFlushIntervalMs,
+      () => this.#beat(),
+    );
     queue.noted(0);
   }
 

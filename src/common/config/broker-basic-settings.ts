@@ -59,6 +59,7 @@ export const BASICS = {
   regionId: {
     type: 'text',
     default: 'DefaultRegion',
+    live: true,
     text: 'Name of the region of this broker. It is added to every message and appears in message traces.',
   },
   fetchNameSrvAddrByDnsLookup: {
@@ -136,6 +137,7 @@ export const BASICS = {
   compatibleWithOldNameSrv: {
     type: 'bool',
     default: true,
+    live: true,
     text: 'Whether the broker also works with name servers older than version 5.0.',
   },
   updateNameServerAddrPeriod: {
@@ -273,6 +275,7 @@ export const BASICS = {
   enableCreateSysGroup: {
     type: 'bool',
     default: true,
+    live: true,
     text: "Create RocketMQ's own consumer groups (names that begin with CID_RMQ_SYS_) when they are needed, even if autoCreateSubscriptionGroup is off.",
   },
   validateSystemTopicWhenUpdateTopic: {
@@ -302,6 +305,7 @@ export const BASICS = {
   useSeparateRetryQueue: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'Give the retry topic of pop consumers as many queues as its topic has. With false all retries share one queue.',
   },
   configManagerVersion: {

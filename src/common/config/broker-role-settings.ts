@@ -4,10 +4,16 @@ import { type Guard, mustBeEmpty } from './setting.ts';
 
 export const ROLES = {
   // Roles of several brokers.
-  controllerAddr: { type: 'text', default: '', text: 'Addresses of the controllers, separated by semicolons.' },
+  controllerAddr: {
+    type: 'text',
+    default: '',
+    live: true,
+    text: 'Addresses of the controllers, separated by semicolons.',
+  },
   fetchControllerAddrByDnsLookup: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'Whether controllerAddr is one host name that stands for the addresses of all controllers.',
   },
   controllerHeartBeatTimeoutMills: {
@@ -15,6 +21,7 @@ export const ROLES = {
     default: 10_000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'How long a controller keeps a broker that sends no heartbeats.',
   },
   syncBrokerMetadataPeriod: {
@@ -22,6 +29,7 @@ export const ROLES = {
     default: 5000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'Time between two requests in which the broker asks the controller for its role.',
   },
   syncControllerMetadataPeriod: {
@@ -29,6 +37,7 @@ export const ROLES = {
     default: 10_000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'Time between two requests in which the broker asks which controller is the leader.',
   },
   checkSyncStateSetPeriod: {
@@ -41,6 +50,7 @@ export const ROLES = {
   brokerElectionPriority: {
     type: 'int',
     default: 2_147_483_647,
+    live: true,
     text: 'Rank of this broker when a controller chooses a master. The broker with the smallest number comes first.',
   },
   enableSlaveActingMaster: {
@@ -66,6 +76,7 @@ export const ROLES = {
     default: 1000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'Time between two requests in which the broker asks who belongs to its group.',
   },
   forwardTimeout: {
@@ -138,7 +149,7 @@ export const ROLES = {
     type: 'long',
     default: 30_000,
     unit: 'ms',
-    min: 1000,
+    min: 1,
     text: 'Time between two requests for routes, which the broker needs to share out queues among consumers.',
   },
   cleanOfflineBrokerInterval: {

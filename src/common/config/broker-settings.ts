@@ -26,6 +26,7 @@ const OTHERS = {
   gantryTopicMessageTypeCheck: {
     type: 'bool',
     default: false,
+    live: true,
     text: "Refuse a message whose type does not fit the message.type of its topic, as RocketMQ's proxy does. Types are NORMAL, FIFO, DELAY, TRANSACTION, PRIORITY and LITE.",
   },
 
@@ -81,6 +82,7 @@ const OTHERS = {
   usePIDColdCtrStrategy: {
     type: 'bool',
     default: true,
+    live: true,
     text: 'Base the adjustment of coldCtrStrategyEnable on the last 50 seconds. With false only the last 5 seconds count.',
   },
 

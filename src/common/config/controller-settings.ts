@@ -7,6 +7,7 @@ export const CONTROLLER_SETTINGS: SettingTable = table('controller', {
   controllerType: {
     type: 'text',
     default: 'DLedger',
+    fixed: true,
     text: 'Which settings describe the group of controllers: DLedger or jRaft. Gantry runs its own Raft for both.',
     guard: must(
       (type) => type === 'DLedger' || type === 'jRaft',
@@ -14,13 +15,14 @@ export const CONTROLLER_SETTINGS: SettingTable = table('controller', {
       'use DLedger or jRaft',
     ) as Guard,
   },
-  controllerDLegerGroup: { type: 'text', default: null, text: 'Name of the group of controllers.' },
+  controllerDLegerGroup: { type: 'text', default: null, fixed: true, text: 'Name of the group of controllers.' },
   controllerDLegerPeers: {
     type: 'text',
     default: null,
+    fixed: true,
     text: 'Names and addresses of all controllers, as in n0-host:9878;n1-host:9878;n2-host:9878.',
   },
-  controllerDLegerSelfId: { type: 'text', default: null, text: 'Name of this controller in its group.' },
+  controllerDLegerSelfId: { type: 'text', default: null, fixed: true, text: 'Name of this controller in its group.' },
   controllerStorePath: {
     type: 'text',
     default: '',
@@ -156,11 +158,22 @@ export const CONTROLLER_SETTINGS: SettingTable = table('controller', {
     unneeded: true,
     text: 'Time between two snapshots of a controller with jRaft.',
   },
-  jRaftGroupId: { type: 'text', default: 'jRaft-Controller', text: 'Name of the group of controllers with jRaft.' },
-  jRaftServerId: { type: 'text', default: 'localhost:9880', text: 'Address of this controller in its jRaft group.' },
+  jRaftGroupId: {
+    type: 'text',
+    default: 'jRaft-Controller',
+    fixed: true,
+    text: 'Name of the group of controllers with jRaft.',
+  },
+  jRaftServerId: {
+    type: 'text',
+    default: 'localhost:9880',
+    fixed: true,
+    text: 'Address of this controller in its jRaft group.',
+  },
   jRaftInitConf: {
     type: 'text',
     default: 'localhost:9880,localhost:9881,localhost:9882',
+    fixed: true,
     text: 'Addresses of all controllers when the jRaft group first starts.',
   },
   jRaftControllerRPCAddr: {

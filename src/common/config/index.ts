@@ -4,6 +4,7 @@
 export { nearestName } from '../index.ts';
 export type { LITE_TOPICS } from './broker-lite-settings.ts';
 export { BROKER_SETTINGS } from './broker-settings.ts';
+export type { Change, ChangePlan } from './change.ts';
 export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
 export { NAMESRV_SETTINGS } from './namesrv-settings.ts';
 export { parsePeers } from './peers.ts';

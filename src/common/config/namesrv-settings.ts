@@ -65,6 +65,7 @@ const NAME_SERVER = {
   needWaitForService: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'After a start, answer no requests for routes until waitSecondsForService are over. All brokers can register in this time, so that clients do not see half a cluster.',
   },
   waitSecondsForService: {
@@ -72,6 +73,7 @@ const NAME_SERVER = {
     default: 45,
     unit: 's',
     min: 0,
+    live: true,
     text: 'How long after a start needWaitForService holds back routes.',
   },
   deleteTopicWithBrokerRegistration: {

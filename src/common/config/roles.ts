@@ -41,7 +41,10 @@ export const PROXY_TABLES: readonly SettingTable[] = [PROXY_SETTINGS, TLS_SETTIN
 
 /** Reads and checks the settings of a broker. @throws GantryError as the constructor of `Settings` does. */
 export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settings {
-  const settings = new Settings({ ...input, tables: BROKER_TABLES });
+  return new Settings({ ...input, tables: BROKER_TABLES, check: checkBroker });
+}
+
+function checkBroker(settings: Settings): void {
   checkIdentity(settings);
   checkReplication(settings);
   checkDLedger(settings);
@@ -50,7 +53,6 @@ export function readBrokerSettings(input: Omit<SettingsInput, 'tables'>): Settin
   checkAddresses(settings, 'controllerAddr');
   checkAddresses(settings, 'haMasterAddress');
   checkAddresses(settings, 'namesrvAddr');
-  return settings;
 }
 
 /** Reads and checks the settings of a name server. @throws GantryError as the constructor of `Settings` does. */

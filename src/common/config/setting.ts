@@ -27,8 +27,13 @@ export interface Row {
   readonly unit?: string;
   readonly min?: number;
   readonly max?: number;
-  /** Whether the setting may be changed while the server runs. */
+  /**
+   * Whether a change by a request counts at once. The code must then read the setting at each use, or subscribe with
+   * `Settings.onChange`. Other changes are saved for the next start.
+   */
   readonly live?: boolean;
+  /** Marks a setting that stored files depend on. A request can't change it. */
+  readonly fixed?: true;
   /** Whether the option `-m` prints the setting. That option lists only the most important ones. */
   readonly important?: boolean;
   /** Whether the value holds a password. Such a value is never listed. */

@@ -163,31 +163,6 @@ test('address lists', () => {
   }
 });
 
-test('a change while running is checked before anything happens', () => {
-  const settings = read('defaultTopicQueueNums=4');
-  const code = (key: string, value: string): [string, number | undefined] => {
-    try {
-      settings.change(key, value, 'a command');
-    } catch (error) {
-      assert.ok(error instanceof GantryError);
-      return [error.message, error.responseCode];
-    }
-    assert.fail('accepted');
-  };
-  assert.equal(settings.change('defaultTopicQueueNums', '16', 'a command'), 16);
-  assert.equal(settings.value('defaultTopicQueueNums'), 16);
-  assert.deepEqual(code('defaultTopicQueueNum', '8'), [
-    'defaultTopicQueueNum is not a setting; did you mean defaultTopicQueueNums?',
-    1,
-  ]);
-  assert.deepEqual(code('defaultTopicQueueNums', 'many')[1], 1);
-  assert.deepEqual(code('storePathRootDir', '/elsewhere'), [
-    'storePathRootDir cannot be changed while the broker runs: change it in the configuration file and restart',
-    16,
-  ]);
-  assert.equal(settings.value('defaultTopicQueueNums'), 16);
-});
-
 test('a name server file has its own defaults and guards', () => {
   const settings = readNamesrvSettings({ file: { path: 'namesrv.conf', text: 'controllerType=jRaft' } });
   assert.equal(settings.value('listenPort'), 9876);

@@ -2,6 +2,7 @@
 // the file. All values are checked here, before anything is opened.
 
 import { GantryError, nearestName } from '../index.ts';
+import { type Change, type ChangePlan, dangerOf, NAMES_A_PATH, remarkOn } from './change.ts';
 import { FileNotes, OUTDATED } from './file-notes.ts';
 import { isJsonSettings, parseJsonSettings } from './json-settings.ts';
 import { type PropertyEntry, parseProperties } from './properties.ts';
@@ -31,6 +32,8 @@ export interface SettingsInput {
   readonly overrides?: readonly Override[];
   /** Whether unknown keys are refused. Otherwise they cause a warning. */
   readonly strict?: boolean;
+  /** Makes the checks that need more than one setting, at the start and for each change. It throws to refuse. */
+  readonly check?: (settings: Settings) => void;
 }
 
 interface Given {
@@ -39,9 +42,6 @@ interface Given {
   readonly from: string;
 }
 
-/** Matches the keys of all settings whose value is a file or a folder. */
-const NAMES_A_PATH = /Path|Dir$/;
-
 /** The checked settings of one server. */
 export class Settings {
   /** Warnings for the operator, one line each. */
@@ -49,7 +49,14 @@ export class Settings {
   readonly file: SettingsFile | undefined;
   readonly #known: Map<string, Setting>;
   readonly #tables: readonly SettingTable[];
+  readonly #check: SettingsInput['check'];
+  readonly #overrides: readonly Override[];
+  /** The values that are in force. */
   readonly #given = new Map<string, Given>();
+  /** The values that requests have saved for the next start. */
+  readonly #saved = new Map<string, Given>();
+  readonly #followers: object[] = [];
+  readonly #listeners: Array<{ keys: readonly string[]; listener: () => void }> = [];
 
   /**
    * Reads and checks all settings.
@@ -60,9 +67,12 @@ export class Settings {
     this.#tables = input.tables;
     this.#known = knownSettings(input.tables);
     this.file = input.file;
+    this.#check = input.check;
+    this.#overrides = input.overrides ?? [];
     if (input.file !== undefined) this.#readFile(input.file, input.strict ?? false);
-    for (const { key, value, from } of input.overrides ?? []) this.#set(key, value, from);
+    for (const { key, value, from } of this.#overrides) this.#set(key, value, from);
     this.#guard();
+    this.#check?.(this);
   }
 
   /** Returns the given value, or else the default. */
@@ -131,12 +141,71 @@ export class Settings {
     return result;
   }
 
+  /** Makes `config` follow the changes that count at once: each is written to its field of the same name. */
+  follow<T extends object>(config: T): T {
+    this.#followers.push(config);
+    return config;
+  }
+
   /**
-   * Validates and applies a change at runtime. The caller saves it (`editProperties`).
-   * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed,
-   * CONFIG_UNSUPPORTED (response code 16, NO_PERMISSION) for a setting that only a start reads or that is not honoured.
+   * Calls `listener` once after each request that has changed one of the keys. It is for parts that derive something
+   * from a setting. All others read their config object at each use.
    */
-  change(key: string, text: string, from: string): SettingValue {
+  onChange(keys: readonly string[], listener: () => void): void {
+    this.#listeners.push({ keys, listener });
+  }
+
+  /** Returns the values that requests have saved for the next start, by their keys. */
+  saved(): Record<string, SettingValue> {
+    return Object.fromEntries(Array.from(this.#saved, ([key, { value }]) => [key, value]));
+  }
+
+  /**
+   * Checks the changes of a request, and changes nothing. Both the running server and its next start must pass the
+   * checks of a start. `isLive` may name further changes that count at once.
+   * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed,
+   * CONFIG_UNSUPPORTED (response code 16, NO_PERMISSION) for a change that is dangerous.
+   */
+  plan(
+    entries: Iterable<{ readonly key: string; readonly value: string }>,
+    from: string,
+    isLive: (key: string, value: SettingValue) => boolean = () => false,
+  ): ChangePlan {
+    const texts = new Map(Array.from(entries, ({ key, value }) => [key, value]));
+    const changes = [...texts].flatMap(([key, text]) => this.#planOne(key, text, from, isLive) ?? []);
+    const changed = (list: readonly Change[]): Array<[string, Given]> => list.map((change) => [change.key, change]);
+    this.#tryWith(changed(changes.filter(({ effect }) => effect === 'now')));
+    const { warnings } = this.#tryWith([...this.#saved, ...changed(changes)]);
+    const overridden = this.#overrides
+      .filter(({ key }) => changes.some((change) => change.key === key))
+      .map(({ key, from }) => `${key} (${from})`);
+    const fresh = warnings.filter((warning) => !this.warnings.includes(warning));
+    return { changes, remark: remarkOn(changes, overridden, fresh) };
+  }
+
+  /** Carries out changes from `plan`. The caller writes them into the file (`editProperties`). */
+  apply(changes: readonly Change[]): void {
+    const inForce = new Set<string>();
+    for (const change of changes) {
+      const { key, value, effect } = change;
+      if (effect === 'nextStart') {
+        this.#saved.set(key, change);
+        continue;
+      }
+      this.#saved.delete(key);
+      this.#given.set(key, change);
+      inForce.add(key);
+      for (const config of this.#followers) if (Object.hasOwn(config, key)) Object.assign(config, { [key]: value });
+    }
+    for (const { keys, listener } of this.#listeners) if (keys.some((key) => inForce.has(key))) listener();
+  }
+
+  #planOne(
+    key: string,
+    text: string,
+    from: string,
+    isLive: (key: string, value: SettingValue) => boolean,
+  ): Change | undefined {
     const setting = this.#known.get(key);
     if (setting === undefined) {
       throw new GantryError('CONFIG_VALUE', `${key} is not a setting${this.#hint(key)}`, { responseCode: 1 });
@@ -147,15 +216,42 @@ export class Settings {
         responseCode: 1,
       });
     }
-    if (setting.live !== true) {
-      const why =
-        setting.state === 'honoured' ? 'change it in the configuration file and restart' : 'it has no effect in Gantry';
-      throw new GantryError('CONFIG_UNSUPPORTED', `${key} cannot be changed while the broker runs: ${why}`, {
-        responseCode: 16,
-      });
+    // The answer must not tell whether a secret was guessed.
+    const isSame = value === this.#running(key) && setting.secret !== true;
+    const danger = setting.live === true ? undefined : dangerOf(setting, this.#tables);
+    if (danger !== undefined && isSame) return undefined;
+    if (danger !== undefined) {
+      const message = `${key} cannot be changed by a request, because ${danger}: change it in the configuration file and restart`;
+      throw new GantryError('CONFIG_UNSUPPORTED', message, { responseCode: 16 });
     }
-    this.#given.set(key, { value, from });
-    return value;
+    if (setting.state !== 'honoured') return { key, text, value, from, effect: 'none' };
+    return {
+      key,
+      text,
+      value,
+      from,
+      effect: setting.live === true || isSame || isLive(key, value) ? 'now' : 'nextStart',
+    };
+  }
+
+  /** A config object knows best, because a start or a change of role may have put a value of its own there. */
+  #running(key: string): unknown {
+    const config = this.#followers.find((follower) => Object.hasOwn(follower, key));
+    return config === undefined ? this.value(key) : Reflect.get(config, key);
+  }
+
+  /** Returns a checked copy that has these values too. */
+  #tryWith(values: ReadonlyArray<readonly [string, Given]>): Settings {
+    const copy = new Settings({ tables: this.#tables });
+    for (const [key, given] of [...this.#given, ...values]) copy.#given.set(key, given);
+    try {
+      copy.#guard();
+      this.#check?.(copy);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      throw new GantryError(error.code, error.message, { responseCode: error.code === 'CONFIG_VALUE' ? 1 : 16 });
+    }
+    return copy;
   }
 
   #readFile(file: SettingsFile, strict: boolean): void {

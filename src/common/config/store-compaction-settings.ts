@@ -11,6 +11,7 @@ export const COMPACTION = {
     default: 104_857_600,
     unit: 'bytes',
     min: 1,
+    fixed: true,
     text: 'Size of one file of a compacted topic, rounded to a multiple of compactionCqMappedFileSize. Choose it before the first start: existing files fit only the size that they were made with.',
   },
   compactionCqMappedFileSize: {
@@ -18,6 +19,7 @@ export const COMPACTION = {
     default: 10_485_760,
     unit: 'bytes',
     min: 92,
+    fixed: true,
     text: 'Size of one queue file of a compacted topic, rounded down to a multiple of 46. Choose it before the first start: existing files fit only the size that they were made with.',
   },
   compactionScheduleInternal: {

@@ -58,6 +58,7 @@ export const FILES = {
     default: 1_073_741_824,
     unit: 'bytes',
     min: 1024,
+    fixed: true,
     text: 'Size of one CommitLog file. Choose it before the first start: an existing store opens only with the size that it was made with.',
   },
   mappedFileSizeConsumeQueue: {
@@ -65,6 +66,7 @@ export const FILES = {
     default: 6_000_000,
     unit: 'bytes',
     min: 20,
+    fixed: true,
     text: 'Size of one file of a consume queue, rounded up to a multiple of 20. Choose it before the first start: an existing store opens only with the size that it was made with.',
   },
 
@@ -85,8 +87,9 @@ export const FILES = {
     type: 'int',
     default: 500,
     unit: 'ms',
-    min: 1,
+    min: 0,
     important: true,
+    live: true,
     text: 'With ASYNC_FLUSH: time between two flushes of new messages to disk. A power cut can lose about as much.',
   },
   flushCommitLogLeastPages: {
@@ -94,6 +97,7 @@ export const FILES = {
     default: 4,
     unit: 'pages of 4 KiB',
     min: 0,
+    live: true,
     text: 'With ASYNC_FLUSH: flush only if at least this much is new. After flushCommitLogThoroughInterval less is flushed too.',
   },
   flushCommitLogThoroughInterval: {
@@ -101,13 +105,15 @@ export const FILES = {
     default: 10_000,
     unit: 'ms',
     min: 0,
+    live: true,
     text: 'With ASYNC_FLUSH: longest time that a message waits to be flushed to disk, however little is new.',
   },
   flushIntervalConsumeQueue: {
     type: 'int',
     default: 1000,
     unit: 'ms',
-    min: 1,
+    min: 0,
+    live: true,
     text: 'Time between two flushes of the consume queues. No message is lost with a queue: the next start builds it again from the CommitLog.',
   },
   flushConsumeQueueLeastPages: {
@@ -115,6 +121,7 @@ export const FILES = {
     default: 2,
     unit: 'pages of 4 KiB',
     min: 0,
+    live: true,
     text: 'Flush a consume queue only if at least this much of it is new. 0 flushes every change. After flushConsumeQueueThoroughInterval less is flushed too.',
   },
   flushConsumeQueueThoroughInterval: {
@@ -122,6 +129,7 @@ export const FILES = {
     default: 60_000,
     unit: 'ms',
     min: 0,
+    live: true,
     text: 'Longest time that a change of a consume queue waits to be flushed to disk, however little is new.',
   },
   syncFlushTimeout: {
@@ -130,18 +138,21 @@ export const FILES = {
     rocketmq: 5000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'With SYNC_FLUSH: how long a send waits for the disk before the producer is told FLUSH_DISK_TIMEOUT. Keep it below the send timeout of your producers, which is usually 3 seconds.',
   },
   flushCommitLogTimed: {
     type: 'bool',
     default: true,
     important: true,
+    live: true,
     text: 'With ASYNC_FLUSH: flush only every flushIntervalCommitLog. With false, wakeFlushWhenPutMessage decides whether a new message starts a flush earlier.',
   },
   wakeFlushWhenPutMessage: {
     type: 'bool',
     default: false,
     important: true,
+    live: true,
     text: 'With ASYNC_FLUSH: let a new message start a flush at once. It applies only if flushCommitLogTimed is off.',
   },
   enableRunningFlagsInFlush: {
@@ -188,14 +199,16 @@ export const FILES = {
   fastFailIfNoBufferInStorePool: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'If the memory of transientStorePoolEnable is full, refuse a send for good. With false the producer is told to try again.',
   },
   commitIntervalCommitLog: {
     type: 'int',
     default: 200,
     unit: 'ms',
-    min: 1,
+    min: 0,
     important: true,
+    live: true,
     text: 'With transientStorePoolEnable: time between two writes from memory to the files.',
   },
   commitCommitLogLeastPages: {
@@ -203,6 +216,7 @@ export const FILES = {
     default: 4,
     unit: 'pages of 4 KiB',
     min: 0,
+    live: true,
     text: 'With transientStorePoolEnable: write only if at least this much is new. After commitCommitLogThoroughInterval less is written too.',
   },
   commitCommitLogThoroughInterval: {
@@ -210,12 +224,14 @@ export const FILES = {
     default: 200,
     unit: 'ms',
     min: 0,
+    live: true,
     text: 'With transientStorePoolEnable: longest time that a message stays only in memory, however little is new.',
   },
   wakeCommitWhenPutMessage: {
     type: 'bool',
     default: true,
     important: true,
+    live: true,
     text: 'With transientStorePoolEnable: let a new message start a write at once. With false it waits for commitIntervalCommitLog.',
   },
   warmMapedFileEnable: {

@@ -14,6 +14,7 @@ export const QUEUES = {
     default: 50_331_648,
     unit: 'bytes',
     min: 24,
+    fixed: true,
     text: 'Size of one file in consumequeue_ext (see enableConsumeQueueExt). Choose it before the first start: existing files fit only the size that they were made with.',
   },
   bitMapLengthConsumeQueueExt: {
@@ -28,6 +29,7 @@ export const QUEUES = {
     default: 13_800_000,
     unit: 'bytes',
     min: 46,
+    fixed: true,
     text: 'Size of one queue file of a topic with queue.type=BatchCQ. It must be a multiple of 46. Choose it before the first start: existing files fit only the size that they were made with.',
     guard: must(
       (value) => Number(value) % 46 === 0,
@@ -56,18 +58,21 @@ export const QUEUES = {
     default: 20_000,
     unit: 'queues',
     min: 0,
+    live: true,
     text: 'Largest number of light queues. It applies only if enableLmqQuota is on.',
   },
   enableLmqQuota: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'Refuse a send that would create more light queues than maxLmqConsumeQueueNum.',
   },
   travelCqFileNumWhenGetMessage: {
     type: 'int',
     default: 1,
     unit: 'files',
-    min: 1,
+    min: 0,
+    live: true,
     text: 'How many files of a consume queue one pull may search for messages that its filter wants. The limit maxFilterMessageSize applies too.',
   },
   maxConsumeQueueScan: {

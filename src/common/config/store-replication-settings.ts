@@ -27,6 +27,7 @@ export const REPLICATION = {
     default: 5000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'Time between heartbeats on an idle replication connection. Keep it well below haHousekeepingInterval.',
   },
   haHousekeepingInterval: {
@@ -34,6 +35,7 @@ export const REPLICATION = {
     default: 20_000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'How long a replication connection may be silent before it is closed.',
   },
   haTransferBatchSize: {
@@ -41,12 +43,14 @@ export const REPLICATION = {
     default: 32_768,
     unit: 'bytes',
     min: 1,
+    live: true,
     text: 'Largest piece of data that a master sends to a replica at once.',
   },
   haMaxGapNotInSync: {
     type: 'int',
     default: 268_435_456,
     unit: 'bytes',
+    live: true,
     text: 'How far behind its master a replica may be and still count as up to date.',
   },
   gantryElectionWaitMillis: {
@@ -68,12 +72,14 @@ export const REPLICATION = {
     default: 15_000,
     unit: 'ms',
     min: 1,
+    live: true,
     text: 'How long a replica may be behind its master before it no longer counts as up to date.',
   },
   haFlowControlEnable: {
     type: 'bool',
     default: false,
     important: true,
+    live: true,
     text: 'Whether the speed of replication is limited to maxHaTransferByteInSecond.',
   },
   maxHaTransferByteInSecond: {
@@ -81,12 +87,14 @@ export const REPLICATION = {
     default: 104_857_600,
     unit: 'bytes',
     min: 1,
+    live: true,
     text: 'Most data per second that a master sends to each replica if haFlowControlEnable is on.',
   },
   slaveTimeout: {
     type: 'int',
     default: 3000,
     unit: 'ms',
+    live: true,
     text: 'How long a send waits until replicas have the message.',
   },
   totalReplicas: {
@@ -95,6 +103,7 @@ export const REPLICATION = {
     unit: 'replicas',
     important: true,
     config: 'broker',
+    live: true,
     text: 'Number of brokers that keep a copy of each message, the master included.',
   },
   inSyncReplicas: {
@@ -102,6 +111,7 @@ export const REPLICATION = {
     default: 1,
     unit: 'replicas',
     important: true,
+    live: true,
     text: 'With brokerRole SYNC_MASTER: number of brokers that must have a message before the producer gets its answer, the master included.',
   },
   minInSyncReplicas: {
@@ -109,24 +119,28 @@ export const REPLICATION = {
     default: 1,
     unit: 'replicas',
     important: true,
+    live: true,
     text: 'Smallest number of up-to-date brokers with which sends are accepted, the master included.',
   },
   allAckInSyncStateSet: {
     type: 'bool',
     default: false,
     important: true,
+    live: true,
     text: 'With a controller: whether all up-to-date replicas must have a message before the producer gets its answer.',
   },
   enableAutoInSyncReplicas: {
     type: 'bool',
     default: false,
     important: true,
+    live: true,
     text: 'With enableSlaveActingMaster: whether inSyncReplicas is lowered automatically if replicas are away.',
   },
   offsetCheckInSlave: {
     type: 'bool',
     default: false,
     config: 'broker',
+    live: true,
     text: 'Whether a slave moves a consumer whose offset lies outside its queue. With false it sends the consumer to the master.',
   },
   syncMasterFlushOffsetWhenStartup: {
@@ -138,11 +152,13 @@ export const REPLICATION = {
   syncFromLastFile: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'With a controller: whether an empty replica copies only from the last CommitLog file on. Without a controller it always does.',
   },
   asyncLearner: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'With a controller: whether this replica only copies messages and never counts as up to date.',
   },
   maxSlaveResendLength: {
@@ -171,6 +187,7 @@ export const REPLICATION = {
   enableDLegerCommitLog: {
     type: 'bool',
     default: false,
+    fixed: true,
     text: 'Form a group of brokers that elect their master. A send succeeds once a majority has it.',
   },
   dLegerGroup: { type: 'text', default: null, text: 'Name of the DLedger group, usually the brokerName.' },
@@ -179,7 +196,12 @@ export const REPLICATION = {
     default: null,
     text: 'All members of the DLedger group, as in n0-host:40911;n1-host:40911;n2-host:40911.',
   },
-  dLegerSelfId: { type: 'text', default: null, text: 'Name of this broker in dLegerPeers: a letter and a number.' },
+  dLegerSelfId: {
+    type: 'text',
+    default: null,
+    fixed: true,
+    text: 'Name of this broker in dLegerPeers: a letter and a number.',
+  },
   preferredLeaderId: {
     type: 'text',
     default: null,

@@ -144,7 +144,7 @@ export const RECOVERY_AND_RETENTION = {
     type: 'int',
     default: 120_000,
     unit: 'ms',
-    min: 1,
+    min: 0,
     live: true,
     text: 'If a file could not be deleted, time until the next attempt.',
   },
@@ -152,7 +152,8 @@ export const RECOVERY_AND_RETENTION = {
     type: 'int',
     default: 1,
     unit: 'brokers',
-    min: 1,
+    min: 0,
+    live: true,
     text: 'Number of brokers that keep their stores on this disk. With more than one, diskMaxUsedSpaceRatio applies to an equal share of the disk for each broker.',
   },
   logicalDiskSpaceCleanForciblyThreshold: {

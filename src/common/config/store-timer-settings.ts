@@ -13,6 +13,7 @@ export const DELAY_AND_TIMER = {
     type: 'bool',
     default: true,
     config: 'broker',
+    live: true,
     text: 'Count the delayed messages that are delivered.',
   },
   enableScheduleAsyncDeliver: {
@@ -60,6 +61,7 @@ export const DELAY_AND_TIMER = {
     unit: 'ms',
     min: 1,
     config: 'broker',
+    fixed: true,
     text: 'How exactly timer messages are delivered: 100, 200, 500 or 1000. Other values are rounded down to one of these. Change it only while no timer messages are waiting.',
   },
   timerRollWindowSlot: {
@@ -75,6 +77,7 @@ export const DELAY_AND_TIMER = {
     unit: 'bytes',
     min: 68,
     config: 'broker',
+    fixed: true,
     text: 'Size of one file of the timer log. Choose it before the first start: existing files fit only the size that they were made with.',
   },
   timerFlushIntervalMs: {
@@ -83,6 +86,7 @@ export const DELAY_AND_TIMER = {
     unit: 'ms',
     min: 1,
     config: 'broker',
+    live: true,
     text: "Time between two saves of the timer's state. After a crash the rest is built again from the CommitLog.",
   },
   timerWheelSnapshotFlush: {
@@ -95,8 +99,9 @@ export const DELAY_AND_TIMER = {
     type: 'int',
     default: 10_000,
     unit: 'ms',
-    min: 1,
+    min: 0,
     config: 'broker',
+    live: true,
     text: 'Time between two new files of timerWheelSnapshotFlush.',
   },
   timerCongestNumEachSlot: {
@@ -104,6 +109,7 @@ export const DELAY_AND_TIMER = {
     default: 2_147_483_647,
     unit: 'messages',
     config: 'broker',
+    live: true,
     text: 'How many timer messages may be due in the same timer step (timerPrecisionMs). Beyond it, more and more of them are refused.',
   },
   timerStopEnqueue: {
@@ -124,6 +130,7 @@ export const DELAY_AND_TIMER = {
     type: 'bool',
     default: false,
     config: 'broker',
+    live: true,
     text: 'Leave out a timer message whose delivery fails for an unknown reason, and log it. With false the timer tries it again until it succeeds.',
   },
   timerEnableRetryUntilSuccess: {
@@ -142,6 +149,7 @@ export const DELAY_AND_TIMER = {
     type: 'bool',
     default: true,
     config: 'broker',
+    live: true,
     text: 'Once a day, count again how many timer messages of each topic are waiting.',
   },
   timerCheckMetricsWhen: {
@@ -149,6 +157,7 @@ export const DELAY_AND_TIMER = {
     default: '05',
     unit: 'hour of day',
     config: 'broker',
+    live: true,
     text: 'Hour of the day, in local time, for the count of timerEnableCheckMetrics. Separate several hours with a semicolon.',
   },
   timerMetricSmallThreshold: {
@@ -156,14 +165,16 @@ export const DELAY_AND_TIMER = {
     default: 1_000_000,
     unit: 'messages',
     config: 'broker',
+    live: true,
     text: 'The count of timerEnableCheckMetrics covers topics with fewer waiting timer messages than this.',
   },
   timerProgressLogIntervalMs: {
     type: 'int',
     default: 10_000,
     unit: 'ms',
-    min: 1,
+    min: 0,
     config: 'broker',
+    live: true,
     text: 'Time between two log lines about the progress of the timer. They appear only with --log-level debug.',
   },
   timerInterceptDelayLevel: {
@@ -183,6 +194,7 @@ export const DELAY_AND_TIMER = {
     type: 'bool',
     default: false,
     config: 'broker',
+    live: true,
     text: 'Put the topic in front of the message id when a timer message is cancelled. Turn it on if messages of different topics can have the same id.',
   },
   timerGetMessageThreadNum: {

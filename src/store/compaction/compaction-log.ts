@@ -54,7 +54,7 @@ export interface CompactionHost {
   readonly reads: ReadLane;
   readonly source: CompactionSource;
   readonly positions: CompactionPositions;
-  readonly inMemoryBytes: number;
+  readonly inMemoryBytes: () => number;
 }
 
 /** The repairs that a log asks of the CompactionStore. */

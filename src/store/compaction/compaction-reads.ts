@@ -18,7 +18,7 @@ export interface CompactionReadsOptions {
   readonly list: PairList;
   readonly cache: ReadCache;
   readonly config: MessageStoreConfig;
-  readonly inMemoryBytes: number;
+  readonly inMemoryBytes: () => number;
   /** This is called for each damaged record. */
   readonly onDamage: (pair: FilePair, position: number, reason: string) => void;
 }
@@ -94,7 +94,8 @@ export class CompactionReads implements RecordsElsewhere {
 
   /** Collects records from one pair of files, as RocketMQ's pulls never read more than one queue file. */
   #scan(pair: FilePair, first: number, request: GetRequest, result: GetResult, ready: Ready): boolean {
-    const { config, inMemoryBytes, list, onDamage } = this.#options;
+    const { config, list, onDamage } = this.#options;
+    const inMemoryBytes = this.#options.inMemoryBytes();
     const { maxMessages, maxBytes } = request;
     const maxCount = Math.min(maxMessages, result.positions.length);
     const end = list.endPosition;

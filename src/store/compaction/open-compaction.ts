@@ -37,7 +37,7 @@ export function openCompaction(
     cache: logCache,
     source: sourceOf(log, kinds, reader, deleted),
     positions: new CompactionPositions(fs, `${root}/${COMPACTION_FOLDER}`),
-    inMemoryBytes: (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
+    inMemoryBytes: () => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100,
     isCompacted: isCompactionTopic,
     queues: () => kinds.queues.all(),
     processors: availableParallelism(),

@@ -6,7 +6,15 @@
 // to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
 // are synced. An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
 
-import { assert, type Clock, type GantryError, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
+import {
+  assert,
+  type Clock,
+  everyLive,
+  type GantryError,
+  guarded,
+  type Logger,
+  SeldomWarning,
+} from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -107,7 +115,11 @@ export class DerivedFlush {
   start(): void {
     const { clock, config } = this.#deps;
     this.#timers = [
-      clock.every(config.flushIntervalConsumeQueue, () => this.#look()),
+      everyLive(
+        clock,
+        () => config.flushIntervalConsumeQueue,
+        () => this.#look(),
+      ),
       clock.every(CHECKPOINT_MS, () => this.#writeCheckpoint()),
     ];
   }

@@ -8,7 +8,7 @@
 // and are then refused. Unlike RocketMQ, it does not take and lock all buffers at the start. Under SYNC_FLUSH every
 // turn is written, since its senders wait for the sync that follows.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, everyLive } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
@@ -29,11 +29,15 @@ export class PoolCommit {
   }
 
   start(): void {
-    this.#timer = this.#clock.every(this.#config.commitIntervalCommitLog, () => {
-      this.#commitIfDue();
-      // Written bytes are synced soon, not only after the flush's thorough interval.
-      this.#log.flush();
-    });
+    this.#timer = everyLive(
+      this.#clock,
+      () => this.#config.commitIntervalCommitLog,
+      () => {
+        this.#commitIfDue();
+        // Written bytes are synced soon, not only after the flush's thorough interval.
+        this.#log.flush();
+      },
+    );
   }
 
   stop(): void {

@@ -8,7 +8,7 @@
 // The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
 // flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replication/replication.ts).
 
-import { assert, type Clock, errorText, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
+import { assert, type Clock, errorText, everyLive, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
@@ -53,7 +53,6 @@ export class Turns {
   quietWaits = 0;
   readonly #deps: TurnsDependencies;
   /** At this many unsynced bytes, an append starts an asynchronous flush. */
-  readonly #flushAtBytes: number;
   readonly #syncFlush: boolean;
   readonly #log: CommitLog;
   readonly #group: GroupCommit | undefined;
@@ -72,9 +71,6 @@ export class Turns {
 
   constructor(deps: TurnsDependencies) {
     this.#deps = deps;
-    const { flushCommitLogTimed, wakeFlushWhenPutMessage, flushCommitLogLeastPages } = deps.config;
-    const wakes = wakeFlushWhenPutMessage && !flushCommitLogTimed;
-    this.#flushAtBytes = wakes ? Math.min(FLUSH_AT_BYTES, flushCommitLogLeastPages * PAGE_BYTES) : FLUSH_AT_BYTES;
     this.#log = deps.log;
     this.#syncFlush = deps.config.flushDiskType === 'SYNC_FLUSH';
     this.#group = this.#syncFlush ? new GroupCommit(deps.clock, deps.log, deps.acks) : undefined;
@@ -88,11 +84,21 @@ export class Turns {
     this.#committedTimestamp = deps.dispatcher.lastStoreTimestamp;
   }
 
+  get #flushAtBytes(): number {
+    const { flushCommitLogTimed, wakeFlushWhenPutMessage, flushCommitLogLeastPages } = this.#deps.config;
+    const wakes = wakeFlushWhenPutMessage && !flushCommitLogTimed;
+    return wakes ? Math.min(FLUSH_AT_BYTES, flushCommitLogLeastPages * PAGE_BYTES) : FLUSH_AT_BYTES;
+  }
+
   start(): void {
     this.#lastThoroughFlush = this.#deps.clock.monotonic();
     this.#timer = this.#syncFlush
       ? this.#deps.clock.every(ACK_SWEEP_MS, () => this.#deps.acks.expire())
-      : this.#deps.clock.every(this.#deps.config.flushIntervalCommitLog, () => this.#flushByTime());
+      : everyLive(
+          this.#deps.clock,
+          () => this.#deps.config.flushIntervalCommitLog,
+          () => this.#flushByTime(),
+        );
   }
 
   stop(): void {

@@ -23,7 +23,7 @@ export class BatchReader {
   readonly #log: CommitLog;
   readonly #queues: BatchQueueStore;
   readonly #config: MessageStoreConfig;
-  readonly #inMemoryBytes: number;
+  readonly #inMemoryBytes: () => number;
   readonly #unit = new BatchUnit();
   readonly #recordLook: RecordLook;
   readonly #tellUnit: TellUnit;
@@ -32,7 +32,7 @@ export class BatchReader {
     log: CommitLog,
     queues: BatchQueueStore,
     config: MessageStoreConfig,
-    inMemoryBytes: number,
+    inMemoryBytes: () => number,
     recordLook: RecordLook,
     tellUnit: TellUnit,
   ) {
@@ -55,6 +55,7 @@ export class BatchReader {
     let end = queue.endUnit;
     const maxScannedBytes = Math.max(this.#config.maxFilterMessageSize, maxMessages * BATCH_UNIT_BYTES);
     const { committed: logEnd, minimum: logMinimum } = this.#log;
+    const inMemoryBytes = this.#inMemoryBytes();
     const largest = this.#config.maxMessageSize + MAX_SLACK;
     let status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
     let next = offset;
@@ -91,7 +92,7 @@ export class BatchReader {
         continue;
       }
       if (begun && (base - offset) * BATCH_UNIT_BYTES >= maxScannedBytes) break;
-      const inMemory = logEnd - physicalOffset <= this.#inMemoryBytes;
+      const inMemory = logEnd - physicalOffset <= inMemoryBytes;
       if (isFull(this.#config, result, size, count, maxMessages, maxBytes, inMemory)) break;
       let passes = filter.all || filter.codes.has(unit.tag);
       if (passes && !isDamaged && filter.record !== undefined && physicalOffset >= skipBelow) {
@@ -130,7 +131,7 @@ export class BatchReader {
     }
     // Nothing from the offset on can be read.
     else if (index >= end) next = queue.maxOffset;
-    result.suggestPullingFromSlave = logEnd - newest > this.#inMemoryBytes;
+    result.suggestPullingFromSlave = logEnd - newest > this.#inMemoryBytes();
     return answer(result, status, next);
   }
 

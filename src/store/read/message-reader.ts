@@ -94,7 +94,7 @@ export class MessageReader {
     this.#config = config;
     this.#memoryBytes = memoryBytes;
     const notes = new DamageNotes(logger);
-    const inMemoryBytes = (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
+    const inMemoryBytes = (): number => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
     const recordLook = new RecordLook(log);
     this.#notes = notes;
     this.#scan = new QueueScan({ logger, log, kinds, config, recordLook, notes, inMemoryBytes });

@@ -45,7 +45,7 @@ export interface QueueScanOptions {
   recordLook: RecordLook;
   notes: DamageNotes;
   /** The distance from the log's end within which a record counts as "in memory". */
-  inMemoryBytes: number;
+  inMemoryBytes: () => number;
 }
 
 export class QueueScan {
@@ -56,7 +56,7 @@ export class QueueScan {
   readonly #config: MessageStoreConfig;
   readonly #recordLook: RecordLook;
   readonly #notes: DamageNotes;
-  readonly #inMemoryBytes: number;
+  readonly #inMemoryBytes: () => number;
   readonly #units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #unitView = viewOf(this.#units);
 
@@ -110,7 +110,7 @@ export class QueueScan {
     assert(end <= this.#log.committed, 'a pull returns a record that is not written (I1)', this.#logger);
     const isInOrder = offset + result.count <= this.#next && this.#next <= queue.maxOffset;
     assert(isInOrder, 'a pull ends before its messages or behind its queue (I2)', this.#logger);
-    result.suggestPullingFromSlave = this.#log.committed - this.#newest > this.#inMemoryBytes;
+    result.suggestPullingFromSlave = this.#log.committed - this.#newest > this.#inMemoryBytes();
     return answer(result, this.#status, this.#next);
   }
 
@@ -143,6 +143,7 @@ export class QueueScan {
   #look(queue: ConsumeQueue, request: GetRequest, result: GetResult, count: number, ready: Ready): Step {
     const { offset, maxMessages, maxBytes, filter } = request;
     const { committed: logEnd, minimum: logMinimum } = this.#log;
+    const inMemoryBytes = this.#inMemoryBytes();
     const config = this.#config;
     const view = this.#unitView;
     const maxCount = Math.min(maxMessages, result.positions.length);
@@ -151,7 +152,7 @@ export class QueueScan {
     for (let at = 0; at < count * CQ_UNIT_BYTES; at += CQ_UNIT_BYTES) {
       const position = unitOffset(view, at);
       const size = unitSize(view, at);
-      const inMemory = logEnd - position <= this.#inMemoryBytes;
+      const inMemory = logEnd - position <= inMemoryBytes;
       if (isFull(config, result, size, 1, maxCount, maxBytes, inMemory)) return Step.END;
       const isFirst = this.#next === offset;
       const mayWait = isFirst ? ready : NOBODY_WAITS;

@@ -27,10 +27,10 @@ export class RecordCopy {
   readonly #log: CommitLog;
   readonly #notes: DamageNotes;
   /** The distance from the log's end within which a record counts as "in memory". */
-  readonly #inMemoryBytes: number;
+  readonly #inMemoryBytes: () => number;
   readonly #record = new RecordView();
 
-  constructor(log: CommitLog, notes: DamageNotes, inMemoryBytes: number) {
+  constructor(log: CommitLog, notes: DamageNotes, inMemoryBytes: () => number) {
     this.#log = log;
     this.#notes = notes;
     this.#inMemoryBytes = inMemoryBytes;
@@ -154,7 +154,7 @@ export class RecordCopy {
    * Records from here on skip the CRC check: this process wrote them recently, so they come from the page cache.
    */
   get #hotFrom(): number {
-    return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes);
+    return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes());
   }
 
   /** Returns whether the bytes are the record that the unit points to. Unlike this, RocketMQ sends them unchecked. */

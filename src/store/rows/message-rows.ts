@@ -1,7 +1,7 @@
 // Keeps index, timed messages and open transactions in `rocksdbstore/` (`MessageStore.rows`). All rows derive from the
 // log.
 
-import { errorText, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, everyLive, SeldomWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../rocksdb/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
@@ -66,7 +66,7 @@ export class MessageRows {
       for (const follower of this.#followers) this.#run(follower, () => follower.catchUp());
       this.#run(this.index, () => this.index.clean());
     };
-    this.#beat = this.#deps.clock.every(this.#deps.config.flushIntervalCommitLog, beat);
+    this.#beat = everyLive(this.#deps.clock, () => this.#deps.config.flushIntervalCommitLog, beat);
     beat();
   }
 

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { CommandFailure } from '../exit.ts';
 import type { ExplainOptions } from '../explain.ts';
+import { safeText } from '../output/index.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
 import { clientCommand, command } from './frame.ts';
 
@@ -14,7 +15,7 @@ export function addConfig(program: Command): void {
     'set <key> <value>',
     'Change a setting of running masters, or of the broker at -b host:port.',
     {
-      notes: 'The broker changes that one line of its file. It refuses a setting that needs a restart.',
+      notes: 'The broker changes that one line of its file. It says so if the change counts only from the next start.',
       examples: ['gantry config set fileReservedTime 168'],
     },
   ).action(onCluster(set));
@@ -68,7 +69,8 @@ async function set(cluster: Cluster, key: string, value: string): Promise<void> 
   if (!/^[\w.]+$/.test(key)) throw new CommandFailure(`${key} is not a setting`);
   const { escapeValue } = await import('../../common/config/index.ts');
   const body = `${key}=${escapeValue(value)}\n`;
-  await changeEach(cluster, await cluster.addresses(), `${key} is changed`, (address) =>
-    cluster.ask(address, 'UPDATE_BROKER_CONFIG', null, { body }),
-  );
+  await changeEach(cluster, await cluster.addresses(), `${key} is changed`, async (address) => {
+    const { remark } = await cluster.ask(address, 'UPDATE_BROKER_CONFIG', null, { body });
+    if (remark) process.stderr.write(`gantry: ${safeText(`${address}: ${remark}`)}\n`);
+  });
 }

@@ -1,0 +1,56 @@
+// Decides what becomes of a setting that a request changes while its server runs, and words the answer.
+
+import type { Setting, SettingTable, SettingValue } from './setting.ts';
+
+/** A change counts at once, from the next start, or never, because Gantry doesn't use the setting. */
+export type Effect = 'now' | 'nextStart' | 'none';
+
+export interface Change {
+  readonly key: string;
+  /** The value as the request spelt it, which goes into the file. */
+  readonly text: string;
+  readonly value: SettingValue;
+  /** Names the request in later messages. */
+  readonly from: string;
+  readonly effect: Effect;
+}
+
+/** The checked changes of one request. */
+export interface ChangePlan {
+  readonly changes: readonly Change[];
+  /** Tells the operator about all that doesn't simply count at once. */
+  readonly remark: string | undefined;
+}
+
+/** Matches the keys of all settings whose value is a file or a folder. */
+export const NAMES_A_PATH: RegExp = /Path|Dir$|Home$/;
+
+const PROTECTING_PARTS = ['TLS', 'access control', 'signatures', 'Dashboard'];
+
+/** Says why a setting may be changed only by somebody who can edit the file. Returns undefined for most settings. */
+export function dangerOf({ key, fixed, secret }: Setting, tables: readonly SettingTable[]): string | undefined {
+  const protects = tables.some(
+    ({ part, settings }) => PROTECTING_PARTS.includes(part) && settings.some((setting) => setting.key === key),
+  );
+  if (protects || secret) return 'it decides who gets access';
+  if (NAMES_A_PATH.test(key)) return 'it decides where files are read and written';
+  return fixed ? 'the files that are stored already depend on it' : undefined;
+}
+
+/** `overridden` lists the keys whose line in the file a start overrides, each with the source of the other value. */
+export function remarkOn(
+  changes: readonly Change[],
+  overridden: readonly string[],
+  warnings: readonly string[],
+): string | undefined {
+  const keysWith = (effect: Effect): string[] => changes.filter((each) => each.effect === effect).map(({ key }) => key);
+  const lists = {
+    'saved for the next start': keysWith('nextStart'),
+    'without effect in Gantry': keysWith('none'),
+    'overridden at a start with the same options': overridden,
+  };
+  const remarks = Object.entries(lists).flatMap(([what, keys]) =>
+    keys.length > 0 ? `${what}: ${keys.join(', ')}` : [],
+  );
+  return [...remarks, ...warnings].join('; ') || undefined;
+}
