@@ -31,10 +31,12 @@ import { type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { hostField } from '../message/index.ts';
 import {
   addressText,
+  clientOptionsOf,
   type LoopbackChannel,
   type LoopbackPeer,
   RemotingClient,
   RemotingServer,
+  serverOptionsOf,
 } from '../remoting/index.ts';
 import {
   checkTimerFiles,
@@ -195,13 +197,17 @@ export class Broker {
     const { settings } = options;
     const tls = tlsOf(settings, { ...deps, clock: peerClock });
     // The time of a request becomes the store time of its message.
-    const server = new RemotingServer({ clock: withWallTime(peerClock, clock), logger, tls });
-    const limits = { frameLimit: MAX_ANSWER_BYTES };
+    const server = new RemotingServer({
+      clock: withWallTime(peerClock, clock),
+      logger,
+      tls,
+      ...serverOptionsOf(settings),
+    });
     const client = new RemotingClient({
       clock: peerClock,
       logger,
       tls,
-      limits,
+      ...clientOptionsOf(settings, { frameLimit: MAX_ANSWER_BYTES }),
       credentials: innerCredentials(settings),
     });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];

@@ -19,11 +19,13 @@ import type { Envelope, Saved } from '../raft/index.ts';
 import {
   addressText,
   type Channel,
+  clientOptionsOf,
   RemotingClient,
   RemotingServer,
   type Request,
   RequestCode,
   ResponseCode,
+  serverOptionsOf,
   splitAddress,
   withBodyLimit,
 } from '../remoting/index.ts';
@@ -77,7 +79,12 @@ export class Controller {
     const plan = planGroup(options.settings);
     const folder = folderOf(options.storePath, plan);
     const { host, port } = splitAddress(plan.peers[plan.selfId]!);
-    const server = new RemotingServer({ clock, logger, tls: tlsOf(options.settings, options.deps) });
+    const server = new RemotingServer({
+      clock,
+      logger,
+      tls: tlsOf(options.settings, options.deps),
+      ...serverOptionsOf(options.settings),
+    });
     const listenHost = options.host ?? host;
     guardChanges(server, {
       settings: options.settings,
@@ -119,7 +126,14 @@ export class Controller {
     this.#plan = plan;
     this.#server = server;
     const credentials = innerCredentials(settings);
-    this.#client = new RemotingClient({ clock, logger, connectTimeoutMs: 1_000, tls: server.tls, credentials });
+    this.#client = new RemotingClient({
+      clock,
+      logger,
+      connectTimeoutMs: 1_000,
+      tls: server.tls,
+      credentials,
+      ...clientOptionsOf(settings),
+    });
     this.#core = new ControllerCore(rules, clock);
     const send = (envelope: Envelope) => this.#sendToPeer(envelope);
     this.#member = new GroupMember({

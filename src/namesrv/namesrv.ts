@@ -6,12 +6,14 @@ import { type Clock, errorText, guardedClock, type Logger, type Timer, withFailS
 import type { FileSystem } from '../io/index.ts';
 import {
   addressText,
+  clientOptionsOf,
   type ExtFields,
   RemotingClient,
   type RemotingClientOptions,
   RemotingServer,
   RequestCode,
   type RequestGate,
+  serverOptionsOf,
 } from '../remoting/index.ts';
 import { KvConfig } from './kv-config.ts';
 import { type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
@@ -81,7 +83,13 @@ export class NameServer {
     const kvConfigPath = settings.path('kvConfigPath') ?? options.kvConfigPath;
     const kvConfig = KvConfig.open(kvConfigPath, { fs, logger });
     const tls = tlsOf(options.tlsSettings ?? options.settings, options.deps);
-    const notifier = new MinBrokerNotifier({ clock, logger, tls, credentials: innerCredentials(given) });
+    const notifier = new MinBrokerNotifier({
+      clock,
+      logger,
+      tls,
+      credentials: innerCredentials(given),
+      ...clientOptionsOf(given),
+    });
     const processor = new NamesrvProcessor({
       routes: new RouteInfo(settings.config),
       kvConfig,
@@ -90,7 +98,7 @@ export class NameServer {
       logger,
       notifyBroker: (address, ext) => notifier.notify(address, ext),
     });
-    const server = new RemotingServer({ clock, logger, tls });
+    const server = new RemotingServer({ clock, logger, tls, ...serverOptionsOf(given) });
     guardChanges(server, { settings: given, host: options.host, clock, logger });
     server.setDefault((request) => processor.handle(request));
     const port = await server.listen(options.host, options.port);
@@ -149,7 +157,7 @@ class MinBrokerNotifier {
   }
 
   notify(address: string, ext: ExtFields): void {
-    this.#client ??= new RemotingClient({ ...this.#options, connectTimeoutMs: 300 });
+    this.#client ??= new RemotingClient({ connectTimeoutMs: 300, ...this.#options });
     this.#client.invokeOneway(address, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE, ext, null).catch((error) => {
       this.#options.logger.warn(`cannot tell ${address} of the new smallest broker id: ${errorText(error)}`);
     });

@@ -58,7 +58,8 @@ export class ChannelOutput {
 
   /** Says whether a peer that was backed up has caught up. */
   get hasDrained(): boolean {
-    return this.unsent <= this.#hub.limits.unsentLimit / 2 && !this.isBackedUp;
+    const { drainedLimit, unsentLimit } = this.#hub.limits;
+    return this.unsent <= (drainedLimit ?? unsentLimit / 2) && !this.isBackedUp;
   }
 
   reserve(bytes: number): void {

@@ -23,6 +23,8 @@ export interface ConnectionLimits {
   sharedTurnMessages: number;
   /** We stop reading from a peer that has left this many bytes unread. The default is 8 MiB. */
   unsentLimit: number;
+  /** We read from that peer again once at most this many bytes are unread. The default is half of `unsentLimit`. */
+  drainedLimit?: number;
   /** A connection is closed if its peer reads none of the pending output for this long. The default is 60,000 ms. */
   stallMs: number;
   /** A connection without a byte in either direction for this long is closed. The default is 120,000 ms. */

@@ -40,6 +40,7 @@ export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { SlabPool } from './slab-pool.ts';
+export { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';
 export { peerCertificateOf, TLS_HELLO, Tls, type TlsConfig, type TlsDialer, type TlsMode } from './tls.ts';
 export { earlyCloseText, failureText } from './tls-failures.ts';
 export type { TlsPaths } from './tls-files.ts';

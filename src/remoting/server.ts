@@ -25,6 +25,8 @@ export interface RemotingServerOptions {
   reading?: 'onread' | 'data';
   /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
+  /** This many new connections may wait until they are accepted. The default is 1024. */
+  backlog?: number;
   /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
   budget?: MemoryBudget | undefined;
   /** By default, clients may use TLS, and get a self-signed certificate. */
@@ -71,6 +73,7 @@ export class RemotingServer {
   readonly #dispatcher: FrameDispatcher;
   readonly #reading: 'onread' | 'data';
   readonly #admit: RemotingServerOptions['admit'];
+  readonly #backlog: number;
   readonly #servers: Server[] = [];
   readonly #channels = new Set<SocketChannel>();
   readonly #loopbacks = new Set<LoopbackChannel>();
@@ -83,6 +86,7 @@ export class RemotingServer {
     this.tls = options.tls ?? new Tls({}, options);
     this.#clock = options.clock;
     this.#admit = options.admit;
+    this.#backlog = options.backlog ?? 1024;
     this.#logger = options.logger;
     this.budget = options.budget ?? new MemoryBudget(options.clock);
     this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {}, this.budget);
@@ -180,7 +184,7 @@ export class RemotingServer {
     );
     return new Promise((resolve, reject) => {
       server.once('error', (error) => reject(listenError(error, host, port)));
-      server.listen({ host, port, backlog: 1024 }, () => {
+      server.listen({ host, port, backlog: this.#backlog }, () => {
         server.removeAllListeners('error');
         server.on('error', (error) => this.#logger.warn(`accepting connections failed: ${errorText(error)}`));
         this.#servers.push(server);

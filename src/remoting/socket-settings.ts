@@ -1,0 +1,43 @@
+// Turns the settings of connections into options of a RemotingServer and a RemotingClient. A setting that the operator
+// has not given yields no option, so the default of the server or client stays.
+
+import type { Settings } from '../common/config/index.ts';
+import type { ConnectionLimits } from './connection-hub.ts';
+import type { RemotingClientOptions } from './remoting-client.ts';
+import type { RemotingServerOptions } from './server.ts';
+
+/** Returns what the settings say about accepted connections. */
+export function serverOptionsOf(settings: Settings | undefined): Partial<RemotingServerOptions> {
+  const limits = { ...idleLimit(given(settings, 'serverChannelMaxIdleTimeSeconds')), ...waterMarks(settings) };
+  const backlog = given(settings, 'serverSocketBacklog') ?? 0;
+  return backlog > 0 ? { limits, backlog } : { limits };
+}
+
+/** Returns what the settings say about connections to other servers. `limits` are the caller's own. */
+export function clientOptionsOf(
+  settings: Settings | undefined,
+  limits: Partial<ConnectionLimits> = {},
+): Partial<RemotingClientOptions> {
+  const connectTimeoutMs = given(settings, 'connectTimeoutMillis') ?? 0;
+  return {
+    limits: { ...limits, ...idleLimit(given(settings, 'clientChannelMaxIdleTimeSeconds')) },
+    ...(connectTimeoutMs > 0 ? { connectTimeoutMs } : {}),
+  };
+}
+
+function given(settings: Settings | undefined, key: string): number | undefined {
+  return settings?.isGiven(key) === true ? settings.number(key) : undefined;
+}
+
+/** As in RocketMQ, 0 or less means that silence never ends a connection. */
+function idleLimit(seconds: number | undefined): Partial<ConnectionLimits> {
+  if (seconds === undefined) return {};
+  return { idleMs: seconds > 0 ? seconds * 1000 : Number.POSITIVE_INFINITY };
+}
+
+/** As in RocketMQ, the marks count only if both are set. */
+function waterMarks(settings: Settings | undefined): Partial<ConnectionLimits> {
+  const high = given(settings, 'writeBufferHighWaterMark') ?? 0;
+  const low = given(settings, 'writeBufferLowWaterMark') ?? 0;
+  return high > 0 && low > 0 ? { unsentLimit: high, drainedLimit: low } : {};
+}
