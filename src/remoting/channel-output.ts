@@ -3,6 +3,7 @@
 import type { Socket } from 'node:net';
 import { assert } from '../common/index.ts';
 import type { ConnectionHub } from './connection-hub.ts';
+import { DirectWriter } from './direct-writer.ts';
 import { FrameWriter } from './frame-writer.ts';
 import type { ChannelMeter } from './types.ts';
 
@@ -19,6 +20,7 @@ export class ChannelOutput {
   meter: ChannelMeter | undefined;
   readonly #hub: ConnectionHub;
   readonly #socket: Socket;
+  readonly #direct: DirectWriter | undefined;
   readonly #onTaken: () => void;
   readonly #writer: FrameWriter;
   /** This turn's output outside the writer's buffer, in order. It is sent before that buffer. */
@@ -36,6 +38,7 @@ export class ChannelOutput {
   constructor(hub: ConnectionHub, socket: Socket, onTaken: () => void) {
     this.#hub = hub;
     this.#socket = socket;
+    this.#direct = DirectWriter.of(socket);
     this.#onTaken = onTaken;
     this.#writer = new FrameWriter(hub.slabs);
   }
@@ -99,21 +102,36 @@ export class ChannelOutput {
     if (slab !== undefined) this.#hub.slabs.give(slab);
   }
 
+  /** Appends the frames in `frames`, and empties that writer. */
+  sendAll(frames: FrameWriter): void {
+    if (this.#writer.length === 0) this.#writer.takeFrom(frames);
+    else {
+      const { bytes, slab } = frames.take();
+      this.send(bytes, slab);
+    }
+  }
+
   /**
    * Writes the turn's output in one piece, or drops it if it can't be delivered. Returns whether anything was written.
    */
   flush(isWanted: boolean): boolean {
     assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn', this.#hub.logger);
+    if (this.#pieces.length === 0 && this.#writer.length === 0) return false;
+    if (isWanted && this.#direct !== undefined && this.unsent === 0 && this.#pieces.length === 0) {
+      this.#writeDirectly(this.#direct);
+      return true;
+    }
     this.#seal();
     const pieces = this.#pieces;
-    if (pieces.length === 0) return false;
     const slabs = this.#slabs;
     const bytes = this.#piecesBytes;
     this.#pieces = [];
     this.#slabs = [];
     this.#piecesBytes = 0;
-    if (isWanted) this.#write(pieces, slabs, bytes);
-    else this.#recycle(slabs, bytes);
+    if (isWanted) {
+      this.meter?.sent(pieces);
+      this.#write(pieces, slabs, bytes);
+    } else this.#recycle(slabs, bytes);
     return isWanted;
   }
 
@@ -153,8 +171,23 @@ export class ChannelOutput {
     if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes += bytes;
   }
 
+  /** Writes the writer's buffer past the stream. The stream gets only what the system did not take. */
+  #writeDirectly(direct: DirectWriter): void {
+    const writer = this.#writer;
+    const { length } = writer;
+    this.meter?.sent([writer.bytes.subarray(0, length)]);
+    const written = direct.write(writer.bytes, length);
+    if (written === length) {
+      writer.recycle();
+      this.#onTaken();
+      return;
+    }
+    const { bytes, slab } = writer.take();
+    this.#count(length - written);
+    this.#write([bytes.subarray(written)], [slab], length - written);
+  }
+
   #write(pieces: Uint8Array[], slabs: Buffer[], bytes: number): void {
-    this.meter?.sent(pieces);
     const socket = this.#socket;
     if (this.unsent === 0) this.#progressAt = this.#hub.now;
     this.unsent += bytes;

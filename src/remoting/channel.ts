@@ -391,6 +391,14 @@ export class SocketChannel implements ServedChannel {
     } else if (slab !== undefined) this.#hub.slabs.give(slab);
   }
 
+  sendAll(writer: FrameWriter, answered: number): void {
+    this.inFlight -= answered;
+    if (this.#open) {
+      this.#queueOutput();
+      this.#output.sendAll(writer);
+    } else writer.recycle();
+  }
+
   get meter(): ChannelMeter | undefined {
     return this.#output.meter;
   }

@@ -4,7 +4,7 @@
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
 
-import type { Clock, Logger, Timer } from '../common/index.ts';
+import { type Clock, errorText, type Logger, reportBroken, SeldomWarning, type Timer } from '../common/index.ts';
 import { HeaderLayouts } from './header-layouts.ts';
 import { HeaderView } from './header-view.ts';
 import type { MemoryBudget } from './memory-budget.ts';
@@ -107,6 +107,7 @@ export class ConnectionHub {
   /** The number of connections that were held with it. */
   heldConnections = 0;
 
+  readonly #seldom: SeldomWarning;
   readonly #turnEnds: Array<() => void> = [];
   #output: HubMember[] = [];
   #input: HubMember[] = [];
@@ -128,6 +129,7 @@ export class ConnectionHub {
     this.frameSlabs = budget?.slabs ?? new SlabPool(FRAME_SLAB_BYTES_KEPT, MAX_FRAME_SLAB);
     this.clock = clock;
     this.logger = logger;
+    this.#seldom = new SeldomWarning(clock, logger);
     this.limits = { ...DEFAULT_LIMITS, ...limits };
     this.now = clock.monotonic();
   }
@@ -234,7 +236,7 @@ export class ConnectionHub {
     this.#scheduled = false;
     this.#ending = true;
     try {
-      for (const fn of this.#turnEnds) fn();
+      for (const fn of this.#turnEnds) this.#call(fn);
       const output = this.#output;
       this.#output = [];
       for (const member of output) member.flush();
@@ -251,6 +253,20 @@ export class ConnectionHub {
         this.now = this.clock.monotonic();
         this.clock.soon(this.#endTurnLater);
       }
+    }
+  }
+
+  /**
+   * Calls a turn-end callback. If it throws, the turn still ends. Otherwise its output would stay queued, and the loop
+   * would spin on the same throw.
+   */
+  #call(fn: () => void): void {
+    try {
+      fn();
+    } catch (error) {
+      const hasOwner = this.logger.failStop !== undefined;
+      if (hasOwner && reportBroken(this.logger, error)) return;
+      this.#seldom.warn('turn', `the work at the end of a turn failed: ${errorText(error)}`);
     }
   }
 

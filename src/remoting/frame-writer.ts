@@ -209,6 +209,24 @@ export class FrameWriter {
     return { bytes, slab };
   }
 
+  /** Takes over what `other` has written, without a copy. This writer must be empty, and `other` then is. */
+  takeFrom(other: FrameWriter): void {
+    const { bytes } = this;
+    this.bytes = other.bytes;
+    this.length = other.length;
+    other.#hint = other.length;
+    other.bytes = bytes;
+    other.length = 0;
+  }
+
+  /** Drops what was written, and gives the buffer back to its pool. */
+  recycle(): void {
+    this.slabs.give(this.bytes);
+    this.#hint = this.length;
+    this.bytes = EMPTY;
+    this.length = 0;
+  }
+
   /** Drops what was written. */
   clear(): void {
     this.length = 0;

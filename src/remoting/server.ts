@@ -9,6 +9,7 @@ import { type Clock, errorText, GantryError, type Logger } from '../common/index
 import { addressText, plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
+import { IMITATES_NODE } from './direct-writer.ts';
 import { type Diversion, FrameDispatcher, type FrameHandler } from './dispatcher.ts';
 import { LoopbackChannel, type LoopbackPeer } from './loopback-channel.ts';
 import { MemoryBudget } from './memory-budget.ts';
@@ -45,9 +46,6 @@ export interface HeldInput {
 
 /** `close` waits this long for peers to end their side. */
 const LINGER_MS = 1_000;
-
-/** These runtimes imitate Node's sockets, but not its handles. */
-const IMITATES_NODE = 'bun' in process.versions || 'deno' in process.versions;
 
 /** An accepted socket, with the members that Node doesn't document. */
 interface AcceptedSocket {

@@ -162,6 +162,8 @@ export interface Channel {
    * is the number of taken-over requests that they answer. Their `slab` returns to `slabs` after the write.
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
+  /** Works like `send` for all frames in `writer`, and empties it. It makes no object. Only a socket has it. */
+  sendAll?(writer: FrameWriter, answered: number): void;
   /** This output is sent at the end of this loop turn. A frame that is begun must be ended before other code runs. */
   readonly output: FrameWriter;
   /** The pool of buffers for long answers. */

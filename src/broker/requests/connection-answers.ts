@@ -14,7 +14,8 @@ import {
 } from '../../remoting/index.ts';
 import { type AckTarget, isStored, PutMessageStatus } from '../../store/index.ts';
 
-const KEPT_ACKS = 256;
+/** The pool keeps enough objects for a turn in which this many connections send. */
+const MAX_KEPT = 1024;
 
 /** Writes the response for a put that did not succeed. `old` is the success response that it replaces. */
 export type Rewrite = (writer: AnswerWriter, old: HeaderView, status: PutMessageStatus, reason: string) => void;
@@ -37,7 +38,7 @@ export class ConnectionAnswersPool {
   }
 
   give(acks: ConnectionAnswers): void {
-    if (this.#free.length < KEPT_ACKS) this.#free.push(acks);
+    if (this.#free.length < MAX_KEPT) this.#free.push(acks);
   }
 }
 
@@ -70,8 +71,11 @@ export class ConnectionAnswers implements AckTarget {
     if (this.#local.length > 0) this.#settleLocal(this.channel.local!, status, reason);
     if (this.count > 0) {
       if (status !== PutMessageStatus.PUT_OK) this.#rewrite(status, reason);
-      const { bytes, slab } = this.writer.take();
-      this.channel.send(bytes, this.count, slab);
+      if (this.channel.sendAll !== undefined) this.channel.sendAll(this.writer, this.count);
+      else {
+        const { bytes, slab } = this.writer.take();
+        this.channel.send(bytes, this.count, slab);
+      }
     }
     this.#pool.give(this);
   }

@@ -10,7 +10,11 @@ export class TurnAnswers {
   readonly #log: Pick<MessageStore, 'park'>;
   readonly #pool: ConnectionAnswersPool;
   readonly #flush: boolean;
-  readonly #acks = new Map<Channel, ConnectionAnswers>();
+  /**
+   * The requests of one read follow each other, so a connection nearly always has one entry. If it has more, they are
+   * released in this order.
+   */
+  #acks: ConnectionAnswers[] = [];
   #last: ConnectionAnswers | undefined;
   /** The last message of this turn ends here. All answers of the turn wait for this offset. */
   #end = 0;
@@ -35,11 +39,8 @@ export class TurnAnswers {
     this.#end = logEnd;
     let acks = this.#last;
     if (acks?.channel !== channel) {
-      acks = this.#acks.get(channel);
-      if (acks === undefined) {
-        acks = this.#pool.take(channel);
-        this.#acks.set(channel, acks);
-      }
+      acks = this.#pool.take(channel);
+      this.#acks.push(acks);
       this.#last = acks;
     }
     acks.count++;
@@ -48,14 +49,14 @@ export class TurnAnswers {
 
   /** Queues the turn's responses. They wait for everything that the turn appended. */
   endTurn(): void {
-    if (this.#acks.size === 0) return;
+    if (this.#acks.length === 0) return;
     if (this.#store !== undefined) {
       this.#assert(this.#end > this.#earlierEnd, 'answers to sends follow the order of the log');
       this.#assert(this.#end <= this.#store.watermarks.wrote, 'an answer to a send waits for bytes that were appended');
       this.#earlierEnd = this.#end;
     }
-    for (const acks of this.#acks.values()) this.#log.park(this.#end, this.#flush, acks);
-    this.#clear();
+    const end = this.#end;
+    for (const acks of this.#takeAll()) this.#log.park(end, this.#flush, acks);
   }
 
   /** The answers are refused first. If they stayed, every later turn would end in the same throw. */
@@ -66,17 +67,17 @@ export class TurnAnswers {
 
   #cut(offset: number, reason: string): void {
     this.#earlierEnd = Math.min(this.#earlierEnd, offset);
-    if (this.#acks.size > 0 && this.#end > offset) this.#refuseAll(reason);
+    if (this.#acks.length > 0 && this.#end > offset) this.#refuseAll(reason);
   }
 
   #refuseAll(reason: string): void {
-    const lost = [...this.#acks.values()];
-    this.#clear();
-    for (const acks of lost) acks.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, reason);
+    for (const acks of this.#takeAll()) acks.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, reason);
   }
 
-  #clear(): void {
-    this.#acks.clear();
+  #takeAll(): ConnectionAnswers[] {
+    const all = this.#acks;
+    this.#acks = [];
     this.#last = undefined;
+    return all;
   }
 }

@@ -1,0 +1,34 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { CollectingLogger, FakeClock, InvariantError, type Logger, withFailStop } from '../common/index.ts';
+import { ConnectionHub } from './connection-hub.ts';
+
+/** Runs three turns whose first callback throws `error`, and checks that each of them ends. */
+function runFailingTurns(logger: Logger, error: Error): void {
+  const clock = new FakeClock(0, { manual: true });
+  const hub = new ConnectionHub(clock, logger, {});
+  const steps: string[] = [];
+  hub.onTurnEnd(() => {
+    throw error;
+  });
+  hub.onTurnEnd(() => steps.push('next callback'));
+  for (let turn = 0; turn < 3; turn++) {
+    hub.queueOutput({ continueInput() {}, flush: () => steps.push('flush'), sweep() {} });
+    assert.equal(clock.runSoon(), true);
+    assert.deepEqual(steps.splice(0), ['next callback', 'flush']);
+    assert.equal(clock.runSoon(), false);
+  }
+}
+
+test('a turn-end callback that always throws is logged once, and the loop does not spin', () => {
+  const logger = new CollectingLogger();
+  runFailingTurns(logger, new Error('out of order'));
+  assert.equal(logger.lines.length, 1);
+  assert.match(JSON.stringify(logger.lines), /the work at the end of a turn failed: .*out of order/);
+});
+
+test('a broken invariant at the end of a turn fails the owner, and the output still leaves', () => {
+  const logger = withFailStop(new CollectingLogger());
+  runFailingTurns(logger, new InvariantError('two and two make four'));
+  assert.match(logger.failStop.failure!.message, /two and two make four/);
+});
