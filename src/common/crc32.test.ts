@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 as nativeCrc32 } from 'node:zlib';
 import fc from 'fast-check';
+import { LongCrc32, loadVectorCrc32 } from './crc32.ts';
 import { copyWithCrc32, crc32, viewOf } from './index.ts';
 
 test('a sum is zlib’s, and a copy on the way is the bytes and nothing beside them', () => {
@@ -19,4 +20,54 @@ test('a sum is zlib’s, and a copy on the way is the bytes and nothing beside t
       assert.deepEqual(target, untouched);
     }),
   );
+});
+
+const MIB = new Uint8Array(1 << 20).map((_, i) => i * i + (i >> 8));
+
+function installed(): ReturnType<typeof loadVectorCrc32> | undefined {
+  try {
+    return loadVectorCrc32();
+  } catch {
+    return undefined;
+  }
+}
+
+test('the optional package gives the sums of zlib, at any length and alignment', {
+  skip: installed() === undefined && '@node-rs/crc32 is not installed',
+}, () => {
+  const vectorCrc32 = loadVectorCrc32();
+  const shared = new Uint8Array(new SharedArrayBuffer(MIB.length));
+  shared.set(MIB);
+  fc.assert(
+    fc.property(fc.constantFrom<Uint8Array>(MIB, shared), fc.nat(99), fc.nat(70_000), (bytes, start, length) => {
+      const part = bytes.subarray(start, start + length);
+      assert.equal(vectorCrc32(part), nativeCrc32(part));
+    }),
+  );
+});
+
+test('the package is loaded once, and only when many bytes have come', () => {
+  const calls = { loads: 0, sums: 0 };
+  const sums = new LongCrc32(() => {
+    calls.loads++;
+    return (bytes) => {
+      calls.sums++;
+      return nativeCrc32(bytes);
+    };
+  });
+  for (let i = 0; i < 3; i++) sums.of(MIB);
+  assert.equal(calls.loads, 0);
+  for (let i = 0; i < 3; i++) assert.equal(sums.of(MIB), nativeCrc32(MIB));
+  assert.deepEqual(calls, { loads: 1, sums: 3 }, 'one sum is the check at the load');
+  assert.equal(sums.loadFailure, undefined);
+});
+
+test('zlib stays in use if the package is missing or a stub, and the reason is kept', () => {
+  const missing = new LongCrc32(() => {
+    throw new Error('Cannot find module\nRequire stack:');
+  });
+  const stub = new LongCrc32(() => () => 0);
+  for (const sums of [missing, stub]) for (let i = 0; i < 6; i++) assert.equal(sums.of(MIB), nativeCrc32(MIB));
+  assert.equal(missing.loadFailure, 'Cannot find module');
+  assert.equal(stub.loadFailure, 'it gives another result than zlib');
 });

@@ -1,9 +1,17 @@
 // Computes CRC-32 (IEEE), masked to 31 bits as RocketMQ stores it. Below about 512 bytes a native call costs more than
-// the work, so plain JavaScript does it, 16 bytes at a time. Longer ranges go to zlib.
+// the work, so plain JavaScript does it, 16 bytes at a time. Longer ranges go to zlib, or to the optional package
+// @node-rs/crc32, which uses the processor's vector instructions and is up to three times as fast.
 
-import { crc32 as nativeCrc32 } from 'node:zlib';
+import { createRequire } from 'node:module';
+import { isMainThread } from 'node:worker_threads';
+import { crc32 as zlibCrc32 } from 'node:zlib';
+import { errorText } from './errors.ts';
+
+type Crc32 = (bytes: Uint8Array) => number;
 
 const NATIVE_FROM = 512;
+/** The package takes some milliseconds to load. So it is loaded only once zlib has had this many bytes. */
+const LOAD_AFTER_BYTES = 4 * 1024 * 1024;
 const TABLES = buildTables();
 
 function buildTables(): Int32Array {
@@ -23,15 +31,56 @@ function buildTables(): Int32Array {
   return tables;
 }
 
+/** Chooses between zlib and the optional package. Both give the same results. */
+export class LongCrc32 {
+  /** Says why the package could not be loaded, once that has been tried. */
+  loadFailure: string | undefined;
+  readonly #load: () => Crc32;
+  #loaded: Crc32 | undefined;
+  #zlibBytes = 0;
+
+  constructor(load: () => Crc32) {
+    this.#load = load;
+  }
+
+  of(bytes: Uint8Array): number {
+    if (this.#loaded !== undefined) return this.#loaded(bytes);
+    this.#zlibBytes += bytes.length;
+    if (this.#zlibBytes >= LOAD_AFTER_BYTES) this.#loaded = this.#loadChecked();
+    return zlibCrc32(bytes);
+  }
+
+  #loadChecked(): Crc32 {
+    try {
+      const loaded = this.#load();
+      // A bundler or a test runner may have put a stub in the package's place.
+      const probe = new Uint8Array(TABLES.buffer, 1);
+      if (loaded(probe) !== zlibCrc32(probe)) throw new Error('it gives another result than zlib');
+      return loaded;
+    } catch (error) {
+      this.loadFailure = errorText(error).split('\n')[0];
+      return zlibCrc32;
+    }
+  }
+}
+
+/** @throws if the optional package is not installed. */
+export function loadVectorCrc32(): Crc32 {
+  return (createRequire(import.meta.url)('@node-rs/crc32') as { crc32: Crc32 }).crc32;
+}
+
+/** Threads keep to zlib. They live too briefly to gain from the package, and Node unloads it when they end. */
+export const longCrc32: LongCrc32 = new LongCrc32(isMainThread ? loadVectorCrc32 : () => zlibCrc32);
+
 /** Continues a CRC. Pass 0 first, then the previous result. Mask the final result with 0x7fffffff. */
 export function crc32On(running: number, bytes: Uint8Array): number {
-  return nativeCrc32(bytes, running);
+  return zlibCrc32(bytes, running);
 }
 
 /** Returns the CRC-32 of `bytes[start, end)`, masked with 0x7fffffff. */
 export function crc32(bytes: Uint8Array, start = 0, end: number = bytes.length): number {
   if (end - start >= NATIVE_FROM) {
-    return nativeCrc32(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end)) & 0x7fffffff;
+    return longCrc32.of(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end)) & 0x7fffffff;
   }
   const T = TABLES;
   let crc = -1;

@@ -15,7 +15,7 @@ export {
   writeI64,
 } from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
-export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On } from './crc32.ts';
+export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export { ErrorCode, errorText, GantryError } from './errors.ts';
 export { Fifo } from './fifo.ts';
 export { clearFinding, raiseFinding, type StandingFinding, withFindings } from './findings.ts';

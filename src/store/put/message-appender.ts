@@ -2,7 +2,7 @@
 // Nothing here waits. A message or batch is appended whole or not at all. RocketMQ does this in
 // CommitLog#asyncPutMessage(s), MessageExtEncoder and DefaultAppendMessageCallback.
 
-import { assert, type Clock, type Logger, viewOf } from '../../common/index.ts';
+import { assert, type Clock, type Logger, longCrc32, viewOf } from '../../common/index.ts';
 import {
   isCounted,
   MAX_PROPERTIES_BYTES,
@@ -74,6 +74,7 @@ export class MessageAppender {
   readonly #config: MessageStoreConfig;
   readonly #clock: Clock;
   readonly #encoder: BatchEncoder;
+  #hasLoggedSlowCrc = false;
 
   constructor(
     { log, kinds, config, clock, logger, entries, deleting }: AppenderDependencies,
@@ -307,8 +308,17 @@ export class MessageAppender {
     // The first append after each write of the log checks the order of offsets (I2).
     if (this.#log.uncommittedSince === 0) {
       assert(queue.nextOffset >= queue.maxOffset, 'a queue offset is given a second time', this.#logger);
+      if (longCrc32.loadFailure !== undefined && !this.#hasLoggedSlowCrc) this.#logSlowCrc();
     }
     return queue;
+  }
+
+  #logSlowCrc(): void {
+    this.#hasLoggedSlowCrc = true;
+    const reason = longCrc32.loadFailure;
+    this.#logger.debug(
+      `long bodies are checked the slower way, without the optional package @node-rs/crc32: ${reason}`,
+    );
   }
 
   #illegalTopic({ topic }: PutRequest, result: PutResult): PutMessageStatus {
