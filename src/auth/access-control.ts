@@ -33,6 +33,7 @@ export class AccessControl {
   readonly accounts: Accounts;
   readonly audit: AuditLog;
   readonly clock: Clock;
+  readonly logger: Logger;
   /** Says whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
   readonly trustsProxy: (ip: string) => boolean;
 
@@ -41,6 +42,7 @@ export class AccessControl {
     this.config = config;
     this.accounts = accounts;
     this.clock = deps.clock;
+    this.logger = deps.logger;
     this.audit = new AuditLog(deps.clock, deps.logger);
     this.trustsProxy = this.enabled ? addressMatcher(config.trustedProxies) : () => true;
   }

@@ -20,7 +20,8 @@ import type { Account } from './account.ts';
 import { type Fields, parseObject, refuse } from './fields.ts';
 import type { Action, Need } from './model.ts';
 import { needsOf, topicNeed } from './request-needs.ts';
-import { SignatureCheck, type SigningKey, signedNames } from './signature.ts';
+import { loadNativeSha1, SignatureCheck, type SigningKey } from './signature.ts';
+import { SignedText } from './signed-text.ts';
 
 /** Returns the topic of the message at a physical offset. */
 export type TopicAt = (offset: number) => Promise<string | undefined>;
@@ -34,8 +35,7 @@ interface Grant {
 
 /** The grants for the headers of one layout on one connection. */
 interface Grants {
-  /** The indexes of the signed fields. */
-  readonly order: readonly number[];
+  readonly signed: SignedText;
   readonly list: Grant[];
 }
 
@@ -64,7 +64,7 @@ export class RemotingGuard implements RequestGuard {
   readonly #access: AccessControl;
   readonly #cluster: string;
   readonly #topicAt: TopicAt | undefined;
-  readonly #signatures = new SignatureCheck();
+  readonly #signatures: SignatureCheck;
   readonly #connections = new WeakMap<Channel, Connection>();
   /** It is set while a held request is handled again, so that it isn't held twice. */
   #resumed = false;
@@ -72,6 +72,7 @@ export class RemotingGuard implements RequestGuard {
   constructor(access: AccessControl, cluster: string, topicAt?: TopicAt) {
     this.trustsProxy = access.trustsProxy;
     this.#access = access;
+    this.#signatures = new SignatureCheck(loadNativeSha1(access.logger));
     this.#cluster = cluster;
     this.#topicAt = topicAt;
   }
@@ -101,7 +102,7 @@ export class RemotingGuard implements RequestGuard {
   #isSigned(request: Request, connection: Connection, key: SigningKey, grants: Grants | undefined): boolean {
     const age = request.now - connection.provenAt;
     if (connection.provenKey === key && age >= 0 && age < this.#access.config.statefulMs) return true;
-    if (!this.#signatures.passes(request, key, grants?.order)) return false;
+    if (!this.#signatures.passes(request, key, grants?.signed)) return false;
     connection.provenKey = key;
     connection.provenAt = request.now;
     return true;
@@ -214,9 +215,9 @@ function addGrant(connection: Connection, header: HeaderView, account: Account, 
   if (header.layout === undefined) return;
   let grants = connection.grants.get(header.layout);
   if (grants === undefined) {
-    grants = { order: signedNames(header).map((name) => header.indexOf(name)), list: [] };
-    // Only ASCII names can be found by `indexOf`.
-    if (grants.order.includes(-1)) return;
+    const signed = SignedText.of(header);
+    if (signed === undefined) return;
+    grants = { signed, list: [] };
     connection.grants.set(header.layout, grants);
   }
   if (grants.list.length === GRANTS_PER_LAYOUT) return;

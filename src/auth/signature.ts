@@ -1,13 +1,15 @@
-// Checks signatures. `signedFields` in src/remoting says what they cover.
+// Checks signatures. signed-text.ts says what they cover.
 
 import { createHmac, hash } from 'node:crypto';
-import { type Credentials, type HeaderView, PeerVersion, type Request, unescapeInto } from '../remoting/index.ts';
+import { errorText, type Logger, viewOf } from '../common/index.ts';
+import type { Credentials, Request } from '../remoting/index.ts';
+import { BLOCK, DIGEST, MAX_TEXT_BYTES, NativeSha1 } from './native-sha1.ts';
+import { type SignedText, signedNames } from './signed-text.ts';
 
-/** These are the sizes of a SHA-1 block and of its digest, in bytes. */
-const BLOCK = 64;
-const DIGEST = 20;
-/** Longer requests are not copied: for them the cost of a Hmac object doesn't matter. */
-const SHORT_REQUEST = 4096;
+const BASE64 = Buffer.from('ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/');
+/** A digest has this length in base64, with the `=` at its end. */
+const SIGNATURE_BYTES = 28;
+const EQUALS = 0x3d;
 
 /** Compares in a time that doesn't depend on where the texts differ. */
 export function sameSecret(expected: string, given: string): boolean {
@@ -22,6 +24,8 @@ export class SigningKey {
   readonly #password: string;
   readonly #inner: Uint8Array = new Uint8Array(BLOCK).fill(0x36);
   readonly #outer: Uint8Array = new Uint8Array(BLOCK + DIGEST).fill(0x5c);
+  /** The states of SHA-1 after these two blocks. */
+  #states: readonly [Int32Array, Int32Array] | undefined;
 
   constructor(password: string) {
     this.#password = password;
@@ -45,43 +49,91 @@ export class SigningKey {
     for (let i = 0; i < DIGEST; i++) this.#outer[BLOCK + i] = digest.charCodeAt(i);
     return hash('sha1', this.#outer, 'base64');
   }
+
+  /** Signs the first `length` bytes of `sha1.text`. Returns as `NativeSha1.hmac` does. */
+  signNatively(sha1: NativeSha1, length: number): Uint8Array {
+    this.#states ??= [sha1.stateAfter(this.#inner), sha1.stateAfter(this.#outer)];
+    return sha1.hmac(this.#states[0], this.#states[1], length);
+  }
 }
 
-/** Returns the names of the signed fields, in order. */
-export function signedNames(header: HeaderView): string[] {
-  // Old clients add this field after they have signed.
-  const late = header.version <= PeerVersion.V4_9_3 ? '_UNIQUE_KEY_QUERY' : undefined;
-  return Object.keys(header.toObject())
-    .filter((name) => name !== 'Signature' && name !== late)
-    .sort();
+/** Returns undefined, and logs why, if this process can't call OpenSSL directly. */
+export function loadNativeSha1(logger: Logger): NativeSha1 | undefined {
+  try {
+    const sha1 = new NativeSha1();
+    // Another library of the process could export a function of the same name that keeps its state in another form.
+    const key = new SigningKey('probe');
+    const digest = Buffer.from(key.signNatively(sha1, 0).subarray(0, DIGEST));
+    if (digest.toString('hex') !== key.sign('hex')) throw new Error('SHA1_Update gives another result');
+    return sha1;
+  } catch (error) {
+    logger.debug(`signatures are checked the slower way, without the optional package koffi: ${errorText(error)}`);
+    return undefined;
+  }
 }
 
 export class SignatureCheck {
-  readonly #content = new Uint8Array(BLOCK + SHORT_REQUEST);
-  /** Views of `#content` by length. */
-  readonly #views: Array<Uint8Array | undefined> = new Array(BLOCK + SHORT_REQUEST + 1).fill(undefined);
+  readonly #sha1: NativeSha1 | undefined;
+  /** Without native SHA-1, the text lies here, behind a block for the key. */
+  readonly #keyAndText = new Uint8Array(BLOCK + MAX_TEXT_BYTES);
+  /** Views of `#keyAndText` by the length of the text. */
+  readonly #views: Array<Uint8Array | undefined> = new Array(MAX_TEXT_BYTES + 1).fill(undefined);
+  readonly #text: Uint8Array;
+  readonly #textView: DataView;
 
-  /** `order` has the indexes of the signed fields, if they are known from an earlier header. */
-  passes(request: Request, key: SigningKey, order: readonly number[] | undefined): boolean {
+  constructor(sha1?: NativeSha1) {
+    this.#sha1 = sha1;
+    this.#text = sha1?.text ?? this.#keyAndText.subarray(BLOCK);
+    this.#textView = viewOf(this.#text);
+  }
+
+  /** `signed` is given if an earlier header had the same layout. */
+  passes(request: Request, key: SigningKey, signed: SignedText | undefined): boolean {
     const { bodyEnd, bodyStart, buffer, header } = request;
-    const given = header.get('Signature') ?? '';
-    if (order !== undefined && bodyEnd - header.base <= SHORT_REQUEST) {
-      return sameSecret(key.signInPlace(this.#gather(request, order)), given);
+    if (signed === undefined) {
+      const fields = header.toObject();
+      const values = signedNames(header).map((name) => fields[name]);
+      return isSignature(key.sign('base64', values.join(''), buffer.subarray(bodyStart, bodyEnd)), request);
     }
-    const fields = header.toObject();
-    const values = signedNames(header).map((name) => fields[name]);
-    return sameSecret(key.sign('base64', values.join(''), buffer.subarray(bodyStart, bodyEnd)), given);
+    signed.gatherHeader(header, this.#textView);
+    const length = signed.headerBytes + bodyEnd - bodyStart;
+    if (length > MAX_TEXT_BYTES) {
+      const values = this.#text.subarray(0, signed.headerBytes);
+      return isSignature(key.sign('base64', values, buffer.subarray(bodyStart, bodyEnd)), request);
+    }
+    signed.gatherBody(request, this.#text, this.#textView);
+    if (this.#sha1 === undefined) {
+      this.#views[length] ??= this.#keyAndText.subarray(0, BLOCK + length);
+      return isSignature(key.signInPlace(this.#views[length]), request);
+    }
+    const digest = key.signNatively(this.#sha1, length);
+    const index = signed.signatureIndex;
+    if (index >= 0 && header.valueEnd(index) - header.valueStart(index) === SIGNATURE_BYTES) {
+      return isBase64Of(digest, header.buffer, header.valueStart(index));
+    }
+    // Some JSON writers escape `/` or `=`.
+    return isSignature(Buffer.from(digest.subarray(0, DIGEST)).toString('base64'), request);
   }
+}
 
-  #gather({ bodyEnd, bodyStart, buffer, header }: Request, order: readonly number[]): Uint8Array {
-    const content = this.#content;
-    let at = BLOCK;
-    for (const index of order) at = unescapeInto(buffer, header.valueStart(index), header.valueEnd(index), content, at);
-    content.set(new Uint8Array(buffer.buffer, buffer.byteOffset + bodyStart, bodyEnd - bodyStart), at);
-    at += bodyEnd - bodyStart;
-    this.#views[at] ??= content.subarray(0, at);
-    return this.#views[at]!;
+function isSignature(expected: string, { header }: Request): boolean {
+  return sameSecret(expected, header.get('Signature') ?? '');
+}
+
+/** Compares a digest with the text at `at`, in a time that doesn't depend on where they differ. */
+function isBase64Of(digest: Uint8Array, text: Uint8Array, at: number): boolean {
+  let difference = 0;
+  for (let from = 0, to = at; from < DIGEST; from += 3, to += 4) {
+    // Three bytes make four letters. The last group has only two bytes, and ends with `=`.
+    const isLast = from + 3 > DIGEST;
+    const bits = (digest[from]! << 16) | (digest[from + 1]! << 8) | (isLast ? 0 : digest[from + 2]!);
+    difference |=
+      (text[to]! ^ BASE64[bits >> 18]!) |
+      (text[to + 1]! ^ BASE64[(bits >> 12) & 63]!) |
+      (text[to + 2]! ^ BASE64[(bits >> 6) & 63]!) |
+      (text[to + 3]! ^ (isLast ? EQUALS : BASE64[bits & 63]!));
   }
+  return difference === 0;
 }
 
 /** Checks the signatures of the few users that are known from the settings. */
