@@ -22,6 +22,11 @@ export interface FileHandle {
   readonly path: string;
   readSync(target: Uint8Array, targetStart: number, length: number, position: number): number;
   read(target: Uint8Array, targetStart: number, length: number, position: number, done: DoneBytes): void;
+  /**
+   * Reads only what the system has in memory, so it never waits for a disk. Returns the number of bytes, which is 0 if
+   * the first one is not in memory, if this system can't read so, or if anything fails.
+   */
+  readCached?(target: Uint8Array, targetStart: number, length: number, position: number): number;
   /** Writes all bytes or throws. */
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void;
   /** Writes all bytes or fails. The source must not change before `done`. */

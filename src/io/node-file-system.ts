@@ -2,6 +2,7 @@
 // start; everything that can wait for a disk has a callback form that runs in libuv's pool.
 
 import * as fs from 'node:fs';
+import { readCached } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
 import { ioError } from './io-error.ts';
@@ -43,6 +44,12 @@ class NodeFileHandle implements FileHandle {
       fs.read(this.fd, target, targetStart + total, length - total, position + total, step);
     };
     fs.read(this.fd, target, targetStart, length, position, step);
+  }
+
+  readCached(target: Uint8Array, targetStart: number, length: number, position: number): number {
+    // A miss makes the system fetch the bytes in the background, and it must fetch no more than those.
+    this.readNoMore();
+    return readCached(this.fd, target, targetStart, length, position);
   }
 
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {

@@ -66,6 +66,15 @@ export class LogReads {
     return copied;
   }
 
+  /**
+   * Copies committed bytes of one file straight from the system's page cache. Returns how many of them it had there.
+   */
+  copyFromSystem(offset: number, length: number, target: Uint8Array, at: number): number {
+    const file = this.#fileOf(offset, length);
+    // A closed file is left to the other ways of reading, which report it if the file can't be opened.
+    return file.openHandle?.readCached?.(target, at, length, offset - file.base) ?? 0;
+  }
+
   /** Reads [offset, offset + length), which must be below `committed`, without the cache. It serves single look-ups. */
   read(offset: number, length: number, target: Uint8Array, done: (error: GantryError | undefined) => void): void {
     const chunk = this.#log.chunkAt(offset);

@@ -1,6 +1,7 @@
 // Copies the records that a pull has chosen straight into its answer.
 //
-// Recent records come from the log's memory. Older ones come from disk and are checked first.
+// The newest records come from the log's memory. Recent long ones come straight from the system's page cache. All
+// others come through the read cache, whose blocks a thread reads, and old ones are checked first.
 
 import { peekI64, setBytes, viewOf } from '../../common/index.ts';
 import {
@@ -22,6 +23,8 @@ import { removed, removeRecord } from './result-records.ts';
 
 /** No record is shorter. */
 const MIN_RECORD_BYTES = 68;
+/** From this length on, a system call for one piece of the log costs less than its way through the read cache. */
+const MIN_DIRECT_BYTES = 2048;
 
 export class RecordCopy {
   readonly #log: CommitLog;
@@ -47,10 +50,14 @@ export class RecordCopy {
       const position = positions[i]!;
       const size = sizes[i]!;
       const chunk = this.#log.chunkAt(position);
-      const next =
+      let next =
         chunk === undefined
           ? this.#copyCached(result, i, hotFrom, target, to)
           : this.#copyRun(result, i, chunk, target, to);
+      if (chunk === undefined && next === i && position >= hotFrom && result.copiedPart === 0) {
+        view ??= viewOf(target);
+        next = this.#copyFromSystem(result, i, target, view, to);
+      }
       if (chunk !== undefined || next > i) {
         while (i < next) to += sizes[i++]!;
         continue;
@@ -101,6 +108,27 @@ export class RecordCopy {
       result.copiedPart = 0;
     }
     return end;
+  }
+
+  /**
+   * Copies a record from the system's page cache, with those that follow it directly in the log, if together they are
+   * long enough. Returns the index behind those that arrived whole and are sound.
+   */
+  #copyFromSystem(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): number {
+    const { positions, sizes, count, queueId } = result;
+    const log = this.#log;
+    const position = positions[index]!;
+    let length = sizes[index]!;
+    let end = index + 1;
+    while (end < count && positions[end] === position + length) length += sizes[end++]!;
+    if (length < MIN_DIRECT_BYTES || position < log.minimum || position + length > log.committed) return index;
+    if (!log.isInOneFile(position, length)) return index;
+    const limit = at + log.reads.copyFromSystem(position, length, target, at);
+    let next = index;
+    for (let to = at; next < end; to += sizes[next++]!) {
+      if (to + sizes[next]! > limit || !isRecordOf(view, to, sizes[next]!, positions[next]!, queueId)) break;
+    }
+    return next;
   }
 
   /** Copies a record from memory, with those that follow it directly in the log. Returns the index behind them. */

@@ -62,6 +62,11 @@ export class SegmentFile {
     return this.#handle;
   }
 
+  /** The handle, if the file is open. */
+  get openHandle(): FileHandle | undefined {
+    return this.#handle;
+  }
+
   /** Keeps the handle open during a read or sync: a closed descriptor's number can be reused. */
   pin(): void {
     this.#pins++;

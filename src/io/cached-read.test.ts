@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { nodeFileSystem } from './node-file-system.ts';
+
+test('bytes in the page cache are read to their place, and nothing beside them is touched', (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'gantry-cached-read-'));
+  const path = join(folder, 'file');
+  writeFileSync(path, '0123456789');
+  const file = nodeFileSystem.open(path, 'read');
+  t.after(() => {
+    file.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+  const whole = Buffer.alloc(12, '.');
+  const target = whole.subarray(2, 10);
+  const got = file.readCached!(target, 1, 4, 3);
+  if (got === 0) return t.skip('this system cannot read so');
+  assert.equal(got, 4);
+  assert.equal(whole.toString(), '...3456.....');
+  assert.equal(file.readCached!(target, 5, 3, 8), 2, 'the file ends');
+  assert.equal(whole.toString(), '...345689...');
+  assert.throws(() => file.readCached!(target, 5, 4, 0), /runs over its target/);
+});

@@ -1,0 +1,65 @@
+// Reads from a file only what the system has in memory, so that the event loop never waits for a disk. That is Linux's
+// preadv2 with RWF_NOWAIT, called by FFI (koffi, optional).
+
+import { assert } from '../common/index.ts';
+import { loadKoffi } from './koffi.ts';
+
+const RWF_NOWAIT = 8;
+/** On these, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
+const ARCHITECTURES = ['x64', 'arm64'];
+const TWO_32 = 2 ** 32;
+
+type Preadv2 = (fd: number, vector: number, count: number, position: number, flags: number) => number;
+interface Koffi {
+  load(path: null): { func(prototype: string): unknown };
+  address(buffer: ArrayBufferView): bigint;
+}
+
+class CachedReader {
+  readonly #koffi = loadKoffi() as Koffi;
+  readonly #preadv2 = this.#koffi
+    .load(null)
+    .func('intptr_t preadv2(int fd, uintptr_t vector, int count, int64_t position, int flags)') as Preadv2;
+  readonly #vector = new Uint32Array(new ArrayBuffer(16));
+  /** The memory of an array stays in its place once its address has been asked for. */
+  readonly #addresses = new WeakMap<ArrayBufferView, number>();
+  readonly #vectorAddress = this.#addressOf(this.#vector);
+
+  read(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
+    // Nobody else would notice that the system writes outside of the array.
+    assert(at >= 0 && length >= 0 && at + length <= target.length, 'a read runs over its target');
+    const address = (this.#addresses.get(target) ?? this.#addressOf(target)) + at;
+    if (address > Number.MAX_SAFE_INTEGER) return 0;
+    this.#vector[0] = address % TWO_32;
+    this.#vector[1] = address / TWO_32;
+    this.#vector[2] = length;
+    return Math.max(0, this.#preadv2(fd, this.#vectorAddress, 1, position, RWF_NOWAIT));
+  }
+
+  #addressOf(array: ArrayBufferView): number {
+    const address = Number(this.#koffi.address(array));
+    this.#addresses.set(array, address);
+    return address;
+  }
+}
+
+let reader: CachedReader | undefined;
+let isLoaded = false;
+
+function load(): CachedReader | undefined {
+  if (process.platform !== 'linux' || !ARCHITECTURES.includes(process.arch)) return undefined;
+  try {
+    return new CachedReader();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Implements `FileHandle.readCached`. */
+export function readCached(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
+  if (!isLoaded) {
+    isLoaded = true;
+    reader = load();
+  }
+  return reader?.read(fd, target, at, length, position) ?? 0;
+}

@@ -1,0 +1,81 @@
+// Recent long records are read straight from the system's page cache, which only a real disk has.
+
+import assert from 'node:assert/strict';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { decodeMessages } from '../../message/index.ts';
+import { GetResult, MessageStore, PutResult } from '../index.ts';
+import { putRequest } from '../put/put-request.test.support.ts';
+import { settled } from './select-rules.ts';
+
+const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 100 : 3000 + i, '.'));
+const ALL = { all: true, codes: new Set<number>() };
+
+/** `limit` stands for the system: it says how many bytes of a read are in the page cache. */
+async function open(t: TestContext, limit: (length: number) => number) {
+  const folder = mkdtempSync(join(tmpdir(), 'gantry-page-cache-'));
+  const reads: number[] = [];
+  const fs: FileSystem = Object.create(nodeFileSystem);
+  fs.open = (path, mode): FileHandle => {
+    const handle = nodeFileSystem.open(path, mode);
+    handle.readCached = (target, at, length, position) => {
+      reads.push(length);
+      return handle.readSync(target, at, limit(length), position);
+    };
+    return handle;
+  };
+
+  const config = { storePathRootDir: folder, mappedFileSizeCommitLog: 16 << 20, maxHashSlotNum: 16, maxIndexNum: 64 };
+  const store = await MessageStore.open(config, { fs });
+  t.after(async () => {
+    await store.close();
+    rmSync(folder, { recursive: true, force: true });
+  });
+  const put = new PutResult();
+  const places = BODIES.map((body, i) => {
+    if (i % 3 === 0) store.put(putRequest('Other', 'between'), put);
+    store.put(putRequest('T', body), put);
+    return put.wroteOffset;
+  });
+  // These push the first messages out of the log's own memory.
+  for (let i = 0; i < 10; i++) store.put(putRequest('Other', new Uint8Array(1_000_000)), put);
+  await store.whenDispatched(put.wroteOffset + put.wroteBytes);
+  return { store, reads, places, file: join(folder, 'commitlog', '0'.repeat(20)) };
+}
+
+async function pull(store: MessageStore): Promise<string[]> {
+  const result = new GetResult();
+  const request = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
+  while (!(await settled((ready) => store.select(request, result, ready))));
+  const bytes = new Uint8Array(7 + result.totalBytes);
+  while (!(await settled((ready) => store.copyRecords(result, bytes, 7, ready))));
+  return decodeMessages(bytes.subarray(7, 7 + result.totalBytes)).map(({ body }) => Buffer.from(body).toString());
+}
+
+test('neighbours in the log are read with one call', async (t) => {
+  const { store, reads } = await open(t, (length) => length);
+  assert.deepEqual(await pull(store), BODIES);
+  assert.equal(reads.length, 4);
+});
+
+test('what the system has only in part, or not at all, comes from the disk', async (t) => {
+  for (const limit of [() => 0, (length: number) => length - 1]) {
+    const { store, reads } = await open(t, limit);
+    assert.deepEqual(await pull(store), BODIES);
+    assert.ok(reads.length > 0);
+  }
+});
+
+test('a damaged record is left out, and its neighbours arrive', async (t) => {
+  const { store, places, file } = await open(t, (length) => length);
+  const handle = nodeFileSystem.open(file, 'write');
+  handle.writeSync(new Uint8Array(4), 0, 4, places[4]!);
+  handle.close();
+  assert.deepEqual(
+    await pull(store),
+    BODIES.filter((_, i) => i !== 4),
+  );
+});
