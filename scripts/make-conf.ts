@@ -87,20 +87,32 @@ export function withMissingSettings(page: string): string {
   const tables = [...new Set([...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES])];
   const count = (state: Setting['state']): number =>
     tables.flatMap(({ settings }) => settings).filter((setting) => setting.state === state).length;
-  const head = `${count('missing')} of RocketMQ's settings have no effect yet. Another ${count('unneeded')}, such as the sizes of thread pools, are not needed and not listed here.`;
-  return page.replace(GENERATED, () => ['', head, ...tables.flatMap(missingOf), '', ''].join('\n'));
+  const all = tables.flatMap(({ settings }) => settings);
+  const explained = all.filter(({ unneeded }) => typeof unneeded === 'string');
+  const lines = [
+    `${count('missing')} of RocketMQ's settings have no effect yet.`,
+    ...tables.flatMap(missingOf),
+    '',
+    '### Settings that cannot apply',
+    '',
+    `${count('unneeded') - explained.length} settings, such as the sizes of thread pools, tune Java's own machinery and are not listed. These have no meaning here for another reason:`,
+    '',
+    '| setting | in RocketMQ | why not |',
+    '|---|---|---|',
+    ...explained.map((setting) => rowOf(setting, String(setting.unneeded))),
+  ];
+  return page.replace(GENERATED, () => ['', ...lines, '', ''].join('\n'));
 }
 
 function missingOf({ part, settings }: SettingTable): string[] {
-  const rows = settings
-    .filter(({ state }) => state === 'missing')
-    .map(({ key, text, missing, guard }) => {
-      const refusal = guard === undefined ? '' : ' **Setting it stops the start.**';
-      return `| \`${key}\` | ${text} | ${missing}${refusal} |`;
-    });
+  const rows = settings.flatMap((setting) => (setting.missing === undefined ? [] : rowOf(setting, setting.missing)));
   if (rows.length === 0) return [];
   const heading = `### ${part[0]!.toUpperCase()}${part.slice(1)}`;
   return ['', heading, '', '| setting | in RocketMQ | in Gantry |', '|---|---|---|', ...rows];
+}
+
+function rowOf({ key, text, guard }: Setting, here: string): string {
+  return `| \`${key}\` | ${text} | ${here}${guard === undefined ? '' : ' **Setting it stops the start.**'} |`;
 }
 
 if (import.meta.filename === process.argv[1]) {

@@ -77,3 +77,45 @@ test('lockInStrictMode, turned on while the brokers run, locks a queue on the sl
   await group.until(() => locks(master, 'first'));
   assert.equal(await locks(slave, 'second'), false);
 });
+
+test('with useStaticSubscription a group has a lag before any consumer has connected', async (t) => {
+  const group = new Group(t);
+  const broker = await group.start();
+  await group.send(broker);
+  await group.until(() => stored(broker) === 1);
+  const subscriptionDataSet = [{ topic: TOPIC, expressionType: 'TAG', expression: '*', version: 1 }];
+  const body = JSON.stringify({ groupName: 'Static', subscriptionDataSet });
+  await group.ask(broker, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, body);
+  const lag = async (): Promise<number> => (await groupSnapshots(broker.context, 'Static'))[0]!.lag;
+  assert.equal(await lag(), 0);
+  await set(group, broker, 'useStaticSubscription=true');
+  assert.equal(await lag(), 1);
+});
+
+test('with syncMasterFlushOffsetWhenStartup a slave shows how far its master had flushed', async (t) => {
+  const group = new Group(t);
+  const master = await group.start();
+  await group.send(master);
+  const slave = await group.start({ brokerId: 1 }, { brokerRole: 'SLAVE', syncMasterFlushOffsetWhenStartup: true });
+  const shown = async (): Promise<number> => {
+    const { body } = await group.ask(slave, RequestCode.GET_BROKER_HA_STATUS, {});
+    return JSON.parse(Buffer.from(body).toString()).haClientRuntimeInfo.masterFlushOffset;
+  };
+  await group.until(async () => (await shown()) > 0);
+  assert.equal(await shown(), master.context.store.watermarks.flushed);
+  await group.ask(slave, RequestCode.RESET_MASTER_FLUSH_OFFSET, { masterFlushOffset: 7 });
+  assert.equal(await shown(), 7);
+});
+
+test('with enableShutdownGracefully a broker leaves the name servers, and serves on for the time that is set', async (t) => {
+  const text = 'enableShutdownGracefully=true\nshutdownWaitTimeSeconds=600';
+  const settings = readBrokerSettings({ file: { path: '/store/broker.conf', text } });
+  const group = new Group(t, settings);
+  const broker = await group.start();
+  assert.equal(await group.send(broker), ResponseCode.SUCCESS);
+  const stopped = broker.stop();
+  await group.until(() => group.logger.texts('info').some((line) => line.includes('shutdownWaitTimeSeconds')));
+  assert.equal(await group.send(broker), ResponseCode.SUCCESS);
+  await set(group, broker, 'shutdownWaitTimeSeconds=0');
+  await stopped;
+});

@@ -73,6 +73,7 @@ export async function explain(key: string, options: ExplainOptions): Promise<str
     changeable: setting.live === true ? 'while running' : 'at a start',
     meaning: setting.text,
     ...(setting.missing !== undefined && { instead: setting.missing }),
+    ...(typeof setting.unneeded === 'string' && { why: setting.unneeded }),
   };
   if (options.json === true) return `${JSON.stringify(facts)}\n`;
   return Object.entries(facts)

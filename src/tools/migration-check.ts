@@ -1,8 +1,8 @@
 // Checks which data and settings of a Java broker Gantry can take over. It only reads, so the Java broker may be
 // running.
 
-import type { Settings } from '../common/config/index.ts';
-import { bytesText, countOf, GantryError } from '../common/index.ts';
+import type { Settings, Verdict } from '../common/config/index.ts';
+import { bytesText, countOf } from '../common/index.ts';
 import {
   defaultSettings,
   type Inspection,
@@ -22,13 +22,16 @@ import { isDatabase } from '../rocksdb/index.ts';
 import { queueLayout } from '../store/index.ts';
 import { layoutOf, PLACES } from '../tables/index.ts';
 import type { Remark } from './output/findings.ts';
-import { brokerSettings, storeDirectory } from './server-settings.ts';
+import { storeDirectory } from './server-settings.ts';
+import { checkSettings } from './settings-check.ts';
 import { openStore } from './store/open.ts';
 import { damageOf, lastStopOf, libraryOf } from './store-diagnosis.ts';
 
 export interface MigrationCheck {
   readonly carriesOver: readonly string[];
   readonly findings: readonly Remark[];
+  /** One verdict for each setting in the configuration file. */
+  readonly settings: readonly Verdict[];
 }
 
 /** Says what the system topics hold, by the beginning of their names. */
@@ -44,13 +47,15 @@ export async function checkMigration(
   directory: string | undefined,
   options: { configFile?: string },
 ): Promise<MigrationCheck> {
-  const { settings, findings } = checkSettings(options);
+  const { settings, findings, verdicts } = checkSettings(options);
   const root = directory ?? (settings && storeDirectory(settings));
-  if (root === undefined) return { carriesOver: [], findings };
+  if (root === undefined) return { carriesOver: [], findings, settings: verdicts };
   const store = await openStore(root, settings === undefined ? {} : options);
   const inspection = inspectStore(store);
+  const working = verdicts.filter(({ verdict }) => verdict === 'works').length;
   return {
-    carriesOver: contentsOf(store, inspection),
+    carriesOver: [...contentsOf(store, inspection), ...(working > 0 ? [countOf(working, 'setting')] : [])],
+    settings: verdicts,
     findings: [
       ...damageOf(inspection),
       ...libraryOf(inspection, 'error'),
@@ -59,22 +64,6 @@ export async function checkMigration(
       ...lastStopOf(inspection),
     ],
   };
-}
-
-function checkSettings(options: { configFile?: string }): { settings?: Settings; findings: Remark[] } {
-  const remark = (severity: Remark['severity'], text: string): Remark => ({
-    id: 'setting',
-    severity,
-    text,
-    advice: '"gantry config explain KEY" says what Gantry does with a setting.',
-  });
-  try {
-    const settings = brokerSettings({ ...options, logLevel: 'warn' }, {});
-    return { settings, findings: settings.warnings.map((text) => remark('note', text)) };
-  } catch (error) {
-    if (!(error instanceof GantryError)) throw error;
-    return { findings: [remark('error', error.message)] };
-  }
 }
 
 function contentsOf({ topics }: StoreDirectory, { groups, log, queues }: Inspection): string[] {

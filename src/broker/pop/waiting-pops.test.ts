@@ -282,3 +282,16 @@ test('a client whose clock is ahead waits as long as it asked for', async () => 
   await turns();
   assert.deepEqual(waiting.bodies, []);
 });
+
+for (const enableNotifyBeforePopCalculateLag of [true, false]) {
+  test(`lag of a waiting pop's rejected messages (enableNotifyBeforePopCalculateLag=${enableNotifyBeforePopCalculateLag})`, async () => {
+    const { w, wait, turns } = await world({ enableNotifyBeforePopCalculateLag });
+    await wait({ expType: 'TAG', exp: 'wanted' });
+    await w.send(['a', 'b'], { tag: 'other' });
+    await turns();
+    const snapshots = groupSnapshots(w.context, w.group);
+    await turns();
+    await snapshots;
+    assert.equal(w.context.pop.nextOffset('T', w.group, 0), enableNotifyBeforePopCalculateLag ? 2 : 0);
+  });
+}

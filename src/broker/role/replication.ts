@@ -32,6 +32,7 @@ const FIND_MASTER_MS = 1000;
 /** Says how long a stopping master waits at most for its slaves to catch up, and how often it checks. */
 const DRAIN_MS = 2000;
 const DRAIN_LOOK_MS = 20;
+const FLUSH_OFFSET_MS = 3000;
 
 export class Replication {
   readonly ha: DefaultHAService | AutoSwitchHAService;
@@ -41,6 +42,8 @@ export class Replication {
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
   #group: MemberGroup | undefined;
+  /** It is only shown. 0 means that it is not known. */
+  #masterFlushOffset = 0;
   /** Only a master with a fixed role has this. */
   readonly #copyBack: CopyBack | undefined;
   readonly #search: Rounds;
@@ -122,12 +125,30 @@ export class Replication {
       await role.synchronized();
     }
     if (role.masterAddr === masterAddr) this.ha.setMaster(store.config.haMasterAddress || haAddress);
+    if (store.config.syncMasterFlushOffsetWhenStartup && this.#masterFlushOffset === 0)
+      await this.#noteFlushOffset(masterAddr);
+  }
+
+  async #noteFlushOffset(masterAddr: string): Promise<void> {
+    const { logger, reach } = this.#deps;
+    try {
+      const { ext } = await reach.invoke(masterAddr, RequestCode.EXCHANGE_BROKER_HA_INFO, {}, null, FLUSH_OFFSET_MS);
+      this.#masterFlushOffset = Number(ext['masterFlushOffset']) || 0;
+    } catch (error) {
+      logger.warn(`the master ${masterAddr} did not say how far it has flushed: ${errorText(error)}`);
+    }
   }
 
   /** Registers the handlers for replication requests, replacing the defaults used without replication. */
   register(registry: HandlerRegistry): void {
     registry.register(RequestCode.GET_BROKER_HA_STATUS, (request) => {
-      request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(this.ha.runtimeInfo()));
+      const info = this.ha.runtimeInfo();
+      info.haClientRuntimeInfo.masterFlushOffset = this.#masterFlushOffset;
+      request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(info));
+    });
+    registry.register(RequestCode.RESET_MASTER_FLUSH_OFFSET, (request) => {
+      if (this.#deps.role.isSlave) this.#masterFlushOffset = Number(request.header.get('masterFlushOffset')) || 0;
+      request.respond(ResponseCode.SUCCESS);
     });
     registry.register(RequestCode.EXCHANGE_BROKER_HA_INFO, (request) => this.#exchange(request));
     this.#group?.register(registry);

@@ -27,6 +27,7 @@ export type GroupSource = Pick<
   BrokerContext,
   | 'beginnings'
   | 'clock'
+  | 'config'
   | 'consumers'
   | 'groups'
   | 'lite'
@@ -62,7 +63,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
 }
 
 async function topicsByGroup(
-  { clock, consumers, groups, offsets, topics }: GroupSource,
+  { clock, config: { useStaticSubscription }, consumers, groups, offsets, topics }: GroupSource,
   configs: readonly SubscriptionGroupConfig[],
 ): Promise<Map<string, Set<string>>> {
   const byGroup = new Map(configs.map(({ groupName }) => [groupName, new Set<string>()]));
@@ -79,6 +80,9 @@ async function topicsByGroup(
     for (const retry of retries) if (topics.has(retry)) found.add(retry);
   });
   for (const config of configs) {
+    for (const { topic } of (useStaticSubscription && config.subscriptionDataSet) || []) {
+      if (topics.has(topic)) byGroup.get(config.groupName)!.add(topic);
+    }
     const online = consumers.find(config.groupName);
     if (online === undefined || online.isBroadcasting || bindTopicOf(config) !== undefined) continue;
     for (const topic of online.subscriptions.keys()) {
@@ -126,6 +130,7 @@ async function groupSnapshot(
 async function topicLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
   const queues: QueueLag[] = [];
   const { readQueueNums = 0, writeQueueNums = 0 } = context.topics.select(topic) ?? {};
+  if (context.config.enableNotifyBeforePopCalculateLag) await wakePops(context, group, topic, readQueueNums);
   for (let queueId = 0; queueId < readQueueNums; queueId++) queues.push(await queueLag(context, group, topic, queueId));
   let unreadable = 0;
   for (let queueId = readQueueNums; queueId < writeQueueNums; queueId++)
@@ -134,6 +139,13 @@ async function topicLag(context: GroupSource, group: string, topic: string): Pro
   const isRetry = topic.startsWith(retry);
   const retryOf = isRetry && topic !== retry ? topic.slice(retry.length + 1) : undefined;
   return { topic, isRetry, retryOf, queues, unreadable, ...deliveries(context, group, topic), ...totalLag(queues) };
+}
+
+/** A waiting pop is not woken for messages that its filter rejects, so they would count as lag. */
+async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
+  const popped = Array.from({ length: queues }, (_, id) => id).filter((id) => pop.queues.find(topic, group, id));
+  for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);
+  if (popped.length > 0) await new Promise<void>((resolve) => clock.soon(resolve));
 }
 
 /** All lite topics of a group count under their parent topic. */

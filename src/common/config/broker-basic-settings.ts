@@ -299,8 +299,8 @@ export const BASICS = {
   useStaticSubscription: {
     type: 'bool',
     default: false,
-    text: 'Whether a group may read only the topics that its stored settings name.',
-    missing: 'A group may read every topic that its clients subscribe to.',
+    live: true,
+    text: 'Measure the lag of a group by the topics and filters in its stored settings too, so that it shows before a consumer has ever connected.',
   },
   useSeparateRetryQueue: {
     type: 'bool',

@@ -265,8 +265,8 @@ export const SENDS_AND_PULLS = {
     type: 'int',
     default: 60_000,
     unit: 'ms',
-    text: 'RocketMQ does not use this setting.',
-    missing: 'Nothing changes, as in RocketMQ.',
+    text: 'Time between two saves of a history of consumer offsets.',
+    unneeded: 'RocketMQ 5.5.0 never reads it.',
   },
   persistConsumerOffsetIncrementally: {
     type: 'bool',

@@ -42,8 +42,8 @@ export const POP = {
   enableNotifyBeforePopCalculateLag: {
     type: 'bool',
     default: true,
-    text: 'Whether waiting pop requests are woken before the number of unread messages is measured for metrics.',
-    missing: 'Measuring the lag wakes no request.',
+    live: true,
+    text: 'Wake the waiting pop requests of a group before its lag is measured. They pass over messages that their filter rejects, which then no longer count.',
   },
   enableNotifyAfterPopOrderLockRelease: {
     type: 'bool',

@@ -157,7 +157,7 @@ export const ROLES = {
     default: 30_000,
     unit: 'ms',
     text: 'Time between two clean-ups of routes to brokers that are gone.',
-    missing: 'There is no separate clean-up of routes.',
+    unneeded: 'RocketMQ 5.5.0 never reads it.',
   },
   defaultMessageRequestMode: {
     type: ['PULL', 'POP'],

@@ -10,7 +10,7 @@ import type { ConfigName, Row, Rows, SettingTable } from './setting.ts';
  *
  *     haListenPort: { type: 'int', default: 10_912, … },
  *     haMasterAddress: { type: 'text', default: null, … },
- *     duplicationEnable: { type: 'bool', default: false, missing: '…', … },
+ *     duplicationEnable: { type: 'bool', default: false, unneeded: '…', … },
  *
  * give `{ haListenPort: number; haMasterAddress: string | null }`.
  */
@@ -30,7 +30,7 @@ type Joined<Groups> = Groups extends readonly [infer First extends Rows, ...infe
   ? First & Joined<Rest>
   : unknown;
 
-type OwnerOf<R, Home> = R extends { missing: string } | { unneeded: true }
+type OwnerOf<R, Home> = R extends { missing: string } | { unneeded: true | string }
   ? 'none'
   : R extends { config: infer Name }
     ? Name

@@ -21,6 +21,6 @@ export {
   readProxySettings,
 } from './roles.ts';
 export type { Guard, Setting, SettingState, SettingTable, SettingType, SettingValue } from './setting.ts';
-export { type Override, Settings, type SettingsFile, type SettingsInput } from './settings.ts';
+export { type Override, Settings, type SettingsFile, type SettingsInput, type Verdict } from './settings.ts';
 export { STORE_SETTINGS } from './store-settings.ts';
 export { allowedValues, parseValue } from './value.ts';

@@ -115,8 +115,8 @@ const NAME_SERVER = {
     type: 'int',
     default: 3000,
     unit: 'requests',
-    text: 'How many brokers may wait to be removed at the same time.',
-    missing: 'A broker is removed at once.',
+    text: 'How many brokers may wait for the thread that removes them.',
+    unneeded: 'A broker is removed at once, so none waits.',
   },
   rocketmqHome: {
     type: 'text',

@@ -17,7 +17,7 @@ test("the table knows every key of RocketMQ 5.5.0's proxy with its type and defa
     const setting = PROXY_SETTINGS.settings.find((one) => one.key === key);
     assert.ok(setting, key);
     if (typeof setting.type === 'string') assert.equal(setting.type, type, key);
-    if (value !== 'host' && value !== 'null') assert.equal(String(setting.default), value, key);
+    if (value !== 'host' && value !== 'null') assert.equal(String(setting.rocketmq ?? setting.default), value, key);
   }
 });
 

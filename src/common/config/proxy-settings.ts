@@ -297,14 +297,12 @@ const PROXY = {
   metricCollectorMode: {
     type: 'text',
     default: 'off',
-    text: 'Whether clients report metrics, and where: off, on or proxy.',
-    missing: 'Clients are told to report no metrics.',
+    text: 'Whether gRPC clients report their metrics, and where. off: nowhere. on: to metricCollectorAddress. proxy: to the address by which they reach the proxy, where a gateway must pass them on.',
   },
   metricCollectorAddress: {
     type: 'text',
     default: '',
-    text: 'Address of their collector.',
-    missing: 'Clients are told to report no metrics.',
+    text: 'The OpenTelemetry collector for metricCollectorMode=on, as host:port.',
   },
   metricsExporterType: {
     type: ['DISABLE', 'OTLP_GRPC', 'PROM', 'LOG'],
@@ -348,14 +346,13 @@ const PROXY = {
   regionId: {
     type: 'text',
     default: '',
-    text: 'Region in message traces.',
-    missing: 'The proxy does not trace messages.',
+    text: "Region in the message traces of remoting clients whose sends the proxy passes on. Without a value it is the broker's.",
   },
   traceOn: {
     type: 'bool',
-    default: false,
-    text: 'Whether messages are traced.',
-    missing: 'The proxy does not trace messages.',
+    default: true,
+    rocketmq: false,
+    text: "Let the broker's traceOn decide whether remoting clients trace the sends that the proxy passes on. With false they trace none.",
   },
   sendLatencyEnable: {
     type: 'bool',

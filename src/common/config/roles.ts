@@ -64,6 +64,11 @@ export function readNamesrvSettings(input: Omit<SettingsInput, 'tables'>): Setti
 export function readProxySettings(input: Omit<SettingsInput, 'tables'>): Settings {
   const settings = new Settings({ ...input, tables: PROXY_TABLES });
   checkAddresses(settings, 'namesrvAddr');
+  if (settings.text('metricCollectorMode')?.toLowerCase() === 'on') {
+    const key = 'metricCollectorAddress';
+    const addresses = parseAddressList(settings.text(key) ?? '', `${key} (${settings.origin(key)})`);
+    if (addresses.length !== 1) refuse(settings, 'metricCollectorMode', `needs one host:port in ${key}`);
+  }
   return settings;
 }
 

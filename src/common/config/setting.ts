@@ -43,8 +43,11 @@ export interface Row {
    * code asks `Settings` for the value by its key.
    */
   readonly config?: ConfigName | 'none';
-  /** Marks a setting that only RocketMQ needs, such as the size of a thread pool. */
-  readonly unneeded?: true;
+  /**
+   * Marks a setting that only RocketMQ needs, such as the size of a thread pool. Where `text` leaves open why it can't
+   * apply to Gantry, the value says so.
+   */
+  readonly unneeded?: true | string;
   /** Tells an operator what the setting does, what its default means, and when to change it. */
   readonly text: string;
   /** Marks a setting that Gantry doesn't support yet, and says what happens instead. */

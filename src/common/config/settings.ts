@@ -6,7 +6,7 @@ import { type Change, type ChangePlan, dangerOf, NAMES_A_PATH, remarkOn } from '
 import { FileNotes, OUTDATED } from './file-notes.ts';
 import { isJsonSettings, parseJsonSettings } from './json-settings.ts';
 import { type PropertyEntry, parseProperties } from './properties.ts';
-import type { Setting, SettingTable, SettingValue } from './setting.ts';
+import type { Setting, SettingState, SettingTable, SettingValue } from './setting.ts';
 import { allowedValues, parseValue } from './value.ts';
 
 /** A configuration file: the path as the user wrote it, and its text. */
@@ -42,6 +42,18 @@ interface Given {
   readonly from: string;
 }
 
+/** Says what a start makes of one line of a file. */
+export interface Verdict {
+  readonly key: string;
+  readonly line: number;
+  /**
+   * `works` also stands for any setting that has RocketMQ's default. `missing` and `unneeded` are ignored, as is
+   * `unknown`, which RocketMQ ignores too. `refused` stops the start.
+   */
+  readonly verdict: 'works' | 'missing' | 'unneeded' | 'unknown' | 'refused';
+  readonly reason?: string;
+}
+
 /** The checked settings of one server. */
 export class Settings {
   /** Warnings for the operator, one line each. */
@@ -73,6 +85,29 @@ export class Settings {
     for (const { key, value, from } of this.#overrides) this.#set(key, value, from);
     this.#guard();
     this.#check?.(this);
+  }
+
+  /**
+   * Judges each setting of a file by itself, as a start does, but goes on after a refusal.
+   * @throws GantryError CONFIG_FILE for a text that is no properties file.
+   */
+  static judge(tables: readonly SettingTable[], file: SettingsFile): Verdict[] {
+    const settings = new Settings({ tables });
+    return lastEntries(file, new FileNotes()).map((entry): Verdict => {
+      const { key, line } = entry;
+      if (!settings.knows(key)) return { key, line, verdict: 'unknown' };
+      try {
+        settings.#given.clear();
+        const state = settings.#readEntry(file, entry, new FileNotes());
+        settings.#guard();
+        if (state === 'honoured') return { key, line, verdict: 'works' };
+        const { missing, text, unneeded } = settings.setting(key);
+        return { key, line, verdict: state, reason: missing ?? (typeof unneeded === 'string' ? unneeded : text) };
+      } catch (error) {
+        if (!(error instanceof GantryError)) throw error;
+        return { key, line, verdict: 'refused', reason: error.message };
+      }
+    });
   }
 
   /** Returns the given value, or else the default. */
@@ -256,18 +291,12 @@ export class Settings {
 
   #readFile(file: SettingsFile, strict: boolean): void {
     const notes = new FileNotes();
-    const last = new Map<string, PropertyEntry>();
-    const parse = isJsonSettings(file.text, file.path) ? parseJsonSettings : parseProperties;
-    for (const entry of parse(file.text, file.path)) {
-      const earlier = last.get(entry.key);
-      if (earlier !== undefined) notes.add('repeated', `${entry.key} (lines ${earlier.line} and ${entry.line})`);
-      last.set(entry.key, entry);
-    }
     let firstUnknown: string | undefined;
-    for (const entry of last.values()) {
+    for (const entry of lastEntries(file, notes)) {
       const { key, line } = entry;
       if (this.#known.has(key)) {
-        this.#readEntry(file, entry, notes);
+        const state = this.#readEntry(file, entry, notes);
+        if (state !== 'honoured') notes.add(state, `${key} (line ${line})`);
         continue;
       }
       firstUnknown ??= key;
@@ -281,7 +310,8 @@ export class Settings {
     this.warnings.push(...notes.warnings(file.path));
   }
 
-  #readEntry(file: SettingsFile, { key, value, line, start, end }: PropertyEntry, notes: FileNotes): void {
+  /** Returns `honoured` also for a value that asks for nothing but RocketMQ's default. */
+  #readEntry(file: SettingsFile, { key, value, line, start, end }: PropertyEntry, notes: FileNotes): SettingState {
     const setting = this.setting(key);
     const isText = setting.type === 'text';
     let text = value;
@@ -293,7 +323,7 @@ export class Settings {
     }
     if (text.trim() === '' && !isText) {
       notes.add('empty', `${key} (line ${line})`);
-      return;
+      return 'honoured';
     }
     if (isText && /^(["']).*\1\s*$/.test(value)) notes.add('quotes', `${key} (line ${line})`);
     if (file.encoding === 'latin1' && /[\x80-\xff]/.test(value)) notes.add('letters', `${key} (line ${line})`);
@@ -307,9 +337,8 @@ export class Settings {
       text = path;
     }
     const typed = this.#set(key, text, `${file.path} line ${line}`);
-    if (typed === (setting.rocketmq ?? setting.default) || setting.state === 'honoured') return;
-    if (typed === '' && setting.default === null) return;
-    notes.add(setting.state, `${key} (line ${line})`);
+    const isDefault = typed === (setting.rocketmq ?? setting.default) || (typed === '' && setting.default === null);
+    return isDefault ? 'honoured' : setting.state;
   }
 
   #set(key: string, text: string, from: string): SettingValue {
@@ -341,6 +370,18 @@ export class Settings {
     const name = nearestName(key, this.#known.keys());
     return name === undefined ? '' : `; did you mean ${name}?`;
   }
+}
+
+/** Parses a file, and returns the last entry for each key. */
+function lastEntries(file: SettingsFile, notes: FileNotes): PropertyEntry[] {
+  const last = new Map<string, PropertyEntry>();
+  const parse = isJsonSettings(file.text, file.path) ? parseJsonSettings : parseProperties;
+  for (const entry of parse(file.text, file.path)) {
+    const earlier = last.get(entry.key);
+    if (earlier !== undefined) notes.add('repeated', `${entry.key} (lines ${earlier.line} and ${entry.line})`);
+    last.set(entry.key, entry);
+  }
+  return [...last.values()];
 }
 
 /** Maps each key to its row. Where two tables have a key, an honoured row wins, then the earlier one. */

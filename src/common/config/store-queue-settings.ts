@@ -121,7 +121,7 @@ export const QUEUES = {
     default: 3,
     unit: 'files',
     text: 'How many more CommitLog files a start searches to make consume queues equal that are stored twice.',
-    missing: 'The search has no such limit.',
+    unneeded: 'A start need not search: what one copy lacks is filled in while the broker runs.',
   },
   combineCQUseRocksdbForLmq: { type: 'bool', default: false, text: 'Whether light queues are stored in RocksDB only.' },
 } as const;

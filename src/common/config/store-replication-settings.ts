@@ -146,8 +146,8 @@ export const REPLICATION = {
   syncMasterFlushOffsetWhenStartup: {
     type: 'bool',
     default: false,
-    text: 'Whether a slave first removes what its master had not flushed to disk.',
-    missing: "A start does not ask for the master's flush offset.",
+    live: true,
+    text: 'Let a slave note how far its master had flushed when they first met. mqadmin haStatus shows the number. As in RocketMQ, nothing else depends on it.',
   },
   syncFromLastFile: {
     type: 'bool',
@@ -165,22 +165,22 @@ export const REPLICATION = {
     type: 'long',
     default: 268_435_456,
     unit: 'bytes',
-    text: 'RocketMQ does not use this setting.',
-    missing: 'Nothing changes, as in RocketMQ.',
+    text: 'Largest part of the CommitLog that a slave sends back to its master.',
+    unneeded: 'RocketMQ 5.5.0 never reads it.',
   },
   maxChecksumRange: {
     type: 'long',
     default: 1_073_741_824,
     unit: 'bytes',
-    text: 'Largest piece of the CommitLog for which an administrator can ask for a checksum.',
-    missing: 'The broker calculates no such checksum.',
+    text: 'Largest piece of the CommitLog for which a checksum is calculated.',
+    unneeded: 'Only Java plug-ins can ask for such a checksum. No request does.',
   },
   duplicationEnable: {
     type: 'bool',
     default: false,
-    text: 'Whether this broker fills its CommitLog by copying another one.',
-    missing: 'Only replication copies a CommitLog.',
-    guard: mustBeOff('Gantry cannot copy messages from another broker yet') as Guard,
+    text: 'Whether a Java plug-in copies the CommitLog, and confirms its messages, in place of replication.',
+    unneeded: 'RocketMQ comes without such a plug-in, and Gantry cannot load one.',
+    guard: mustBeOff('it needs a Java plug-in, which Gantry cannot load') as Guard,
   },
 
   // DLedger.

@@ -105,8 +105,8 @@ export const MESSAGE_ROWS = {
   iteratorWhenUseRocksdbConsumeQueue: {
     type: 'bool',
     default: true,
-    text: 'Whether consume queues in RocksDB are read with an iterator.',
-    missing: 'Gantry chooses how it reads them.',
+    text: "Which of two calls of RocksDB's Java library reads consume queues.",
+    unneeded: 'Both give the same entries, and Gantry does not use that library.',
   },
   cleanRocksDBDirtyCQIntervalMin: {
     type: 'long',
@@ -118,8 +118,7 @@ export const MESSAGE_ROWS = {
     type: 'long',
     default: 10,
     unit: 's',
-    text: 'Time between two reports about consume queues in RocksDB.',
-    missing: 'There is no such report.',
+    text: 'Time between two reports on the files of the consume queues in RocksDB. They are logged at the level debug.',
   },
   memTableFlushIntervalMs: {
     type: 'long',
@@ -137,8 +136,8 @@ export const MESSAGE_ROWS = {
   enableRocksDBLog: {
     type: 'bool',
     default: false,
-    text: 'Whether RocksDB writes its own log.',
-    missing: 'RocksDB always logs its warnings and errors.',
+    text: "Whether RocketMQ's classes for queues in RocksDB log their cached offsets, for debugging.",
+    unneeded: 'Gantry has no such classes. It always logs damage and failures.',
   },
   bottomMostCompressionTypeForConsumeQueueStore: {
     type: 'text',

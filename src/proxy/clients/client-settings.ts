@@ -1,6 +1,8 @@
 // Builds the settings that are sent to a client: its own, overridden by those of the proxy and its group. Some clients
 // fail to start or crash if a field is missing. RocketMQ calls this GrpcClientSettingsManager.
 
+import { isIP } from 'node:net';
+import { splitAddress } from '../../remoting/index.ts';
 import type { GroupInfo } from '../brokers/brokers.ts';
 import { timeOf } from '../messages/times.ts';
 import type { Settings } from '../protocol/types.ts';
@@ -8,6 +10,8 @@ import type { ProxyConfig } from '../proxy-config.ts';
 import { retryPolicyFor } from './retry-policy.ts';
 
 const LITE_QUOTA = 2000;
+/** The protocol's AddressScheme for each version of IP. 0 stands for a host name. */
+const SCHEMES: Readonly<Record<number, number>> = { 4: 1, 6: 2, 0: 3 };
 
 /** The defaults for a group that the brokers don't know. */
 export const UNKNOWN_GROUP: GroupInfo = {
@@ -33,7 +37,7 @@ export function producerSettings(config: ProxyConfig, own: Settings): Settings {
       maxBodySize: config.maxMessageSize,
       validateMessageType: config.enableTopicMessageTypeCheck,
     },
-    metric: { on: false },
+    metric: metricOf(config, own),
   };
 }
 
@@ -50,8 +54,17 @@ export function consumerSettings(config: ProxyConfig, own: Settings, group: Grou
       liteSubscriptionQuota: liteQuotaOf(group),
       maxLiteTopicSize: config.maxLiteTopicSize,
     },
-    metric: { on: false },
+    metric: metricOf(config, own),
   };
+}
+
+/** As in RocketMQ, an unknown mode counts as `off`. */
+function metricOf({ metricCollectorAddress, metricCollectorMode }: ProxyConfig, own: Settings): Settings['metric'] {
+  const mode = metricCollectorMode.toLowerCase();
+  if (mode === 'proxy') return { on: true, endpoints: own.accessPoint };
+  if (mode !== 'on') return { on: false };
+  const address = splitAddress(metricCollectorAddress);
+  return { on: true, endpoints: { scheme: SCHEMES[isIP(address.host)]!, addresses: [address] } };
 }
 
 export function liteQuotaOf({ attributes }: GroupInfo): number {

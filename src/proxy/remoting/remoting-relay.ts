@@ -161,7 +161,13 @@ export class RemotingRelay {
     if (SENDS.has(code)) await this.#checkType(topic ?? '', properties ?? '');
     const wait = FORWARDED.get(code);
     const timeoutMs = wait === undefined ? ANSWER_MS : Number(ext[wait] ?? 0) + WAITING_ANSWER_MS;
-    return await this.#ask(client, request, brokerName, topic, timeoutMs);
+    const answer = await this.#ask(client, request, brokerName, topic, timeoutMs);
+    if (answer !== undefined && SENDS.has(code)) {
+      const { regionId, traceOn } = this.#deps.config;
+      if (regionId !== '') answer.ext['MSG_REGION'] = regionId;
+      if (!traceOn) answer.ext['TRACE_ON'] = 'false';
+    }
+    return answer;
   }
 
   /**

@@ -81,3 +81,14 @@ test('a request that names no broker, or a message that its topic does not take,
   assert.equal(refused.code, ResponseCode.MESSAGE_ILLEGAL);
   assert.match(refused.remark ?? '', /expected type is NORMAL, but actual type is DELAY/);
 });
+
+test("the proxy's regionId and traceOn replace the broker's in the answer to a send", async (t) => {
+  const nameServer = await nameServerOf(t);
+  await (await openProxyWorld(t, {}, {}, false, nameServer.address)).createTopic('orders');
+  const proxy = await clusterProxyOf(t, nameServer, { regionId: 'north', traceOn: false });
+  const client = new RemotingClient(deps);
+  t.after(() => client.close());
+  const header = { a: 'PG', b: 'orders', c: 'TBW102', d: 1, e: 0, f: 0, g: 1, h: 0, i: '', n: 'broker-a' };
+  const { ext } = await client.invoke(`${HOST}:${proxy.port}`, RequestCode.SEND_MESSAGE_V2, header, Buffer.from('x'), 30_000);
+  assert.deepEqual([ext['MSG_REGION'], ext['TRACE_ON']], ['north', 'false']);
+});

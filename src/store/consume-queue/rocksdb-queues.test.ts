@@ -192,3 +192,12 @@ test('queues with extended units are not written twice', async () => {
   await (await disk.send({ enableConsumeQueueExt: true, mappedFileSizeConsumeQueueExt: 4096 }, 'T', 1)).close();
   await assert.rejects(disk.open(BOTH), /extended units cannot be written twice/);
 });
+
+test('statRocksDBCQIntervalSec says how often the files are reported', async () => {
+  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const fs = new MemoryFileSystem({ directories: [ROOT] });
+  const store = await MessageStore.open({ ...BASE, ...ROCKSDB, statRocksDBCQIntervalSec: 3 }, { fs, clock, logger });
+  clock.advance(7000);
+  assert.equal(logger.texts('debug').filter((text) => text === 'consume queues in RocksDB').length, 2);
+  await store.close();
+});

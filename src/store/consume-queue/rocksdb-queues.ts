@@ -60,7 +60,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #hasCuts = false;
   #isSweeping = false;
   #deletedRows = 0;
-  #timer: { cancel(): void } | undefined;
+  #timers: Array<{ cancel(): void }> = [];
 
   constructor(options: RocksDbQueuesOptions) {
     const { config } = options;
@@ -89,7 +89,10 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
       this.#writer = new RowWriter(database, this.#options.logger, (queue) => this.trimWritten(queue));
     });
     for (const queue of this.#corrected.splice(0)) this.#expireBelow(queue, queue.firstRow);
-    this.#timer = clock.every(Math.max(1, config.cleanRocksDBDirtyCQIntervalMin) * MINUTE_MS, () => this.#compact());
+    this.#timers = [
+      clock.every(Math.max(1, config.cleanRocksDBDirtyCQIntervalMin) * MINUTE_MS, () => this.#compact()),
+      clock.every(Math.max(1, config.statRocksDBCQIntervalSec) * 1000, () => this.#report()),
+    ];
     return this;
   }
 
@@ -102,6 +105,17 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     } catch (error) {
       this.#note(error);
       throw error;
+    }
+  }
+
+  #report(): void {
+    const { fs, logger } = this.#options;
+    try {
+      const files = fs.list(this.path).filter((name) => name.endsWith('.sst'));
+      const bytes = files.reduce((sum, name) => sum + (fs.stat(`${this.path}/${name}`)?.size ?? 0), 0);
+      logger.debug('consume queues in RocksDB', { files: files.length, bytes, checkpoint: this.checkpoint });
+    } catch (error) {
+      this.#seldom.warn('report', `cannot list ${this.path}: ${errorText(error)}`);
     }
   }
 
@@ -334,7 +348,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   async close(): Promise<void> {
     const database = this.#database;
     this.#database = undefined;
-    this.#timer?.cancel();
+    for (const timer of this.#timers) timer.cancel();
     await database?.close();
   }
 }

@@ -20,10 +20,10 @@ export function addMigrate(program: Command, ends: Ends): void {
     )
     .action(async (directory: string | undefined, options: { configFile?: string; json?: boolean }) => {
       const { checkMigration } = await import('../migration-check.ts');
-      const { carriesOver, findings } = await checkMigration(directory, options);
+      const { carriesOver, findings, settings } = await checkMigration(directory, options);
       const ready = isHealthy(findings);
       if (!ready) ends(ExitCode.FAILED);
-      if (options.json) return printJson({ ready, carriesOver, findings });
+      if (options.json) return printJson({ ready, carriesOver, findings, settings });
       if (carriesOver.length > 0) print([paint('bold', 'Carries over'), ...carriesOver].join('\n  '));
       if (findings.length > 0) print([paint('bold', 'To look at'), ...findings.map(findingText)].join('\n'));
       print(ready ? 'Ready: stop the Java broker, and run "gantry broker" with the same settings.' : 'Not ready.');
