@@ -37,6 +37,7 @@ import {
   RemotingClient,
   RemotingServer,
   serverOptionsOf,
+  waitForClientsToLeave,
 } from '../remoting/index.ts';
 import {
   checkTimerFiles,
@@ -379,6 +380,11 @@ export class Broker {
 
   async #stop(): Promise<void> {
     const { client, context, hold, server } = this.#running;
+    if (context.settings.value('enableShutdownGracefully') === true && context.logger.failStop?.failure === undefined) {
+      // Elections go on meanwhile, so that a master learns if it has been replaced.
+      await this.registration.stop();
+      await waitForClientsToLeave(context.settings, { ...context, clock: context.peerClock }, () => this.#stopSteps++);
+    }
     this.#running.replication?.stop();
     this.#running.ledger?.stop();
     await this.registration.stop();

@@ -5,6 +5,7 @@ import { readWhole } from '../io/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { Broker } from './broker.ts';
 import { Group, stored, TOPIC } from './role/group.test.support.ts';
+import { groupSnapshots } from './snapshot/index.ts';
 
 /** Changes settings, and returns the remark. */
 async function set(group: Group, broker: Broker, text: string): Promise<string | undefined> {

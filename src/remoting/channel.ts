@@ -498,8 +498,26 @@ export class SocketChannel implements ServedChannel {
     timeoutMs: number,
     done: ResponseCallback,
   ): void {
+    const { callLimit } = this.#hub;
+    if (callLimit === undefined) this.#call(code, ext, body, timeoutMs, done);
+    else {
+      // The request may have to wait, and the caller may use its buffer again.
+      const copy = body && Buffer.from(body);
+      callLimit.run(code, timeoutMs, done, (leftMs, ended) => this.#call(code, ext, copy, leftMs, ended));
+    }
+  }
+
+  #call(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number, done: ResponseCallback): void {
+    const ended = this.#hub.limits.closesOnTimeout === true ? this.#closingOnTimeout(done) : done;
     if (!this.#open) done(this.#calls.closedError(code), undefined);
-    else this.#writeRequest(code, this.#calls.add(code, timeoutMs, done), 0, ext, body);
+    else this.#writeRequest(code, this.#calls.add(code, timeoutMs, ended), 0, ext, body);
+  }
+
+  #closingOnTimeout(done: ResponseCallback): ResponseCallback {
+    return (error, response) => {
+      if (error?.code === 'REMOTING_TIMEOUT') this.close('a request got no answer in time');
+      done(error, response);
+    };
   }
 
   #writeRequest(

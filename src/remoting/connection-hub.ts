@@ -5,6 +5,7 @@
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
 
 import { type Clock, errorText, type Logger, reportBroken, SeldomWarning, type Timer } from '../common/index.ts';
+import { CallLimit } from './call-limit.ts';
 import { HeaderLayouts } from './header-layouts.ts';
 import { HeaderView } from './header-view.ts';
 import type { MemoryBudget } from './memory-budget.ts';
@@ -29,6 +30,10 @@ export interface ConnectionLimits {
   stallMs: number;
   /** A connection without a byte in either direction for this long is closed. The default is 120,000 ms. */
   idleMs: number;
+  /** This many of our own requests may await their answers, over all connections. By default there is no limit. */
+  maxCalls?: number;
+  /** Whether a connection is closed if one of our requests gets no answer in time. By default it stays open. */
+  closesOnTimeout?: boolean;
 }
 
 /** A server or client uses these limits unless its options replace them. */
@@ -70,6 +75,7 @@ export class ConnectionHub {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly limits: ConnectionLimits;
+  readonly callLimit: CallLimit | undefined;
   readonly slabs: SlabPool = new SlabPool(SLAB_BYTES_KEPT);
   /** The pool of buffers for long frames. */
   readonly frameSlabs: SlabPool;
@@ -131,6 +137,7 @@ export class ConnectionHub {
     this.logger = logger;
     this.#seldom = new SeldomWarning(clock, logger);
     this.limits = { ...DEFAULT_LIMITS, ...limits };
+    this.callLimit = limits.maxCalls === undefined ? undefined : new CallLimit(clock, limits.maxCalls);
     this.now = clock.monotonic();
   }
 

@@ -2,8 +2,15 @@ import { createConnection, isIP, type Socket, type TcpNetConnectOpts } from 'nod
 import type { TlsDialer } from './tls.ts';
 import { nodeTls } from './tls-files.ts';
 
-/** Opens a connection, with TLS if `tls` asks for it. `connected` is called once the peer has been accepted. */
-export function dial(options: TcpNetConnectOpts, tls: TlsDialer | undefined, connected: () => void): Socket {
+/**
+ * Opens a connection, with TLS if `tls` asks for it. TLS runs over `options.socket` if there is one. `connected` is called
+ * once the peer has been accepted.
+ */
+export function dial(
+  options: TcpNetConnectOpts & { socket?: Socket },
+  tls: TlsDialer | undefined,
+  connected: () => void,
+): Socket {
   const secure = tls?.clientOptions();
   if (secure === undefined) return createConnection(options, connected);
   const servername = isIP(options.host ?? '') === 0 ? options.host : undefined;

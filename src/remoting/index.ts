@@ -1,4 +1,5 @@
 // Most bodies are JSON, so its functions are offered here too.
+
 export {
   type JsonObject,
   type JsonValue,
@@ -28,6 +29,7 @@ export { type ConnectionLimits, DEFAULT_LIMITS } from './connection-hub.ts';
 export { dial } from './dial.ts';
 export { decodeFrame } from './frame.ts';
 export { FrameWriter } from './frame-writer.ts';
+export { waitForClientsToLeave } from './graceful-stop.ts';
 export { type HeaderLayout, HeaderLayouts } from './header-layouts.ts';
 export { decodeJsonHeader } from './header-scanner.ts';
 export { HeaderView, missingText, notANumberText } from './header-view.ts';

@@ -10,6 +10,7 @@ import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
 import { dial } from './dial.ts';
 import { FrameDispatcher } from './dispatcher.ts';
 import type { Credentials } from './signing.ts';
+import { dialSocks, type SocksProxy } from './socks.ts';
 import type { TlsDialer } from './tls.ts';
 import { failureText } from './tls-failures.ts';
 import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './types.ts';
@@ -27,6 +28,10 @@ export interface RemotingClientOptions {
   tls?: TlsDialer | undefined;
   /** Signs every request. */
   credentials?: Credentials | undefined;
+  /** Whether a request that is answered with GO_AWAY is sent once more. By default it is; otherwise it fails. */
+  reconnectsForGoAway?: boolean;
+  /** A connection goes through the first of these that serves its host. */
+  socksProxies?: readonly SocksProxy[];
 }
 
 /**
@@ -45,6 +50,8 @@ export class RemotingClient {
   readonly #serializeType: SerializeType;
   readonly #tls: TlsDialer | undefined;
   readonly #credentials: Credentials | undefined;
+  readonly #reconnectsForGoAway: boolean;
+  readonly #socksProxies: readonly SocksProxy[];
   readonly #channels = new Map<string, SocketChannel>();
   readonly #connecting = new Map<string, Promise<SocketChannel>>();
   readonly #connectListeners: Array<(address: string, channel: Channel) => void> = [];
@@ -54,6 +61,8 @@ export class RemotingClient {
   constructor(options: RemotingClientOptions) {
     this.#clock = options.clock;
     this.#tls = options.tls;
+    this.#reconnectsForGoAway = options.reconnectsForGoAway ?? true;
+    this.#socksProxies = options.socksProxies ?? [];
     this.#credentials = options.credentials;
     this.#hub = new ConnectionHub(options.clock, options.logger, options.limits ?? {});
     this.#dispatcher = new FrameDispatcher(options.logger);
@@ -110,6 +119,7 @@ export class RemotingClient {
     const channel = await this.#connect(address);
     const response = await channel.invoke(code, ext, body, this.#timeLeft(address, code, start, timeoutMs));
     if (response.code !== ResponseCode.GO_AWAY) return response;
+    if (!this.#reconnectsForGoAway) throw new GantryError('REMOTING_CLOSED', `${address} is shutting down`);
     if (this.#channels.get(address) === channel) channel.close('the peer is shutting down');
     const again = await this.#connect(address);
     return again.invoke(code, ext, body, this.#timeLeft(address, code, start, timeoutMs));
@@ -159,12 +169,26 @@ export class RemotingClient {
       let channel: SocketChannel | undefined;
       const { chunk } = this.#hub;
       const onread = { buffer: chunk, callback: (length: number) => channel?.input(chunk, length) ?? true };
-      const socket = dial({ host, port, onread, allowHalfOpen: true, noDelay: true }, this.#tls, () => {
+      const connected = (): void => {
         timer.cancel();
         socket.off('error', onError);
         channel = this.#open(address, socket);
+        // Node offers no `onread` for a socket that has been read from before.
+        if (proxy !== undefined) channel.readData();
         resolve(channel);
-      });
+      };
+      const tunnelled = (): void => {
+        if (this.#tls?.clientOptions() === undefined) return connected();
+        socket = dial({ host, port, socket, noDelay: true, allowHalfOpen: true }, this.#tls, connected).once(
+          'error',
+          onError,
+        );
+      };
+      const proxy = this.#socksProxies.find(({ serves }) => serves(host));
+      let socket =
+        proxy === undefined
+          ? dial({ host, port, onread, allowHalfOpen: true, noDelay: true }, this.#tls, connected)
+          : dialSocks(proxy, host, port, tunnelled);
       const fail = (reason: string, cause?: Error): void => {
         timer.cancel();
         socket.destroy();

@@ -195,9 +195,6 @@ export class RemotingServer {
   /**
    * Stops accepting, waits up to `graceMs` for requests in flight, and ends all connections. Requests that arrive
    * meanwhile are still answered.
-   *
-   * Unlike RocketMQ with `enableShutdownGracefully`, we don't answer GO_AWAY. A 5.5.0 client would reconnect to the
-   * closed port and use up its timeout there.
    */
   async close(graceMs = 5_000): Promise<void> {
     const closed = this.#servers.map((server) => new Promise<void>((resolve) => server.close(() => resolve())));

@@ -5,10 +5,15 @@ import type { Settings } from '../common/config/index.ts';
 import type { ConnectionLimits } from './connection-hub.ts';
 import type { RemotingClientOptions } from './remoting-client.ts';
 import type { RemotingServerOptions } from './server.ts';
+import { parseSocksProxies } from './socks.ts';
 
 /** Returns what the settings say about accepted connections. */
 export function serverOptionsOf(settings: Settings | undefined): Partial<RemotingServerOptions> {
-  const limits = { ...idleLimit(given(settings, 'serverChannelMaxIdleTimeSeconds')), ...waterMarks(settings) };
+  const limits = {
+    ...idleLimit(given(settings, 'serverChannelMaxIdleTimeSeconds')),
+    ...waterMarks(settings),
+    ...callLimit(given(settings, 'serverAsyncSemaphoreValue')),
+  };
   const backlog = given(settings, 'serverSocketBacklog') ?? 0;
   return backlog > 0 ? { limits, backlog } : { limits };
 }
@@ -20,13 +25,30 @@ export function clientOptionsOf(
 ): Partial<RemotingClientOptions> {
   const connectTimeoutMs = given(settings, 'connectTimeoutMillis') ?? 0;
   return {
-    limits: { ...limits, ...idleLimit(given(settings, 'clientChannelMaxIdleTimeSeconds')) },
+    limits: {
+      ...limits,
+      ...idleLimit(given(settings, 'clientChannelMaxIdleTimeSeconds')),
+      ...callLimit(given(settings, 'clientAsyncSemaphoreValue')),
+      ...(isGivenAs(settings, 'clientCloseSocketIfTimeout', true) && { closesOnTimeout: true }),
+    },
+    ...(isGivenAs(settings, 'enableReconnectForGoAway', false) && { reconnectsForGoAway: false }),
+    ...(settings?.isGiven('socksProxyConfig') && {
+      socksProxies: parseSocksProxies(settings.text('socksProxyConfig') ?? '{}'),
+    }),
     ...(connectTimeoutMs > 0 ? { connectTimeoutMs } : {}),
   };
 }
 
 function given(settings: Settings | undefined, key: string): number | undefined {
   return settings?.isGiven(key) === true ? settings.number(key) : undefined;
+}
+
+function isGivenAs(settings: Settings | undefined, key: string, value: boolean): boolean {
+  return settings?.isGiven(key) === true && settings.value(key) === value;
+}
+
+function callLimit(maxCalls = 0): Partial<ConnectionLimits> {
+  return maxCalls > 0 ? { maxCalls } : {};
 }
 
 /** As in RocketMQ, 0 or less means that silence never ends a connection. */

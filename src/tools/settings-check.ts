@@ -5,6 +5,7 @@ import { authConfigOf, innerCredentials, tlsOf } from '../auth/index.ts';
 import { BROKER_TABLES, Settings, type Verdict } from '../common/config/index.ts';
 import { GantryError, silentLogger, systemClock } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import { clientOptionsOf } from '../remoting/index.ts';
 import type { Remark } from './output/findings.ts';
 import { checkRocksDb } from './preflight.ts';
 import { brokerSettings, readSettingsFile } from './server-settings.ts';
@@ -21,6 +22,7 @@ const START_CHECKS: ReadonlyArray<(settings: Settings) => unknown> = [
   authConfigOf,
   innerCredentials,
   (settings) => tlsOf(settings, { fs: nodeFileSystem, clock: systemClock, logger: silentLogger }),
+  clientOptionsOf,
   checkRocksDb,
 ];
 

@@ -148,6 +148,12 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
     const nameServer = await openNameServer({ settings, host, kvConfigPath, logger });
     running.push(() => nameServer.stop());
     const controller = await openEmbeddedController(settings, running, logger);
+    const { waitForClientsToLeave } = await import('../remoting/index.ts');
+    let seconds = 0;
+    running.push(
+      () => waitForClientsToLeave(settings, { clock: systemClock, logger }, () => seconds++),
+      () => ({ moved: seconds, filesLeft: 0 }),
+    );
     return { namesrv: nameServer.address, controller, broker: undefined };
   });
 }
@@ -231,7 +237,7 @@ class Running {
   #progress: (() => StopState) | undefined;
   #ended = 0;
 
-  /** `progress` says how far the step has come. Only the stop of a broker takes long enough to need that. */
+  /** `progress` says how far the step has come. Only one step of a process takes long enough to need that. */
   push(step: () => Promise<void> | void, progress?: () => StopState): void {
     this.steps.push(step);
     this.#progress ??= progress;

@@ -6,7 +6,14 @@ import { defaultProxyConfig } from '../proxy-config.ts';
 import { consumerSettings, producerSettings, UNKNOWN_GROUP } from './client-settings.ts';
 
 const accessPoint = { scheme: 1, addresses: [{ host: '127.0.0.1', port: 8081 }] };
-const own: Settings = { clientType: 1, accessPoint, backoffPolicy: null, requestTimeout: null, userAgent: null, metric: null };
+const own: Settings = {
+  clientType: 1,
+  accessPoint,
+  backoffPolicy: null,
+  requestTimeout: null,
+  userAgent: null,
+  metric: null,
+};
 const read = (values: object) => readProxySettings({ file: { path: 'rmq-proxy.json', text: JSON.stringify(values) } });
 
 test('metricCollectorMode tells producers and consumers where to report their metrics', () => {

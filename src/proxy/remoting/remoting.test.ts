@@ -89,6 +89,12 @@ test("the proxy's regionId and traceOn replace the broker's in the answer to a s
   const client = new RemotingClient(deps);
   t.after(() => client.close());
   const header = { a: 'PG', b: 'orders', c: 'TBW102', d: 1, e: 0, f: 0, g: 1, h: 0, i: '', n: 'broker-a' };
-  const { ext } = await client.invoke(`${HOST}:${proxy.port}`, RequestCode.SEND_MESSAGE_V2, header, Buffer.from('x'), 30_000);
+  const { ext } = await client.invoke(
+    `${HOST}:${proxy.port}`,
+    RequestCode.SEND_MESSAGE_V2,
+    header,
+    Buffer.from('x'),
+    30_000,
+  );
   assert.deepEqual([ext['MSG_REGION'], ext['TRACE_ON']], ['north', 'false']);
 });

@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { FakeClock, SeededRandom } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../io/index.ts';
 import { SimulatedEngine } from '../../io/memory-database/simulated-engine.ts';
 import { verifyStore } from '../../offline/verify/index.ts';

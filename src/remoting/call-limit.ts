@@ -1,0 +1,58 @@
+// Limits how many requests of a server or a client await their answers at once. RocketMQ uses a semaphore for this.
+
+import { type Clock, GantryError, type Timer } from '../common/index.ts';
+import type { ResponseCallback } from './types.ts';
+
+/** Sends a request that has this many ms left, and calls `done` exactly once. */
+type Send = (timeoutMs: number, done: ResponseCallback) => void;
+
+export class CallLimit {
+  readonly #clock: Clock;
+  readonly #max: number;
+  /** Requests leave this set in the order in which they came, or when their time is over. */
+  readonly #waiting = new Set<{ readonly begin: () => void; readonly timer: Timer }>();
+  #open = 0;
+  #isAdmitting = false;
+
+  constructor(clock: Clock, max: number) {
+    this.#clock = clock;
+    this.#max = max;
+  }
+
+  /** Sends a request at once, or when another has ended. The wait counts towards `timeoutMs`. */
+  run(code: number, timeoutMs: number, done: ResponseCallback, send: Send): void {
+    const deadline = this.#clock.monotonic() + timeoutMs;
+    const begin = (): void => {
+      this.#open++;
+      send(deadline - this.#clock.monotonic(), (error, response) => {
+        this.#open--;
+        this.#admit();
+        done(error, response);
+      });
+    };
+    if (this.#open < this.#max) return begin();
+    const timer = this.#clock.after(timeoutMs, () => {
+      this.#waiting.delete(waiter);
+      const text = `request ${code} was not sent within ${Math.round(timeoutMs)} ms: ${this.#max} others await their answers`;
+      done(new GantryError('REMOTING_TIMEOUT', text), undefined);
+    });
+    const waiter = { begin, timer };
+    this.#waiting.add(waiter);
+  }
+
+  /** A request on a closed connection ends at once and comes back here. The flag keeps that from nesting. */
+  #admit(): void {
+    if (this.#isAdmitting) return;
+    this.#isAdmitting = true;
+    try {
+      for (const waiter of this.#waiting) {
+        if (this.#open >= this.#max) return;
+        this.#waiting.delete(waiter);
+        waiter.timer.cancel();
+        waiter.begin();
+      }
+    } finally {
+      this.#isAdmitting = false;
+    }
+  }
+}

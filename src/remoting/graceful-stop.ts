@@ -1,0 +1,23 @@
+import type { Settings } from '../common/config/index.ts';
+import type { Clock, Logger } from '../common/index.ts';
+
+/**
+ * With enableShutdownGracefully, waits for shutdownWaitTimeSeconds, while clients find other servers. `onSecond` lets the
+ * caller show that its stop has not stalled.
+ *
+ * Unlike RocketMQ, the server goes on serving and doesn't answer GO_AWAY. A client would only connect to the same port
+ * again, and then fail its request.
+ */
+export async function waitForClientsToLeave(
+  settings: Pick<Settings, 'value'>,
+  { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
+  onSecond: () => void,
+): Promise<void> {
+  const seconds = (): number =>
+    settings.value('enableShutdownGracefully') === true ? Number(settings.value('shutdownWaitTimeSeconds')) : 0;
+  if (seconds() > 0) logger.info(`serving for another ${seconds()} s before the stop (shutdownWaitTimeSeconds)`);
+  for (let waited = 0; waited < seconds(); waited++) {
+    await new Promise<void>((resolve) => clock.after(1000, resolve));
+    onSecond();
+  }
+}
