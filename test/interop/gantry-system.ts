@@ -57,11 +57,14 @@ export class GantrySystem implements System {
     const brokerName = options.brokerName ?? 'interop-broker';
     const confFile = join(dir, 'broker.conf');
     writeBrokerConf(confFile, { ...options, brokerName, port, namesrvAddr });
-    const words = alone
-      ? ['start', '-c', confFile, '--namesrv-port', String(portOf(namesrvAddr))]
-      : ['broker', '-c', confFile];
     const grpcPort = options.grpcPort === 0 ? await this.#ports.take() : options.grpcPort;
-    if (alone || grpcPort !== undefined) words.push('--proxy-port', String(grpcPort ?? 0));
+    let words = ['broker', '-c', confFile];
+    // Only `gantry start` has a proxy inside, and it always brings a name server of its own.
+    if (alone || grpcPort !== undefined) {
+      const namesrvPort = alone ? portOf(namesrvAddr) : await this.#ports.take();
+      words = ['start', '-c', confFile, '--namesrv-port', String(namesrvPort), '--proxy-port', String(grpcPort ?? 0)];
+    }
+    if (options.proxyConf !== undefined) words.push('--proxy-config', await this.#proxyFile(dir, options.proxyConf));
     const child = this.#gantry('Gantry broker', dir, words);
     const brokerAddr = `127.0.0.1:${port}`;
     options.spawned?.(brokerAddr);
@@ -87,13 +90,22 @@ export class GantrySystem implements System {
     };
   }
 
-  async startProxy(namesrvAddr: string): Promise<RunningProxy> {
+  async startProxy(namesrvAddr: string, conf?: BrokerOptions['conf']): Promise<RunningProxy> {
     const grpcAddr = `127.0.0.1:${await this.#ports.take()}`;
     const port = String(portOf(grpcAddr));
     const words = ['proxy', '-n', namesrvAddr, '--host', '127.0.0.1', '--port', port];
-    const child = this.#gantry('Gantry proxy', this.#newDir('gantry-proxy'), words);
+    const dir = this.#newDir('gantry-proxy');
+    if (conf !== undefined) words.push('-c', await this.#proxyFile(dir, conf));
+    const child = this.#gantry('Gantry proxy', dir, words);
     await untilReady(child, 'is ready', async () => child.tail().includes('is ready'));
     return { grpcAddr, stop: () => stopped(child) };
+  }
+
+  /** A proxy with a file opens its port for remoting clients too, so the file names a free one. */
+  async #proxyFile(dir: string, conf: BrokerOptions['conf']): Promise<string> {
+    const file = join(dir, 'rmq-proxy.json');
+    writeFileSync(file, JSON.stringify({ remotingListenPort: await this.#ports.take(), ...conf }));
+    return file;
   }
 
   #newDir(name: string): string {

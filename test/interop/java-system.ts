@@ -142,10 +142,10 @@ export class JavaSystem implements System {
     };
   }
 
-  async startProxy(namesrvAddr: string): Promise<RunningProxy> {
+  async startProxy(namesrvAddr: string, proxyConf: BrokerOptions['conf'] = {}): Promise<RunningProxy> {
     const port = await this.#ports.take();
     const dir = this.#newDir('java-proxy');
-    const conf = writeProxyConf(dir, port, namesrvAddr, {});
+    const conf = writeProxyConf(dir, port, namesrvAddr, { proxyConf });
     const child = this.#java('Java proxy', dir, SMALL_BROKER_HEAP, [PROXY, '-pm', 'cluster', '-pc', conf]);
     await untilProxyIsReady(child);
     return { grpcAddr: `127.0.0.1:${port}`, stop: async () => await child.kill() };
@@ -185,7 +185,7 @@ function writeProxyConf(
   dir: string,
   grpcPort: number,
   namesrvAddr: string,
-  { conf }: Pick<BrokerOptions, 'conf'>,
+  { conf, proxyConf }: Pick<BrokerOptions, 'conf' | 'proxyConf'>,
 ): string {
   const file = join(dir, 'rmq-proxy.json');
   const settings = {
@@ -194,6 +194,7 @@ function writeProxyConf(
     grpcServerPort: grpcPort,
     remotingListenPort: grpcPort + 1,
     localServeAddr: '127.0.0.1',
+    ...proxyConf,
   };
   writeFileSync(file, JSON.stringify(settings));
   return file;

@@ -115,8 +115,8 @@ export class Env {
   }
 
   /** Starts a proxy for gRPC clients of any broker; it ends with the scenario. */
-  async startProxy(kind: SystemKind, broker: RunningBroker): Promise<RunningBroker> {
-    const proxy = await this.#system(kind).startProxy(broker.namesrvAddr);
+  async startProxy(kind: SystemKind, broker: RunningBroker, conf?: BrokerOptions['conf']): Promise<RunningBroker> {
+    const proxy = await this.#system(kind).startProxy(broker.namesrvAddr, conf);
     this.#namesrvs.push({ kind, addr: proxy.grpcAddr, stop: () => proxy.stop() });
     return { ...broker, grpcAddr: proxy.grpcAddr };
   }

@@ -44,6 +44,8 @@ export interface BrokerOptions {
   port?: number;
   /** Serves gRPC clients too: on this port, or with 0 on a free one. */
   grpcPort?: number;
+  /** More settings of that proxy, as in rmq-proxy.json. */
+  proxyConf?: BrokerOptions['conf'];
   /** Only addresses and directories are set, everything else is the system's own default (benchmarks). */
   plain?: boolean;
   /** Called as soon as the process runs, long before it is ready. */
@@ -61,7 +63,7 @@ export interface System {
   startNamesrv(port?: number, conf?: BrokerOptions['conf']): Promise<RunningNamesrv>;
   startBroker(options: BrokerOptions): Promise<RunningBroker>;
   /** A proxy in front of the brokers that a name server knows. */
-  startProxy(namesrvAddr: string): Promise<RunningProxy>;
+  startProxy(namesrvAddr: string, conf?: BrokerOptions['conf']): Promise<RunningProxy>;
 }
 
 export interface RunningProxy {

@@ -33,6 +33,7 @@ import { queueKinds } from './queue-kinds.ts';
 import { replication, replicationLong } from './replication.ts';
 import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
+import { rocketMqTests } from './rocketmq-tests.ts';
 import { rocksDbGoldens, rocksDbGoldensLong } from './rocksdb-goldens.ts';
 import { roundTrip } from './round-trip.ts';
 
@@ -49,6 +50,7 @@ import { transactions } from './transactions.ts';
 import { wire } from './wire.ts';
 
 export const suites: readonly Suite[] = [
+  rocketMqTests,
   roundTrip,
   migration,
   allKinds,
