@@ -1,10 +1,10 @@
 // Starts, changes and stops the servers that RocketMQ's integration tests ask for through our stand-ins.
 
 import type { Row } from '../child.ts';
+import { portOf } from '../ports.ts';
 import { call } from '../probe.ts';
 import type { Env } from '../runner.ts';
 import type { RunningBroker } from '../system.ts';
-import { portOf } from '../ports.ts';
 import { InteropError } from '../wait.ts';
 
 const UPDATE_BROKER_CONFIG = 25;

@@ -13,17 +13,15 @@ import { prepareJava } from '../toolchain.ts';
 import { until } from '../wait.ts';
 
 const READS_ORDER_LOCKS = "It reads the broker's locks of ordered pops from memory, and no request shows them.";
-const NEEDS_HOOK = 'It changes requests with a hook inside the broker.';
 
 /** These tests can't run against servers outside their JVM, whoever wrote the servers. */
 const CANNOT_RUN: Record<string, string> = {
   'DLedgerProduceAndConsumeIT.testProduceAndConsume': "It waits for the broker to change the test's own settings.",
   'LagCalculationIT.testEstimateLag': "It calls the store's estimate with filters that are Java objects.",
-  'OffsetNotFoundIT.testOffsetNotFoundException': NEEDS_HOOK,
-  'OffsetNotFoundIT.testOffsetNotFound': NEEDS_HOOK,
+  'OffsetNotFoundIT.testOffsetNotFoundException': 'It makes requests fail with a hook inside the broker.',
   'OffsetResetForPopIT.testResetOffsetThenAckOldForPopOrderly': READS_ORDER_LOCKS,
   'OffsetResetForPopIT.testRestOffsetToSkipMsgForPopOrderly': READS_ORDER_LOCKS,
-  'StaticTopicIT.testRemappingAndClear': "It wakes a thread of the broker, and hands the store a list of its own.",
+  'StaticTopicIT.testRemappingAndClear': 'It wakes a thread of the broker, and hands the store a list of its own.',
 };
 
 /** This many tests pass in a whole run. Fewer would mean that some were not found. */

@@ -6,6 +6,7 @@ import java.util.Map;
 import java.util.jar.JarFile;
 import javassist.ClassPool;
 import javassist.CtClass;
+import javassist.Modifier;
 import org.junit.runner.Description;
 import org.junit.runner.JUnitCore;
 import org.junit.runner.Request;
@@ -48,6 +49,9 @@ public final class RocketMqTests {
             "org.apache.rocketmq.store.config.MessageStoreConfig", "org.apache.rocketmq.common.BrokerConfig"});
         base.getDeclaredMethod("createAndStartBroker", configs).setBody("return " + STAND_INS + ".broker($1, $2);");
         base.toClass();
+        CtClass grpcBase = pool.get(TESTS + "grpc.v2.GrpcBaseIT");
+        grpcBase.getDeclaredField("port").setModifiers(Modifier.PROTECTED);
+        grpcBase.toClass();
         replaceProxy(pool.get(TESTS + "grpc.v2.LocalGrpcIT"), "local", "clean");
         replaceProxy(pool.get(TESTS + "grpc.v2.ClusterGrpcIT"), "cluster", "tearDown");
     }
