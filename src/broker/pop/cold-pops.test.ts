@@ -117,7 +117,11 @@ test('a log that cannot be read is told, harms no other pop, and the queue is op
 test('the queues of a backlog stay close to each other in the log, so that they share its reads', async () => {
   const w = await PopWorld.open({
     queues: 4,
-    store: { mappedFileSizeCommitLog: 64 * 1024 * 1024, gantryColdReadBytesPerSecond: 0 },
+    store: {
+      mappedFileSizeCommitLog: 64 * 1024 * 1024,
+      gantryColdReadBytesPerSecond: 0,
+      gantryReadCacheBytes: 4 << 20,
+    },
   });
   for (let i = 0; i < 600; i++) await w.send(['.'.repeat(70_000)], { queueId: i % 4 });
   const taken = [0, 0, 0, 0];
@@ -127,4 +131,14 @@ test('the queues of a backlog stay close to each other in the log, so that they 
     widest = Math.max(widest, Math.max(...taken) - Math.min(...taken));
   }
   assert.ok(Math.min(...taken) > 100 && widest <= 10, `${taken} were taken, up to ${widest} apart`);
+});
+
+test('a backlog that fits into memory is popped evenly, although its queues were filled one after the other', async () => {
+  const w = await PopWorld.open({ queues: 4, store: { mappedFileSizeCommitLog: 16 * 1024 * 1024 } });
+  for (let queueId = 0; queueId < 4; queueId++) await w.send(Array(200).fill('.'.repeat(3000)), { queueId });
+  const taken = [0, 0, 0, 0];
+  for (let pops = 0; pops < 400; pops++) {
+    for (const { message } of (await w.pop({ maxMsgNums: 1 })).popped) taken[message.queueId]!++;
+  }
+  assert.ok(Math.min(...taken) > 70 && Math.max(...taken) < 130, `${taken} were taken`);
 });

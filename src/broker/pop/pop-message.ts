@@ -151,15 +151,19 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
 
   /**
    * Chooses where a pop begins: at a random queue, or at a second one that is a little behind it in the log. If chance
-   * alone decided, the queues of a backlog would drift apart, and each would read the whole log from disk.
+   * alone decided, the queues of a backlog would drift apart, and each would read the whole log from disk. A backlog
+   * that fits into the read cache is read only once anyway, so there all queues get the same share, as in RocketMQ.
    */
   #turnOf(pop: Pop, topic: TopicConfig, chance: number): number {
+    const { store } = this.context;
     const { queues } = this.context.pop;
     if (pop.queueId >= 0 || topic.readQueueNums < 2) return chance;
     const positionOf = (turn: number): number =>
       queues.of(pop.topic, pop.group, this.#queueAt(0, turn, topic.readQueueNums)).lastPosition;
     const other = this.#pops % HUNDRED;
-    const lead = positionOf(chance) - positionOf(other);
+    const otherPosition = positionOf(other);
+    if (store.watermarks.wrote - otherPosition <= store.config.gantryReadCacheBytes) return chance;
+    const lead = positionOf(chance) - otherPosition;
     return lead > MIN_LEAD_BYTES && lead < MAX_LEAD_BYTES ? other : chance;
   }
 
