@@ -30,7 +30,7 @@ export function registerConsumerManage(registry: HandlerRegistry, context: Conte
     request.respond(ResponseCode.SUCCESS, null, { offset });
   });
   registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
-    const offset = context.store.minOffsetInQueue(request.header.required('topic'), request.header.int('queueId'));
+    const offset = minOffset(context, request.header.required('topic'), request.header.int('queueId'));
     // As in RocketMQ, this answer has an empty remark, where the others have none.
     request.respond(ResponseCode.SUCCESS, '', { offset });
   });
@@ -42,6 +42,12 @@ export function registerConsumerManage(registry: HandlerRegistry, context: Conte
       responder.respond(ResponseCode.SUCCESS, null, { timestamp });
     });
   });
+}
+
+/** As in RocketMQ, a batch queue that has never had a message answers -1, where other queues answer 0. */
+function minOffset({ store, topics }: Context, topic: string, queueId: number): number {
+  const isUnused = topics.select(topic)?.isBatchQueue === true && store.maxOffsetInQueue(topic, queueId) === 0;
+  return isUnused ? -1 : store.minOffsetInQueue(topic, queueId);
 }
 
 function getConsumerList(context: Context, request: Request): void {

@@ -4,7 +4,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SysFlag } from '../../message/index.ts';
+import { RequestCode } from '../../remoting/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
+import { registerConsumerManage } from '../offset/consumer-manage.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
 import { PopWorld } from './pop-world.test.support.ts';
 import { ReviveWorld, ROUNDS_MS } from './revive/revive-world.test.support.ts';
@@ -65,4 +67,17 @@ test('a batch that nobody acknowledged comes back message by message; RocketMQ t
     Array.from({ length: 3 }, () => ['x', 0, 1]),
   );
   await w.stop();
+});
+
+test('the least offset of a batch queue is -1 until it has a message, and that of another queue is 0', async () => {
+  const world = await PopWorld.open();
+  registerConsumerManage(world.broker, world.context);
+  const topic = new TopicConfig('B', { readQueueNums: 1, writeQueueNums: 1 });
+  world.context.topics.update([{ topic, attributes: new Map([['+queue.type', 'BatchCQ']]) }]);
+  const least = async (name: string): Promise<string | undefined> =>
+    (await world.ask(RequestCode.GET_MIN_OFFSET, { topic: name, queueId: 0 })).ext['offset'];
+  assert.deepEqual([await least('B'), await least('T')], ['-1', '0']);
+  await world.broker.put(messageWith({ topic: 'B' }));
+  await world.broker.dispatched();
+  assert.equal(await least('B'), '0');
 });

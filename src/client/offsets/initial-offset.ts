@@ -35,8 +35,9 @@ export function maxOffset(client: ClientInstance, queue: MessageQueue): Promise<
 }
 
 /** Returns the offset of the first message that is still there. @throws as `maxOffset` */
-export function minOffset(client: ClientInstance, queue: MessageQueue): Promise<number> {
-  return askOffset(client, queue, RequestCode.GET_MIN_OFFSET, {});
+export async function minOffset(client: ClientInstance, queue: MessageQueue): Promise<number> {
+  // A batch queue that has never had a message answers -1, where nobody can read.
+  return Math.max(0, await askOffset(client, queue, RequestCode.GET_MIN_OFFSET, {}));
 }
 
 /** Returns the offset of the first message stored at `timestamp` or later. @throws as `maxOffset` */

@@ -131,7 +131,9 @@ export async function queryOffset(
 ): Promise<OffsetResponse> {
   const { messageQueue, queryOffsetPolicy, timestamp } = request;
   if (queryOffsetPolicy === QueryOffsetPolicy.BEGINNING) {
-    return offsetIn(await ask(caller, RequestCode.GET_MIN_OFFSET, messageQueue, {}));
+    const { offset = 0 } = offsetIn(await ask(caller, RequestCode.GET_MIN_OFFSET, messageQueue, {}));
+    // A batch queue that has never had a message answers -1, where nobody can pull.
+    return { status: OK, offset: Math.max(0, offset) };
   }
   if (queryOffsetPolicy === QueryOffsetPolicy.END) {
     return offsetIn(await ask(caller, RequestCode.GET_MAX_OFFSET, messageQueue, {}));
