@@ -2,10 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { deflateSync } from 'node:zlib';
 import { SysFlag } from '../message/index.ts';
 import { hostBytes, MQ_VERSION, RequestCode } from '../remoting/index.ts';
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
-import { ClientType, Code } from './protocol/codes.ts';
+import { ClientType, Code, Encoding } from './protocol/codes.ts';
 import type { ChangeInvisibleDurationResponse, PullMessageResponse } from './protocol/types.ts';
 import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
 
@@ -133,4 +134,18 @@ test('a consumer gets the settings of a group that was deleted and made again', 
   await world.order(RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: GROUP, cleanOffset: true });
   // The cached group serves if the look-up is slow.
   for (let n = 0; await isFifo(); n++) assert.ok(n < 10);
+});
+
+test('a body keeps its GZIP label whatever its bytes are, and zlib of an old producer arrives decoded', async (t) => {
+  const { client, world } = await open(t);
+  await client.join(topic);
+  const bodies = ['Hardly gzip', deflateSync('zlib'), deflateSync('small window', { windowBits: 12 })];
+  for (const body of bodies) await store(world, body, { f: SysFlag.COMPRESSED });
+  const got = [];
+  while (got.length < bodies.length) got.push(...(await client.receive(topic)).messages);
+  assert.deepEqual(bodiesOf(got), ['Hardly gzip', 'zlib', 'small window']);
+  assert.deepEqual(
+    got.map(({ systemProperties }) => systemProperties?.bodyEncoding),
+    [Encoding.GZIP, Encoding.IDENTITY, Encoding.IDENTITY],
+  );
 });

@@ -4,9 +4,22 @@ import { decompressBody } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
 
-/** Returns whether the body is one that a gRPC client sent compressed. */
-export function isGzipped({ body, sysFlag }: StoredMessage): boolean {
-  return (sysFlag & SysFlag.COMPRESSED) !== 0 && body[0] === 0x1f && body[1] === 0x8b;
+/** A zlib stream begins with two bytes that are a multiple of 31. With the usual window, the first one is this. */
+const ZLIB_FIRST_BYTE = 0x78;
+
+/**
+ * Returns whether a gRPC client has labelled the body as GZIP. The record says only that it is compressed, and names no
+ * method. Old remoting clients do the same with zlib, so a body that looks like zlib is theirs. As in RocketMQ, any
+ * other keeps its label, whatever its bytes are.
+ */
+export function isGzipped(message: StoredMessage): boolean {
+  const { body, sysFlag } = message;
+  if ((sysFlag & SysFlag.COMPRESSED) === 0) return false;
+  if (body[0] === 0x1f && body[1] === 0x8b) return true;
+  if ((sysFlag & SysFlag.COMPRESSION_MASK) !== 0) return false;
+  if (body[0] === ZLIB_FIRST_BYTE && (body[0] * 256 + body[1]!) % 31 === 0) return false;
+  // Streams with a smaller window begin with bytes that are common in text, so only an attempt can tell.
+  return typeof plainBody(message) === 'string';
 }
 
 /** Returns the decompressed body, or a text that says why there is none. */
