@@ -2,8 +2,9 @@
 // same timer slot, so the recall survives a restart. The timer service is also told directly, so it works up to the
 // last tick.
 //
-// The answer is success (also for a repeated recall), or 604 with "already delivered" or "unknown". Unlike Gantry,
-// RocketMQ accepts unknown messages, and refuses in the last tick.
+// The answer is success (also for a repeated recall), or 604 with "already delivered". As in RocketMQ, a handle that
+// names no waiting message is accepted too; the remark says so. Unlike RocketMQ, a handle can't recall the message of
+// another topic, since the permission is checked only for the topic that it names.
 
 import {
   decodeMessages,
@@ -13,7 +14,7 @@ import {
   type StoredMessage,
 } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
-import { type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { type InternalMessage, putInternal } from '../internal-put.ts';
@@ -23,6 +24,7 @@ import { isWriteable } from '../topic/topic-config.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
 
+const UNKNOWN_REMARK = 'no message of this handle is known to wait';
 const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
 /** At most this many records are read for one key: the message, its rolled copies, and delete orders. */
@@ -47,7 +49,9 @@ function recall(context: Context, request: Request): void {
   const refusal = refusalOf(context, topic);
   if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, common);
   const handle = decodeRecallHandle(request.header.get('recallHandle') ?? '');
-  const slotMs = handle === undefined ? 0 : Number(handle.timestamp) - 1;
+  // The broker's own handles name the first ms after the start of the slot. Any later time in it means the same.
+  const { precisionMs } = context.timer;
+  const slotMs = handle === undefined ? 0 : Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
   const wrong = wrongHandle(context, topic, handle, slotMs);
   if (wrong !== undefined || handle === undefined) {
     return request.respond(ResponseCode.ILLEGAL_OPERATION, wrong ?? 'recall handle is invalid', common);
@@ -55,24 +59,26 @@ function recall(context: Context, request: Request): void {
   const bornHost = request.channel.remoteHost;
   answerLater(request, async (responder) => {
     const fate = await fateOf(context, handle, slotMs);
-    if (fate === 'unknown') {
-      return responder.respond(ResponseCode.ILLEGAL_OPERATION, 'recall failed, the message is unknown', common);
+    if (fate === 'foreign') {
+      const remark = 'recall failed, topic not match (the message belongs to another topic)';
+      return responder.respond(ResponseCode.ILLEGAL_OPERATION, remark, common);
     }
+    const done = (): void => {
+      const remark = fate === 'unknown' ? UNKNOWN_REMARK : NO_REMARK_SET;
+      responder.respond(ResponseCode.SUCCESS, remark, { ...common, msgId: handle.messageId });
+    };
     const key = deleteKey(context.config, handle.topic, handle.messageId);
     if (!context.timer.cancel(slotMs, key)) {
-      if (fate === 'cancelled') return done(responder, handle, common);
-      return responder.respond(
-        ResponseCode.ILLEGAL_OPERATION,
-        'recall failed, timestamp invalid (the message is already delivered)',
-        common,
-      );
+      if (fate === 'cancelled') return done();
+      const why = fate === 'unknown' ? 'its time has passed' : 'the message is already delivered';
+      return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
-    if (fate === 'cancelled') return done(responder, handle, common);
+    if (fate === 'cancelled') return done();
     const order = orderOf(context, handle, key, slotMs, producerGroup, bornHost);
     putInternal(context.store, order, context.storeHost, (status, _result, reason) => {
-      if (status === PutMessageStatus.PUT_OK) return done(responder, handle, common);
+      if (status === PutMessageStatus.PUT_OK) return done();
       if (status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE)
-        return done(responder, handle, common);
+        return done();
       // Unlike Gantry, RocketMQ reports success here. An unsynced delete order may be lost, but takes effect if it
       // survives.
       if (status !== PutMessageStatus.FLUSH_DISK_TIMEOUT) context.timer.uncancel(slotMs, key);
@@ -80,10 +86,6 @@ function recall(context: Context, request: Request): void {
     });
     context.timer.noted();
   });
-}
-
-function done(responder: Responder, handle: RecallHandle, common: Record<string, string>): void {
-  responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, { ...common, msgId: handle.messageId });
 }
 
 /** Makes RocketMQ's checks, in its order. */
@@ -113,7 +115,7 @@ function refusalOf({ config, topics, clock, timer }: Context, topic: string): Re
 }
 
 function wrongHandle(
-  { config, clock, timer }: Context,
+  { config, clock }: Context,
   topic: string,
   handle: RecallHandle | undefined,
   slotMs: number,
@@ -121,7 +123,7 @@ function wrongHandle(
   if (handle === undefined) return 'recall handle is invalid';
   if (topic !== handle.topic) return 'recall failed, topic not match';
   if (config.brokerName !== handle.brokerName) return 'recall failed, broker service not available';
-  const valid = /^\d{1,15}$/.test(handle.timestamp) && slotMs % timer.precisionMs === 0;
+  const valid = /^\d{1,15}$/.test(handle.timestamp);
   if (!valid || slotMs - clock.now() >= config.timerMaxDelaySec * 1000) return 'recall failed, timestamp invalid';
   return undefined;
 }
@@ -131,8 +133,8 @@ async function fateOf(
   context: Context,
   handle: RecallHandle,
   slotMs: number,
-): Promise<'there' | 'cancelled' | 'unknown'> {
-  const { clock, store } = context;
+): Promise<'there' | 'cancelled' | 'foreign' | 'unknown'> {
+  const { clock, config, store } = context;
   const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
   const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
   // The message may be acknowledged and not yet be in the file.
@@ -152,17 +154,16 @@ async function fateOf(
     Number.MAX_SAFE_INTEGER,
     'U',
   );
-  const waiting = records
-    .flatMap((record) => decodeMessages(record))
-    .filter((message) => isOf(message, handle, slotMs));
-  if (waiting.length === 0) return 'unknown';
+  const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
+  const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
+  // A delete order whose key has no topic would take the other topic's message.
+  if (waiting.length === 0) return sameId.length > 0 && !config.appendTopicForTimerDeleteKey ? 'foreign' : 'unknown';
   return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
 }
 
 function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: number): boolean {
   return (
     properties.get(PropertyName.UNIQ_KEY) === handle.messageId &&
-    properties.get(PropertyName.REAL_TOPIC) === handle.topic &&
     properties.get(PropertyName.TIMER_OUT_MS) === String(slotMs)
   );
 }

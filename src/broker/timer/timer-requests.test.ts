@@ -76,7 +76,19 @@ test('a send is answered with a handle, and the handle cancels: cancelled, alrea
   assert.equal((await recall(w, handles[0]!)).code, ResponseCode.SUCCESS, 'again');
   const made = { ...decodeRecallHandle(handles[0]!)!, messageId: 'never sent' };
   const unknown = await recall(w, encodeRecallHandle(made));
-  assert.deepEqual([unknown.code, unknown.remark], [604, 'recall failed, the message is unknown']);
+  assert.deepEqual([unknown.code, unknown.remark], [0, 'no message of this handle is known to wait']);
+  const anyTime = { ...made, messageId: 'made up', timestamp: String(start + 5432) };
+  assert.equal((await recall(w, encodeRecallHandle(anyTime))).code, ResponseCode.SUCCESS);
+  // A handle for another topic takes nothing, whether or not the key of a delete order names the topic.
+  const { config, topics } = w.broker.context;
+  topics.createInSend('U', 'TBW102', 'test', 1, 0);
+  const foreign = encodeRecallHandle({ ...decodeRecallHandle(handles[2]!)!, topic: 'U' });
+  const { appendTopicForTimerDeleteKey } = config;
+  config.appendTopicForTimerDeleteKey = false;
+  assert.match((await recall(w, foreign, 'U')).remark!, /belongs to another topic/);
+  config.appendTopicForTimerDeleteKey = true;
+  assert.equal((await recall(w, foreign, 'U')).code, ResponseCode.SUCCESS);
+  config.appendTopicForTimerDeleteKey = appendTopicForTimerDeleteKey;
   assert.match((await recall(w, encodeRecallHandle({ ...made, brokerName: 'x' }))).remark!, /service not available/);
   assert.match((await recall(w, encodeRecallHandle({ ...made, topic: 'U' }))).remark!, /topic not match/);
   assert.match((await recall(w, 'none')).remark!, /handle is invalid/);

@@ -119,10 +119,7 @@ export const timers: Suite = {
         const done = { ...cancel, handles: [near[0]!['recallHandle'], unknown].join(',') };
         assert.deepEqual(
           (await java.run('recall', done)).filter((row) => 'refused' in row).map((row) => row['remark']),
-          [
-            'recall failed, timestamp invalid (the message is already delivered)',
-            'recall failed, the message is unknown',
-          ],
+          ['recall failed, timestamp invalid (the message is already delivered)'],
         );
         await one.kill();
         await java.close();
