@@ -303,7 +303,7 @@ export class SendMessageProcessor {
     stats.stored(traffic.puts.of(topic), result);
     if (isHalfTopic(topic)) {
       transactions.metrics.add(this.#rules.topic, 1);
-      transactions.wake();
+      transactions.halfStored();
     } else if (topic === SCHEDULE_TOPIC) traffic.delayed(queueId, result.wroteBytes);
     else if (topic === TIMER_TOPIC) timer.noted();
   }

@@ -33,6 +33,8 @@ export class RowTransactions {
   readonly #seldom: SeldomWarning;
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
   #since = 0;
+  /** Early rounds skip the half messages up to this physical offset, which were old enough in an earlier round. */
+  #seenUpTo = -1;
 
   constructor(deps: OpDependencies, rows: TransRows, check: TransactionCheck) {
     this.#deps = deps;
@@ -43,6 +45,7 @@ export class RowTransactions {
     rows.onEnd = (offset) => this.#ended.delete(offset);
     deps.store.watchLog({
       cut: (offset) => {
+        this.#seenUpTo = -1;
         for (const [half, end] of this.#ended) if (end > offset) this.#ended.delete(half);
       },
     });
@@ -118,7 +121,9 @@ export class RowTransactions {
     const { store, clock } = this.#deps;
     let position: number = store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0);
     if (!(await store.rows?.caughtUp(this.#rows.follower))) return;
-    for (const [i, offset] of [...this.#rows.open.keys()].entries()) {
+    const { isEarly } = this.#check;
+    const offsets = [...this.#rows.open.keys()].filter((offset) => !isEarly || offset > this.#seenUpTo);
+    for (const [i, offset] of offsets.entries()) {
       if (i % HALVES_PER_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve));
       if (stopped()) return;
       try {
@@ -133,7 +138,7 @@ export class RowTransactions {
         this.#seldom.warn('round', `the half message at ${offset} waits for the next round: ${errorText(error)}`);
       }
     }
-    this.position = position;
+    if (!isEarly) this.position = position;
   }
 
   async #decide(half: StoredMessage): Promise<void> {
@@ -145,12 +150,13 @@ export class RowTransactions {
       return;
     }
     const verdict = this.#check.verdictOn(half, row.checks);
+    if (verdict.action !== 'wait') this.#seenUpTo = Math.max(this.#seenUpTo, physicalOffset);
     if (verdict.action === 'park') {
       this.#check.park(withChecks(half, row.checks), verdict.why);
       this.end(half);
     } else if (verdict.action === 'ask') {
       const shown = copyOf(withChecks(half, row.checks + 1));
-      this.#check.counts.checks++;
+      this.#check.noteAsked(physicalOffset);
       this.#check.ask(half, shown, verdict.group, { wroteOffset: physicalOffset, queueOffset, storeTimestamp });
       await this.#rows.setChecks(physicalOffset, row.checks + 1);
     }

@@ -10,6 +10,10 @@
 // If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). It is
 // copied to the end only when the scan is far ahead, so that the positions can move on.
 //
+// Rounds come every transactionCheckInterval. Between them, early rounds ask about the half messages that have just
+// reached transactionTimeOut. They leave alone all that were asked about before, and the next regular round leaves
+// alone what they have asked about. So only a first check comes earlier than in RocketMQ.
+//
 // Even a round that ends early moves the positions. They are committed when everything before them is on disk. RocketMQ
 // calls this TransactionalMessageServiceImpl#check.
 
@@ -73,8 +77,35 @@ export class TransactionCheck {
   readonly #deps: CheckDependencies;
   readonly counts: CheckCounts = { rounds: 0, checks: 0, renewed: 0, parked: 0, setAside: 0 };
 
+  #isEarly = false;
+  /** The physical offsets of the half messages that were asked about since the last regular round. */
+  readonly #askedEarly = new Set<number>();
+  #nextFirstCheckMs = Infinity;
+
   constructor(deps: CheckDependencies) {
     this.#deps = deps;
+  }
+
+  get isEarly(): boolean {
+    return this.#isEarly;
+  }
+
+  /** Begins a round over all queues. */
+  begin(isEarly: boolean): void {
+    this.#isEarly = isEarly;
+    this.#nextFirstCheckMs = Infinity;
+  }
+
+  /** Ends that round. Returns when the first half message that was too young is due, in ms since 1970, or Infinity. */
+  end(): number {
+    if (!this.#isEarly) this.#askedEarly.clear();
+    return this.#nextFirstCheckMs;
+  }
+
+  /** Notes that the half message at this physical offset is being asked about. */
+  noteAsked(physicalOffset: number): void {
+    this.counts.checks++;
+    if (this.#isEarly) this.#askedEarly.add(physicalOffset);
   }
 
   /** Runs one round over one half queue. */
@@ -84,7 +115,7 @@ export class TransactionCheck {
     try {
       const end = store.maxOffsetInQueue(TRANS_HALF_TOPIC, queue.queueId);
       await this.readRecords(queue);
-      await this.#lookAtKept(queue);
+      if (!this.#isEarly) await this.#lookAtKept(queue);
       await this.#scan(queue, end);
       if (queue.scanned >= end) queue.tidy();
     } catch (error) {
@@ -193,16 +224,22 @@ export class TransactionCheck {
       this.counts.setAside++;
       return { action: 'park', why: 'it does not tell whose it is' };
     }
+    const endMs = half.bornTimestamp + store.config.fileReservedTime * HOUR_MS + 1;
+    if (checks > 0 && (this.#isEarly || this.#askedEarly.has(half.physicalOffset))) {
+      return { action: 'keep', group, immune: false, dueMs: now, endMs };
+    }
     if (checks >= config.transactionCheckMax) {
       return { action: 'park', why: `it was asked about ${config.transactionCheckMax} times` };
     }
-    const endMs = half.bornTimestamp + store.config.fileReservedTime * HOUR_MS + 1;
     if (now >= endMs) return { action: 'park', why: `it is older than ${store.config.fileReservedTime} hours` };
     // The producer's clock may be ahead.
     const since = Math.min(half.bornTimestamp, half.storeTimestamp);
     const immunity = immunityOf(half, config.transactionTimeOut);
     const immune = immunity !== undefined && now - since <= immunity;
-    if (immunity === undefined && now - since <= config.transactionTimeOut) return { action: 'wait' };
+    if (immunity === undefined && now - since <= config.transactionTimeOut) {
+      this.#nextFirstCheckMs = Math.min(this.#nextFirstCheckMs, since + config.transactionTimeOut + 1);
+      return { action: 'wait' };
+    }
     if (!immune && this.#channelOf(group) !== undefined) return { action: 'ask', group };
     return { action: 'keep', group, immune, dueMs: immune ? since + immunity + 1 : now, endMs };
   }
@@ -224,7 +261,7 @@ export class TransactionCheck {
     const { result, message } = this.#renew(queue, half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(times) });
     const { store } = this.#deps;
     const { wroteOffset, wroteBytes, queueOffset, storeTimestamp } = result;
-    this.counts.checks++;
+    this.noteAsked(wroteOffset);
     store.whenDurable(wroteOffset + wroteBytes, false, (status) => {
       if (status === PutMessageStatus.PUT_OK) {
         this.ask(half, message, group, { wroteOffset, queueOffset, storeTimestamp });

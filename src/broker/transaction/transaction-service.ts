@@ -35,6 +35,8 @@ import { TransactionMetrics } from './transaction-metrics.ts';
 const SAVE_LOOK_MS = 500;
 /** A round waits at most this many event-loop turns for its records to be dispatched. */
 const MAX_TURNS = 1000;
+/** Early rounds lie at least this far apart, so that a stream of half messages does not cause one for each. */
+const MIN_EARLY_GAP_MS = 1000;
 
 export interface TransactionDependencies {
   readonly config: BrokerConfig;
@@ -69,6 +71,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly #check: TransactionCheck;
   readonly #queues = new Map<number, HalfQueue>();
   #timer: Timer | undefined;
+  /** The next early round, with its monotonic time. */
+  #early: { timer: Timer; atMs: number } | undefined;
   #saveTimer: Timer | undefined;
   #round: Promise<void> | undefined;
   #running = false;
@@ -147,6 +151,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.#running = false;
     this.#timer?.cancel();
     this.#timer = undefined;
+    this.#early?.timer.cancel();
+    this.#early = undefined;
     this.#saveTimer?.cancel();
     this.#saveTimer = undefined;
     await this.#round;
@@ -202,7 +208,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     return queue;
   }
 
-  /** Schedules a round. Call it after a half message was stored or has ended. */
+  /** Schedules a round. Call it after a half message has ended, or is open again. */
   wake(): void {
     if (this.#timer !== undefined || !this.#running) return;
     this.#timer = this.#configDeps.clock.after(this.#deps.config.transactionCheckInterval, () => {
@@ -211,10 +217,37 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     });
   }
 
-  /** Runs one round over all half queues, or returns the one that is running. */
+  /** Schedules the rounds that a new half message needs. */
+  halfStored(): void {
+    this.wake();
+    if (this.#early === undefined) this.#checkEarlyIn(this.#deps.config.transactionTimeOut + 1);
+  }
+
+  #checkEarlyIn(dueInMs: number): void {
+    const { clock } = this.#configDeps;
+    const delayMs = Math.max(dueInMs, MIN_EARLY_GAP_MS);
+    const atMs = clock.monotonic() + delayMs;
+    if (!this.#running || atMs >= (this.#early?.atMs ?? Infinity)) return;
+    this.#early?.timer.cancel();
+    const timer = clock.after(delayMs, () => {
+      this.#early = undefined;
+      void this.#run(true);
+    });
+    this.#early = { timer, atMs };
+  }
+
+  /** Runs one regular round over all half queues, or returns the one that is running. */
   check(): Promise<void> {
-    this.#round ??= this.#checkAll().finally(() => {
+    return this.#round !== undefined && !this.#check.isEarly ? this.#round : this.#run(false);
+  }
+
+  /** Runs a round as soon as no other is running. */
+  #run(isEarly: boolean): Promise<void> {
+    if (this.#round !== undefined) return this.#round.then(() => (this.#running ? this.#run(isEarly) : undefined));
+    this.#check.begin(isEarly);
+    this.#round = this.#checkAll().finally(() => {
       this.#round = undefined;
+      this.#checkEarlyIn(this.#check.end() - this.#configDeps.clock.now());
       if (this.open) this.wake();
     });
     return this.#round;

@@ -87,6 +87,8 @@ export class World {
     context.topics.persistIfChanged();
     context.offsets.load();
     context.transactions.metrics.load();
+    // Where the test starts all rounds itself, a new half message must not start an early one.
+    if (this.#config.transactionCheckInterval === NEVER_MS) context.transactions.halfStored = () => {};
     context.transactions.start();
     this.connect();
     return this;

@@ -130,7 +130,11 @@ export const transactions: Suite = {
       async run(env) {
         const topic = 'TransGone';
         // No record tells of the ends before the kill.
-        const late = { transactionCheckInterval: 600_000, transactionOpBatchInterval: 600_000 };
+        const late = {
+          transactionTimeOut: 600_000,
+          transactionCheckInterval: 600_000,
+          transactionOpBatchInterval: 600_000,
+        };
         const broker = await env.startBroker(env.sutKind, { smallFiles: true, conf: late });
         const first = transact(env, broker, topic, { count: 6, local: 'commit,unknown', check: 'unknown' });
         await sentAll(first);
