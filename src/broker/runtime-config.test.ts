@@ -4,7 +4,9 @@ import { readBrokerSettings } from '../common/config/index.ts';
 import { readWhole } from '../io/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { Broker } from './broker.ts';
+import { BrokerFixture, FakeChannel } from './broker-fixture.test.support.ts';
 import { Group, stored, TOPIC } from './role/group.test.support.ts';
+import { registerProcessors } from './simple-processors.ts';
 import { groupSnapshots } from './snapshot/index.ts';
 
 /** Changes settings, and returns the remark. */
@@ -119,4 +121,23 @@ test('with enableShutdownGracefully a broker leaves the name servers, and serves
   assert.equal(await group.send(broker), ResponseCode.SUCCESS);
   await set(group, broker, 'shutdownWaitTimeSeconds=0');
   await stopped;
+});
+
+test('members still hear of each other after realTimeNotifyConsumerChange is turned off', async () => {
+  const broker = await BrokerFixture.open();
+  const { clock, context } = broker;
+  registerProcessors(broker, context);
+  context.consumers.start();
+  context.settings.update(Buffer.from('realTimeNotifyConsumerChange=false'), 'the test', clock.now());
+  const channel = new FakeChannel();
+  const consumer = {
+    groupName: 'G',
+    consumeType: 'CONSUME_PASSIVELY',
+    messageModel: 'CLUSTERING',
+    subscriptionDataSet: [],
+  };
+  await broker.ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID: 'c', consumerDataSet: [consumer] }), channel);
+  assert.equal(channel.sent.length, 0);
+  clock.advance(15_000);
+  assert.deepEqual(channel.sent, [{ code: RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, ext: { consumerGroup: 'G' } }]);
 });

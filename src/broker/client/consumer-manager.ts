@@ -51,10 +51,10 @@ export class ConsumerManager {
 
   /** Starts checking for clients without heartbeats. */
   start(): void {
-    this.#timers = [this.#clock.every(CLIENT_SCAN_INTERVAL_MS, () => this.scanNotActive())];
-    if (!this.#config.realTimeNotifyConsumerChange) {
-      this.#timers.push(this.#clock.every(NOTIFY_INTERVAL_MS, () => this.#notifyWaiting()));
-    }
+    this.#timers = [
+      this.#clock.every(CLIENT_SCAN_INTERVAL_MS, () => this.scanNotActive()),
+      this.#clock.every(NOTIFY_INTERVAL_MS, () => this.#notifyWaiting()),
+    ];
   }
 
   stop(): void {

@@ -129,6 +129,7 @@ export const PUTS_AND_READS = {
   readUnCommitted: {
     type: 'bool',
     default: false,
+    live: true,
     text: 'Let consumers read messages before they are safe on disk. After a power cut a consumer may then have seen messages that no longer exist.',
   },
   gantryReadCacheBytes: {
