@@ -41,10 +41,11 @@ const LAYERS = [
 const FLOORS: Record<string, string[]> = {
   store: [
     'segment',
+    'checkpoint',
+    'folders',
     'scan',
     'commit-log',
     'consume-queue',
-    'checkpoint',
     'index-file',
     'timer',
     'time-order',

@@ -66,6 +66,8 @@ export interface FileStat {
    * is removed.
    */
   bornMs?: number;
+  /** Identifies the partition, if the system tells. */
+  device?: number;
 }
 
 /** With `read` and `write` the file must exist, and `create` makes it if it is absent. `read` allows no writes. */

@@ -145,8 +145,8 @@ export const nodeFileSystem: FileSystem = {
   stat(path): FileStat | undefined {
     const stat = attempt('look at', path, () => fs.statSync(path, { throwIfNoEntry: false }));
     if (stat === undefined) return undefined;
-    const { size, mtimeMs: modifiedMs, ino: id, birthtimeMs: bornMs } = stat;
-    return { size, isDirectory: stat.isDirectory(), modifiedMs, id, bornMs };
+    const { size, mtimeMs: modifiedMs, ino: id, birthtimeMs: bornMs, dev: device } = stat;
+    return { size, isDirectory: stat.isDirectory(), modifiedMs, id, bornMs, device };
   },
 
   list(path) {

@@ -20,14 +20,18 @@ export async function checkStore(
   const report = await verifyStore(store.writableFs, store.root, {
     ...settingsOf(store),
     ...options,
-    commitLog: log.folder,
+    folders: log.folders,
     mappedFileSizeCommitLog: log.fileBytes,
     hasTopic: (topic) => store.hasTopic(topic),
     isBatchTopic: (topic) => store.isBatchTopic(topic),
   });
   const others = await checkOtherDatabases(store);
   const faults = distinct([...report.faults, ...others.faults, ...fileFaults(store, report.end)]);
-  const notes = [...report.notes, ...store.foreignFiles().map((path) => `${path} does not belong there`)];
+  const notes = [
+    ...report.notes,
+    ...log.warnings,
+    ...store.foreignFiles().map((path) => `${path} does not belong there`),
+  ];
   if (!store.looksLikeStore) notes.push(`${store.root} has no files of a store`);
   const journal = unfinishedJournal(store);
   if (journal !== undefined)

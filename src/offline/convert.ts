@@ -59,7 +59,12 @@ function hasTimer({ marks }: StoreDirectory): boolean {
 }
 
 function openCopy(store: StoreDirectory, root: string): StoreDirectory {
-  const paths = { storePathRootDir: root, storePathCommitLog: null, storePathDLedgerCommitLog: null };
+  const paths = {
+    storePathRootDir: root,
+    storePathCommitLog: null,
+    storePathDLedgerCommitLog: null,
+    readOnlyCommitLogStorePaths: null,
+  };
   const settings = { ...settingsOf(store), ...paths, mappedFileSizeCommitLog: store.log.fileBytes };
   return new StoreDirectory(store.writableFs, root, settings, store.clock);
 }

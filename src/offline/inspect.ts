@@ -1,7 +1,9 @@
 // This is what a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
 
+import { dirname } from 'node:path';
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup } from '../protocol/index.ts';
+import { type FolderUsage, usageOfFolders } from '../store/index.ts';
 import type { TableLayout } from '../tables/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
@@ -54,8 +56,10 @@ export interface Inspection {
   readonly groups: ReadonlyArray<{ group: string; topic: string; lag: number }>;
   /** Timers before this time are delivered. */
   readonly timerReadTime: number | undefined;
-  /** Says which fraction of the log's partition is in use. */
+  /** Says which fraction of the log's partition is in use. Of several that get new files, the emptiest counts. */
   readonly diskUsed: number | undefined;
+  /** This is undefined for a log in one folder. */
+  readonly folders: readonly FolderUsage[] | undefined;
   /** The faults that show without reading the whole log. */
   readonly problems: readonly Fault[];
 }
@@ -67,7 +71,8 @@ export function inspectStore(store: StoreDirectory): Inspection {
   const first = new LogCursor(log);
   const firstTime = first.next() ? first.record.storeTimestamp : undefined;
   const numbers = Object.entries(marks.checkpoint).filter(([, value]) => typeof value === 'number');
-  const diskUsed = store.writableFs.usedFraction(log.folder);
+  const fractions = log.folders.writable.map((folder) => store.writableFs.usedFraction(folder));
+  const [diskUsed] = fractions.filter((used) => used >= 0).sort((a, b) => a - b);
   return {
     root,
     isClean: marks.isClean,
@@ -83,7 +88,12 @@ export function inspectStore(store: StoreDirectory): Inspection {
     queues: store.queues.map((queue) => summaryOf(queue, log.start)),
     groups: groupsOf(store),
     timerReadTime: marks.timer.lastReadTimeMs || undefined,
-    diskUsed: diskUsed < 0 ? undefined : diskUsed,
+    diskUsed,
+    folders: usageOfFolders(
+      store.writableFs,
+      log.folders,
+      log.files.map(({ path }) => dirname(path)),
+    ),
     problems: fileFaults(store, end),
   };
 }

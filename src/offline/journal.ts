@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { crc32, errorText, GantryError } from '../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
-import { refuseHalfChangedStore } from '../store/index.ts';
+import { allFolders, type FolderList, hasSeveralFolders, refuseHalfChangedStore } from '../store/index.ts';
 import { changeFile, copyRange, moveDurably } from './file-changes.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -93,7 +93,9 @@ export class Journal {
   /** The journal stays valid in a copy of the store, and never leads from there to the original. */
   #relative(path: string): string {
     const { root, log } = this.#store;
-    return path.startsWith(`${root}/`) ? path.slice(root.length + 1) : LOG + path.slice(log.folder.length);
+    if (path.startsWith(`${root}/`)) return path.slice(root.length + 1);
+    const folder = allFolders(log.folders).find((one) => path.slice(0, path.lastIndexOf('/')) === one) ?? log.folder;
+    return nameInJournal(log.folders, folder) + path.slice(folder.length);
   }
 
   #note(entry: Entry): void {
@@ -112,6 +114,7 @@ export async function journaled(
 ): Promise<string> {
   const fs = store.writableFs;
   refuseHalfChangedStore(fs, store.root);
+  store.requireFolders();
   const folder = `${store.root}/gantry/journal/${lastNumber(store) + 1}`;
   makeDirectoryDurably(fs, `${folder}/old`);
   try {
@@ -145,6 +148,8 @@ export function undoLast(store: StoreDirectory, write: boolean): Undo {
   if (number === 0) throw new GantryError('STORE_DAMAGED', `${store.root} has no journal, so there is nothing to undo`);
   const journal = `${store.root}/gantry/journal/${number}`;
   const entries = readEntries(store.writableFs, journal);
+  // A tool that was interrupted may have left the folders in any state.
+  if (entries.at(-1)?.op === 'end') store.requireFolders();
   const begin = entries.find((entry) => entry.op === 'begin');
   const last = entries.at(-1);
   const isUsed =
@@ -177,9 +182,19 @@ export function unfinishedJournal(store: StoreDirectory): string | undefined {
 }
 
 function rollBack({ writableFs: fs, root, log }: StoreDirectory, folder: string): void {
-  const resolve = (path: string): string =>
-    path.startsWith(`${LOG}/`) ? log.folder + path.slice(LOG.length) : `${root}/${path}`;
+  const resolve = (path: string): string => {
+    if (!path.startsWith(LOG)) return `${root}/${path}`;
+    const name = path.split('/', 1)[0]!;
+    const found = allFolders(log.folders).find((one) => nameInJournal(log.folders, one) === name);
+    if (found !== undefined && fs.stat(found) !== undefined) return found + path.slice(name.length);
+    throw new GantryError(
+      'STORE_DAMAGED',
+      `${folder} changed ${path} in a folder that the log does not have now; nothing was undone`,
+    );
+  };
   const entries = readEntries(fs, folder);
+  // All paths must be known before anything is changed.
+  for (const entry of entries) if ('path' in entry) [entry.path, entry.op === 'move' ? entry.to : ''].forEach(resolve);
   for (const entry of entries.reverse()) {
     if ('path' in entry) undoStep(fs, entry, resolve);
     // The journal gets shorter with each step, so an interrupted undo goes on where it was.
@@ -187,6 +202,12 @@ function rollBack({ writableFs: fs, root, log }: StoreDirectory, folder: string)
   }
   fs.removeTree(folder);
   fs.syncDirectory(dirname(folder));
+}
+
+/** Returns what stands in a journal for a folder of the log. One of several is told by a checksum of its path. */
+function nameInJournal(list: FolderList, folder: string): string {
+  const isOnly = !hasSeveralFolders(list) && folder === list.writable[0];
+  return isOnly ? LOG : `${LOG}-${crc32(Buffer.from(folder)).toString(16)}`;
 }
 
 function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resolve: (path: string) => string): void {

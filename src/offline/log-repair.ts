@@ -2,6 +2,7 @@
 
 import { countOf } from '../common/index.ts';
 import { isCounted } from '../message/index.ts';
+import { folderNotePath, readFolderNote, segmentName } from '../store/index.ts';
 import { changeFile, copyRange } from './file-changes.ts';
 import type { Journal } from './journal.ts';
 import { requireSettings } from './settings.ts';
@@ -24,6 +25,8 @@ export function logObstacle(
   const { log } = store;
   const unreadable = faults.find(({ of, reason }) => of === 'log' && reason.startsWith('it cannot be read'));
   if (unreadable !== undefined) return `make ${unreadable.file} readable first`;
+  const [ofFolder] = log.folderFaults;
+  if (ofFolder !== undefined) return `${ofFolder.file}: ${ofFolder.reason}`;
   if (log.files.length === 0 && faults.some(({ of }) => of !== 'config'))
     return `${log.folder} has no log files: mount its disk, or name it with --storePathCommitLog`;
   if (log.headBytes > 0 && faults.some(({ of }) => of === 'log'))
@@ -81,7 +84,7 @@ function fileSteps(store: StoreDirectory, end: number): Step[] {
   const behind = log.files
     .filter((file) => file.base > end && (file.isUsed || log.faults.length > 0))
     .map(({ path }) => path);
-  const steps = [...folders, ...foreign, ...behind].map(setAsideStep);
+  const steps = [...noteSteps(store, behind), ...[...folders, ...foreign, ...behind].map(setAsideStep)];
   const files = new Map(log.files.filter(({ base }) => base <= end).map((file) => [file.base, file]));
   const renamed = [...files.values()].filter(({ path, base }) => path !== log.pathOf(base));
   if (renamed.length > 0) steps.push(renameStep(log, renamed));
@@ -99,6 +102,18 @@ function fileSteps(store: StoreDirectory, end: number): Step[] {
     }
   }
   return steps;
+}
+
+/** Takes files out of the note of the log's folders. Otherwise a folder that loses its last file would seem missing. */
+function noteSteps({ fs, root }: StoreDirectory, removed: readonly string[]): Step[] {
+  const note = readFolderNote(fs, root);
+  const noted = Object.entries(note?.files ?? {});
+  const kept = noted.filter(([folder, base]) => !removed.includes(`${folder}/${segmentName(base)}`));
+  if (kept.length === noted.length) return [];
+  const [path, content] = [folderNotePath(root), JSON.stringify({ ...note, files: Object.fromEntries(kept) })];
+  return [
+    { text: `take the files behind the log's end out of ${path}`, run: (journal) => journal.replace(path, content) },
+  ];
 }
 
 function renameStep(log: LogFiles, files: LogFiles['files']): Step {

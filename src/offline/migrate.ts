@@ -154,7 +154,7 @@ function wholeBelow(store: StoreDirectory): number {
  */
 async function compare(store: StoreDirectory, staging: string, progress?: Progress): Promise<void> {
   const { log, marks, given } = store;
-  const built = new StoreDirectory(store.writableFs, staging, { storePathCommitLog: log.folder }, store.clock);
+  const built = new StoreDirectory(store.writableFs, staging, {}, store.clock, log.folders);
   try {
     const copies = byName(built.queues);
     const limit = marks.isClean ? Number.POSITIVE_INFINITY : Math.min(wholeBelow(store), store.logEnd().end);

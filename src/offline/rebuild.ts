@@ -58,6 +58,7 @@ export function checkCanBuild(
 /** @throws GantryError STORE_DAMAGED if files of the log are missing or unreadable. */
 export function requireLogFiles(store: StoreDirectory): void {
   const { log } = store;
+  store.requireFolders();
   const [fault] = [...store.unreadable.filter(({ of }) => of === 'log'), ...log.faults];
   if (fault !== undefined)
     throw new GantryError('STORE_DAMAGED', `${fault.file}: ${fault.reason}; run gantry store repair --dry-run first`);

@@ -4,7 +4,7 @@
 import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { isInternalTopic } from '../protocol/index.ts';
-import { isLightQueue, sharedFolders, withTopicFolders } from '../store/index.ts';
+import { allFolders, type FolderList, isLightQueue, sharedFolders, withTopicFolders } from '../store/index.ts';
 import { isObject } from './config-files.ts';
 import type { StoreSettings } from './settings.ts';
 import { SavedTables } from './tables.ts';
@@ -12,6 +12,7 @@ import {
   type Fault,
   FileBytes,
   faultOfPath,
+  findFolders,
   LogCursor,
   LogFiles,
   LogTimes,
@@ -43,8 +44,14 @@ export class StoreDirectory {
   #queueKinds: Map<string, boolean> | undefined;
   #topics: Map<string, JsonObject> | undefined;
 
-  /** @throws GantryError IO if there is no such directory. */
-  constructor(fs: FileSystem, root: string, given: Partial<StoreSettings> = {}, clock: Clock = systemClock) {
+  /** Without `folders`, the log lies where `given` or the store says. @throws GantryError IO, CONFIG_VALUE. */
+  constructor(
+    fs: FileSystem,
+    root: string,
+    given: Partial<StoreSettings> = {},
+    clock: Clock = systemClock,
+    folders?: FolderList,
+  ) {
     if (fs.stat(root)?.isDirectory !== true) throw new GantryError('IO', `${root} is no directory`);
     this.root = root.replace(/(?<=.)\/+$/, '');
     this.writableFs = withTopicFolders(fs, this.root, false);
@@ -53,18 +60,21 @@ export class StoreDirectory {
     this.#disk = new ReadingDisk(this.writableFs);
     this.fs = this.#disk.fs;
     this.marks = readMarks(this.fs, this.root);
-    this.log = new LogFiles(this.fs, this.root, { ...given, commitLog: given.storePathCommitLog ?? undefined });
+    this.log = new LogFiles(this.fs, this.root, {
+      ...given,
+      folders: folders ?? findFolders(this.fs, this.root, given),
+    });
     this.log.knownEnd = this.marks.knownEnd;
   }
 
   /** Returns a new view of the directory, in which nothing has been read yet. */
   reread(settings: Partial<StoreSettings> = {}): StoreDirectory {
-    return new StoreDirectory(this.writableFs, this.root, { ...this.given, ...settings }, this.clock);
+    return new StoreDirectory(this.writableFs, this.root, { ...this.given, ...settings }, this.clock, this.log.folders);
   }
 
   get looksLikeStore(): boolean {
     return [
-      this.log.folder,
+      ...allFolders(this.log.folders),
       `${this.root}/checkpoint`,
       `${this.root}/config/topics.json`,
       ...this.tables.databases,
@@ -97,6 +107,12 @@ export class StoreDirectory {
   /** @throws GantryError CONFIG_UNSUPPORTED */
   requireLibrary(): void {
     if (this.lacksLibrary !== undefined) throw new GantryError('CONFIG_UNSUPPORTED', this.lacksLibrary);
+  }
+
+  /** @throws GantryError STORE_DAMAGED if a folder of the log is missing, or two have the same file. */
+  requireFolders(): void {
+    const [fault] = this.log.folderFaults;
+    if (fault !== undefined) throw new GantryError('STORE_DAMAGED', `${fault.file}: ${fault.reason}`);
   }
 
   get queues(): readonly QueueFiles[] {
@@ -169,7 +185,7 @@ export class StoreDirectory {
   }
 
   fault(path: string, reason: string): Fault {
-    return faultOfPath(this.root, this.log.folder, path, reason);
+    return faultOfPath(this.root, allFolders(this.log.folders), path, reason);
   }
 
   /** Returns where the log ends, and the store time of its last record. It reads only a few blocks. */

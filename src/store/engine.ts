@@ -17,6 +17,7 @@ import { PoolCommit } from './flush/pool-commit.ts';
 import { PutGuard } from './flush/put-guard.ts';
 import { storedBytes } from './flush/stored-bytes.ts';
 import { Turns } from './flush/turns.ts';
+import type { FolderUsage } from './folders/index.ts';
 import { EntryWriter } from './ledger/entry-writer.ts';
 import { Ledger } from './ledger/ledger.ts';
 import type { StoreParts } from './load-store.ts';
@@ -40,7 +41,10 @@ export interface LogWatcher {
 
 /** Metrics and `gantry doctor` read these figures from the store. */
 export interface StoreFigures {
+  /** The folder of new files. Several are separated by commas. */
   readonly logFolder: string;
+  /** Measures each folder of a log that has several. */
+  readonly logFolders: () => readonly FolderUsage[] | undefined;
   readonly logFiles: number;
   readonly syncing: boolean;
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
@@ -99,7 +103,7 @@ export class Engine {
     this.appender = new MessageAppender({ ...base, entries }, dispatcher.lastStoreTimestamp);
     this.disk = new DiskGuard({
       ...base,
-      folders: [deps.logFolder, root],
+      folders: deps.folders.list.writable,
       storedBytes: () => storedBytes(log, kinds, index),
     });
     this.derived = new DerivedFlush({
@@ -140,7 +144,8 @@ export class Engine {
 
   get figures(): StoreFigures {
     return {
-      logFolder: this.#deps.logFolder,
+      logFolder: this.#deps.folders.name,
+      logFolders: () => this.#deps.folders.usage(),
       logFiles: this.log.files.length,
       syncing: this.log.syncing,
       troubles: { queues: this.derived.trouble, index: this.#deps.index?.trouble },
@@ -158,7 +163,6 @@ export class Engine {
       this.disk.writeFailed(`the CommitLog has no space ahead: ${error.message}`);
     return new CommitLog({
       ...deps,
-      folder: deps.logFolder,
       fileSize: config.mappedFileSizeCommitLog,
       end: deps.report.end,
       cache: deps.logCache,

@@ -14,6 +14,8 @@ export { furtherPlaces, innerRange, mayGoFurther, mayNameLightQueues } from './d
 export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';
+export { decidingDisk } from './flush/disk-guard.ts';
+export * from './folders/index.ts';
 export { IndexLayout, IndexService, keyHash, queryHash, type TopicSeeds, topicSeeds } from './index-file/index.ts';
 export {
   HEADER_BYTES as INDEX_HEADER_BYTES,

@@ -17,8 +17,10 @@ import { checkCompactionFiles } from './compaction/index.ts';
 import { CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
 import { type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
+import { diskLimits } from './flush/disk-guard.ts';
+import { LogFolders } from './folders/index.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
-import { loadLogFiles, logFolderOf } from './ledger/ledger-folders.ts';
+import { loadLogFiles, logFoldersOf } from './ledger/ledger-folders.ts';
 import { withTopicFolders } from './names/index.ts';
 import type { DeletedTopics } from './notes/deleted-topics.ts';
 import { type RecoveryReport, Stopwatch } from './recovery/report.ts';
@@ -70,7 +72,7 @@ export interface StoreParts {
   memoryBytes: number;
   random: Random;
   isCompactionTopic: (topic: string) => boolean;
-  logFolder: string;
+  folders: LogFolders;
   files: SegmentFile[];
   kinds: QueueKinds;
   segments: SegmentPlan;
@@ -102,7 +104,8 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
   const { clock = systemClock, logger = silentLogger } = deps;
   const root = config.storePathRootDir;
   const fs = withTopicFolders(deps.fs ?? nodeFileSystem, root, true);
-  const logFolder = logFolderOf(config);
+  const [list, fileSize] = [logFoldersOf(config), config.mappedFileSizeCommitLog];
+  const folders = new LogFolders({ fs, clock, logger, root, list, fileSize, limits: () => diskLimits(config) });
   // It starts its threads only if there is much to parse.
   const parser = config.enableBuildConsumeQueueConcurrently ? (deps.parser ?? new ShareParser(logger)) : undefined;
   const common = {
@@ -111,7 +114,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
     clock,
     logger,
     root,
-    logFolder,
+    folders,
     parser,
     saveEveryMs: deps.recoverySaveMs ?? SAVE_EVERY_MS,
   };
@@ -136,7 +139,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
 }
 
 async function load(start: StartDependencies, deps: StoreDependencies): Promise<StoreParts> {
-  const { config, fs, clock, logger, root, logFolder, onFailure } = start;
+  const { config, fs, clock, logger, root, folders, onFailure } = start;
   const delayLevels = parseDelayLevels(config.messageDelayLevel);
   parseHours(config.deleteWhen);
   const watch = new Stopwatch(clock);
@@ -193,7 +196,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     memoryBytes: deps.memoryBytes ?? memoryLimit(),
     random: deps.random ?? systemRandom,
     isCompactionTopic: deps.isCompactionTopic ?? (() => false),
-    logFolder,
+    folders,
     files,
     kinds,
     segments,

@@ -25,7 +25,7 @@ import type { Remark } from './output/findings.ts';
 import { storeDirectory } from './server-settings.ts';
 import { checkSettings } from './settings-check.ts';
 import { openStore } from './store/open.ts';
-import { damageOf, lastStopOf, libraryOf } from './store-diagnosis.ts';
+import { damageOf, foldersOf, lastStopOf, libraryOf } from './store-diagnosis.ts';
 
 export interface MigrationCheck {
   readonly carriesOver: readonly string[];
@@ -58,6 +58,7 @@ export async function checkMigration(
     settings: verdicts,
     findings: [
       ...damageOf(inspection),
+      ...foldersOf(store),
       ...libraryOf(inspection, 'error'),
       ...mismatchedSettings(store, inspection, settings),
       ...findings,
@@ -66,11 +67,11 @@ export async function checkMigration(
   };
 }
 
-function contentsOf({ topics }: StoreDirectory, { groups, log, queues }: Inspection): string[] {
+function contentsOf({ topics }: StoreDirectory, { folders, groups, log, queues }: Inspection): string[] {
   const messages = queues.reduce((sum, queue) => sum + queue.maxOffset - queue.minOffset, 0);
   const has = (prefix: string): boolean => queues.some(({ topic }) => topic.startsWith(prefix));
   return [
-    `${bytesText(log.end - log.start)} of log`,
+    `${bytesText(log.end - log.start)} of log${folders ? ` in ${countOf(folders.length, 'folder')}` : ''}`,
     `${countOf(messages, 'message')} in ${countOf(queues.length, 'queue')}`,
     countOf(topics.size, 'topic'),
     `the offsets of ${countOf(new Set(groups.map(({ group }) => group)).size, 'group')}`,

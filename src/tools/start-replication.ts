@@ -3,6 +3,7 @@
 import { existsSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
+import { resolveFolders } from './log-folders.ts';
 
 /** The port for slaves hands out the whole log. So it stays closed unless one of these settings is given. */
 const GROUP_SETTINGS = ['brokerRole', 'haListenPort', 'totalReplicas', 'inSyncReplicas', 'brokerIP2'];
@@ -28,7 +29,8 @@ export const SLAVES_REGISTER_MS = 3000;
 export function isEmptyMaster(settings: Settings, store: string): boolean {
   const isElected = settings.value('enableControllerMode') === true || settings.value('enableDLegerCommitLog') === true;
   const hasSlaves = settings.number('totalReplicas') > 1 || settings.number('inSyncReplicas') > 1;
-  const hasLog = existsSync(settings.text('storePathCommitLog') ?? `${store}/commitlog`);
+  const folders = resolveFolders(settings.text('storePathCommitLog'))?.split(',') ?? [`${store}/commitlog`];
+  const hasLog = folders.some((folder) => existsSync(folder));
   return hasSlaves && !isElected && !hasLog && settings.value('brokerRole') !== 'SLAVE';
 }
 

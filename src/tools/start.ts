@@ -4,7 +4,6 @@
 
 import { mkdirSync, rmdirSync, statSync, writeSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { resolve } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
@@ -22,6 +21,7 @@ import {
 } from './advertised-address.ts';
 import { type BrokerFacts, banner, readyLine, type ServerFacts } from './banner.ts';
 import { ExitCode } from './exit.ts';
+import { resolvedFolderSettings } from './log-folders.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
 import { packageVersion } from './package-version.ts';
@@ -294,7 +294,6 @@ async function openBroker(
 ): Promise<{ broker: Broker; facts: BrokerFacts }> {
   const { settings, host, name, store, address } = plan;
   const { Broker, defaultBrokerConfig } = await import('../broker/index.ts');
-  const commitLog = settings.text('storePathCommitLog');
   const options = {
     config: {
       ...settings.fill(defaultBrokerConfig()),
@@ -305,7 +304,7 @@ async function openBroker(
     storeConfig: {
       ...settings.fill<MessageStoreConfig>(defaultStoreConfig(store)),
       storePathRootDir: store,
-      storePathCommitLog: commitLog === undefined ? null : resolve(commitLog),
+      ...resolvedFolderSettings((key) => settings.text(key)),
     },
     settings,
     namesrvAddrs: namesrvAddrs.join(';'),

@@ -1,7 +1,13 @@
 // Judges a store's directory for `gantry doctor` and `gantry migrate --check`. Both read only the ends of its files.
 
 import { bytesText, countOf, percentText } from '../common/index.ts';
-import { defaultSettings, type Inspection, inspectStore, type StoreSettings } from '../offline/index.ts';
+import {
+  defaultSettings,
+  type Inspection,
+  inspectStore,
+  type StoreDirectory,
+  type StoreSettings,
+} from '../offline/index.ts';
 import type { Remark } from './output/findings.ts';
 import { openStore, type StoreOptions } from './store/open.ts';
 
@@ -17,6 +23,7 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
   const settings = { ...defaultSettings(store.root), ...store.given };
   return [
     ...damageOf(inspection),
+    ...foldersOf(store),
     ...libraryOf(inspection, 'warning'),
     ...diskOf(inspection, settings),
     ...backlogsOf(inspection),
@@ -31,6 +38,11 @@ export function damageOf({ problems }: Inspection): Remark[] {
     text: `${file}: ${reason}.`,
     advice: '"gantry store verify" checks everything, and "gantry store repair" shows what it can mend.',
   }));
+}
+
+export function foldersOf({ log }: StoreDirectory): Remark[] {
+  const advice = 'A start makes the folder if it is to get new files, and goes on without what it may have held.';
+  return log.warnings.map((text) => ({ id: 'log-folder', severity: 'warning', text: `${text}.`, advice }));
 }
 
 export function* libraryOf({ lacksLibrary }: Inspection, severity: Remark['severity']): Iterable<Remark> {
@@ -48,7 +60,12 @@ export function* lastStopOf({ isClean }: Inspection): Iterable<Remark> {
   };
 }
 
-function* diskOf({ diskUsed = 0, watermarks }: Inspection, settings: StoreSettings): Iterable<Remark> {
+function* diskOf({ diskUsed = 0, folders = [], watermarks }: Inspection, settings: StoreSettings): Iterable<Remark> {
+  for (const { path, isWritable, used = 0 } of folders) {
+    if (!isWritable || used <= settings.diskSpaceCleanForciblyRatio / 100) continue;
+    const text = `The disk of ${path} is ${percentText(used)} full. It gets no new files while another has room.`;
+    yield { id: 'log-folder', severity: 'warning', text, advice: 'Add space, or wait until its files expire.' };
+  }
   if (diskUsed >= settings.diskSpaceCleanForciblyRatio / 100 - DISK_MARGIN) {
     yield {
       id: 'disk-nearly-full',

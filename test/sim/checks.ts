@@ -6,7 +6,7 @@ import { GetMessageStatus, type MessageStore, type MessageStoreConfig } from '..
 import { dispatched, drain, INDEX_SLOTS, openStore, pull, query, ROOT } from './engine.ts';
 import { indexHashes, type Model, sameMessage, tagsCode } from './model.ts';
 import { readSide, wholeSides } from './queue-layouts.ts';
-import { readConsumeQueue, readIndex, readLog, segmentNames } from './store-files.ts';
+import { logFiles, readConsumeQueue, readIndex, readLog, segmentNames } from './store-files.ts';
 import type { World } from './world.ts';
 
 const LOG = `${ROOT}/commitlog`;
@@ -42,8 +42,8 @@ export async function checkStarted(
 
 /** Checks that the files hold nothing but zeros behind the log's end. */
 export function checkCutIsDead(fs: MemoryFileSystem, end: number): void {
-  for (const name of segmentNames(fs, LOG)) {
-    const bytes = readWhole(fs, `${LOG}/${name}`)!;
+  for (const [name, path] of logFiles(fs, LOG)) {
+    const bytes = readWhole(fs, path)!;
     for (let at = Math.max(0, end - Number(name)); at < bytes.length; at++) {
       assert.ok(bytes[at] === 0, `the log ends at ${end}, and byte ${at} of ${name} behind it is ${bytes[at]}`);
     }

@@ -7,7 +7,7 @@ import { StoreCheckpoint } from '../../src/store/checkpoint/index.ts';
 import { DeletedTopics } from '../../src/store/notes/deleted-topics.ts';
 import { loadQueueBounds, type QueueBounds } from '../../src/store/notes/queue-bounds.ts';
 import { ROOT } from './engine.ts';
-import { readConsumeQueue, segmentNames } from './store-files.ts';
+import { logFiles, readConsumeQueue } from './store-files.ts';
 
 const QUEUES = `${ROOT}/consumequeue`;
 const INDEX = `${ROOT}/index`;
@@ -64,7 +64,7 @@ export function removeTree(fs: MemoryFileSystem, path: string | undefined): stri
 
 /** Only its files and the saved bounds record where a fully expired queue ended. So they are never removed together. */
 function removeQueues(fs: MemoryFileSystem, path: string | undefined): string | undefined {
-  const isWhole = Number(segmentNames(fs, `${ROOT}/commitlog`)[0] ?? 0) === 0;
+  const isWhole = Number([...logFiles(fs, `${ROOT}/commitlog`).keys()][0] ?? 0) === 0;
   const { known } = bounds(fs);
   return isWhole || known ? removeTree(fs, path) : undefined;
 }
@@ -77,7 +77,7 @@ function removeQueueFile(fs: MemoryFileSystem, path: string | undefined): string
   if (path === undefined || path.endsWith('/WAL')) return undefined;
   const folder = path.slice(0, path.lastIndexOf('/'));
   const alone = filesBelow(fs, folder).length === 1;
-  const start = Number(segmentNames(fs, `${ROOT}/commitlog`)[0] ?? 0);
+  const start = Number([...logFiles(fs, `${ROOT}/commitlog`).keys()][0] ?? 0);
   if (isFirst(fs, path) && (alone || (start > 0 && !bounds(fs).known))) return removeQueues(fs, folder);
   return remove(fs, path);
 }

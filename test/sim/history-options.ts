@@ -29,6 +29,8 @@ export interface HistoryOptions {
   queues?: string;
   /** Old files are removed now and then. Without this option none is, even on a full disk. */
   retention?: boolean;
+  /** The log lies in three folders. By default, every fifth seed has that, unless the history is plain. */
+  severalFolders?: boolean;
   /** Starts save their progress after every file of the log, and most of them are interrupted. */
   recovery?: boolean;
   /** Gets a line for each event, which helps to follow a failing seed. */

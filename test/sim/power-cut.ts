@@ -42,7 +42,7 @@ import { PlainOffsets } from './plain-offsets.ts';
 import { checkProgress } from './progress.ts';
 import { advisedLayout, layoutOfRun } from './queue-layouts.ts';
 import { Readers } from './readers.ts';
-import { type Ending, type FlushDiskType, SettingsDraw } from './settings.ts';
+import { drawFolders, type Ending, type FlushDiskType, SettingsDraw } from './settings.ts';
 import { readLog } from './store-files.ts';
 import { Tables } from './tables.ts';
 import { Troubles } from './troubles.ts';
@@ -80,6 +80,8 @@ class History {
   readonly #uniform: boolean;
   /** Decides only on the removal of old files, so that all else stays as the seed has it. */
   readonly #retention: Random | undefined;
+  /** Decides on the folders of the log, if it has several. */
+  readonly #folders: Random | undefined;
   readonly #trace: (line: string) => void;
   readonly #result = new PutResult();
   readonly #logger: Logger;
@@ -97,6 +99,8 @@ class History {
     this.#extra = options.plain || options.damage !== undefined ? undefined : new SeededRandom(~seed);
     this.#starts = new SeededRandom(seed ^ 0x2545f491);
     this.#retention = options.retention ? new SeededRandom(seed ^ 0x2e7e) : undefined;
+    const hasFolders = options.severalFolders ?? (this.#extra !== undefined && !options.syncLies && seed % 5 === 4);
+    this.#folders = hasFolders ? new SeededRandom(seed ^ 0xf01d) : undefined;
     this.#world.fs.syncLies = options.syncLies ?? false;
     this.#world.fs.makeDirectory(`${ROOT}/config`);
     this.#world.fs.settle();
@@ -228,6 +232,7 @@ class History {
       ...(this.#between.damagesLog ? { enableAcceleratedRecovery: false } : {}),
       ...(this.#retention === undefined ? {} : { mappedFileSizeConsumeQueue: 200 }),
       ...retentionOf(this.#retention),
+      ...(this.#folders && drawFolders(this.#folders)),
       ...settings,
       ...SEGMENTS[this.#segments],
       ...layout,

@@ -25,7 +25,7 @@ for (const [seed, what] of [
   [60_397, "a checkpoint row that is ahead of the durable log does not hide the log's torn part"],
   [60_120, 'after a cut that RocksDB has refused, the store takes nothing'],
 ] as const) {
-  test(what, async () => void (await runHistory(seed, { queues: 'rocksdb' })));
+  test(what, async () => void (await runHistory(seed, { severalFolders: false, queues: 'rocksdb' })));
 }
 
 for (const [seed, what] of [
@@ -34,5 +34,8 @@ for (const [seed, what] of [
   [127_109, 'a queue does not go on behind messages that were cut'],
   [121_292, 'a cut is refused if retention removes its file meanwhile'],
 ] as const) {
-  test(what, async () => void (await runHistory(seed, { queues: 'switching', retention: true })));
+  test(
+    what,
+    async () => void (await runHistory(seed, { severalFolders: false, queues: 'switching', retention: true })),
+  );
 }

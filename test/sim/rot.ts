@@ -7,7 +7,7 @@ import { GantryError } from '../../src/common/index.ts';
 import { type MemoryFileSystem, readWhole } from '../../src/io/index.ts';
 import type { DamagedRecordPolicy } from '../../src/store/index.ts';
 import { LOG_FILE_BYTES, ROOT } from './engine.ts';
-import { readLog } from './store-files.ts';
+import { logFiles, readLog } from './store-files.ts';
 
 const LOG = `${ROOT}/commitlog`;
 
@@ -103,7 +103,7 @@ export function invert(fs: MemoryFileSystem, { flips }: Rot): void {
   const byte = new Uint8Array(1);
   for (const { offset, mask } of flips) {
     const base = offset - (offset % LOG_FILE_BYTES);
-    const file = fs.open(`${LOG}/${String(base).padStart(20, '0')}`, 'write');
+    const file = fs.open(logFiles(fs, LOG).get(String(base).padStart(20, '0'))!, 'write');
     file.readSync(byte, 0, 1, offset - base);
     byte[0] = byte[0]! ^ mask;
     file.writeSync(byte, 0, 1, offset - base);

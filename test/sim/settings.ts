@@ -3,12 +3,19 @@
 
 import type { Random } from '../../src/common/index.ts';
 import type { MessageStoreConfig } from '../../src/store/index.ts';
-import { QUEUE_FILE_BYTES } from './engine.ts';
+import { QUEUE_FILE_BYTES, ROOT } from './engine.ts';
+import { logFolders } from './store-files.ts';
 
 export type FlushDiskType = MessageStoreConfig['flushDiskType'];
 
 /** How the process ended before. */
 export type Ending = 'clean' | 'kill' | 'power';
+
+/** Draws the folders of a run. Now and then one is read-only, so that the same offset gets another folder than before. */
+export function drawFolders(random: Random): Partial<MessageStoreConfig> {
+  const folders = logFolders(`${ROOT}/commitlog`);
+  return { storePathCommitLog: folders.join(','), readOnlyCommitLogStorePaths: folders[random.int(6)] ?? null };
+}
 
 export class SettingsDraw {
   readonly #random: Random;

@@ -42,6 +42,21 @@ export function segmentNames(fs: FileSystem, folder: string): string[] {
     .sort();
 }
 
+/** Returns the folders that a log may have in a simulation. The first is the usual one. */
+export function logFolders(folder: string): string[] {
+  return [folder, `${folder}-b`, `${folder}-c`];
+}
+
+/** Returns the path of each file of the log by its name, sorted. */
+export function logFiles(fs: FileSystem, folder: string): Map<string, string> {
+  const files = logFolders(folder).flatMap((one) =>
+    segmentNames(fs, one).map((name) => [name, `${one}/${name}`] as const),
+  );
+  const paths = new Map(files.sort());
+  if (paths.size < files.length) throw new Error(`a file of the log lies in two folders: ${files.join(' ')}`);
+  return paths;
+}
+
 /** Reads one record, or returns why there is none. It knows only IPv4 hosts. */
 export function parseRecord(bytes: Buffer, at: number, position: number): LogRecord | string {
   if (at + 91 > bytes.length) return 'too few bytes';
@@ -80,14 +95,14 @@ export function parseRecord(bytes: Buffer, at: number, position: number): LogRec
 
 /** Walks the CommitLog from its first file to the first thing that is no record. */
 export function readLog(fs: FileSystem, folder: string): LogContent {
-  const names = segmentNames(fs, folder);
-  const start = names.length === 0 ? 0 : Number(names[0]);
+  const files = logFiles(fs, folder);
+  const start = Number([...files.keys()][0] ?? 0);
   const records: LogRecord[] = [];
   let end = start;
-  for (const name of names) {
+  for (const [name, path] of files) {
     const base = Number(name);
     if (base !== end) return { start, records, end, reason: `next file is ${name}` };
-    const bytes = Buffer.from(readWhole(fs, `${folder}/${name}`)!);
+    const bytes = Buffer.from(readWhole(fs, path)!);
     let at = 0;
     for (;;) {
       if (at + 8 <= bytes.length && bytes.readUInt32BE(at + 4) === MAGIC_BLANK) {

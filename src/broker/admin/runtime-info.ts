@@ -103,12 +103,15 @@ function storeInfo({ store, schedule }: Context, { log, stages: { append } }: Br
 function diskInfo({ disk, log }: BrokerSnapshot): Lines {
   if (disk === undefined) return {};
   const { used, totalBytes: bytes } = disk;
+  const folders = log.folders ?? [{ path: log.folder, isWritable: true, used }];
+  // As in RocketMQ, the emptiest disk of the log gives its ratio.
+  const writable = folders.flatMap(({ isWritable, used }) => (isWritable && used !== undefined ? used : []));
   return {
     commitLogDirCapacity:
       bytes === undefined ? undefined : `Total : ${bytesText(bytes)}, Free : ${bytesText(bytes * (1 - used))}.`,
-    commitLogDiskRatio: asDouble(used),
-    [`commitLogDiskRatio_${log.folder}`]: asDouble(used),
-    consumeQueueDiskRatio: asDouble(used),
+    commitLogDiskRatio: asDouble(writable.length > 0 ? Math.min(...writable) : used),
+    ...Object.fromEntries(folders.map(({ path, used = -1 }) => [`commitLogDiskRatio_${path}`, asDouble(used)])),
+    consumeQueueDiskRatio: asDouble(disk.usedOfQueues ?? used),
   };
 }
 

@@ -1,6 +1,7 @@
 // The part of the snapshot that is cheap however many topics and groups there are.
 
 import type { Histogram } from '../../common/index.ts';
+import { decidingDisk } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messageAt } from '../store-reads.ts';
 import { type ReplicationSource, replicationState } from './replication.ts';
@@ -61,6 +62,7 @@ async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
   const { config, dispatchBehind, figures, watermarks } = store;
   return {
     folder: figures.logFolder,
+    folders: figures.logFolders(),
     flushDiskType: config.flushDiskType,
     watermarks,
     ...watch.waits(),
@@ -72,13 +74,15 @@ async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
   };
 }
 
-/** The log may have a partition of its own. The fuller one counts, as it does for refusals. */
+/** The log may have partitions of its own. The same one counts as for refusals. */
 function diskState({ fs, store: { config, figures } }: SnapshotSource): DiskState | undefined {
-  const ofRoot = fs.usedFraction(config.storePathRootDir);
-  const used = Math.max(ofRoot, fs.usedFraction(figures.logFolder));
+  const root = config.storePathRootDir;
+  const writable = figures.logFolders()?.flatMap(({ path, isWritable }) => (isWritable ? path : []));
+  const { path, used } = decidingDisk(fs, root, writable ?? [figures.logFolder]);
   if (used < 0) return undefined;
-  const bytes = fs.partitionBytes(used === ofRoot ? config.storePathRootDir : figures.logFolder);
+  const bytes = fs.partitionBytes(path);
   return {
+    ...(writable && { usedOfQueues: fs.usedFraction(root) }),
     totalBytes: bytes < 0 ? undefined : bytes,
     used,
     forcedAt: config.cleanFileForciblyEnable ? figures.diskLimits.forced : undefined,

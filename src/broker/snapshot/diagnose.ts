@@ -14,6 +14,7 @@ import {
   diskNearlyFull,
   dispatchBehind,
   filesNotDeleted,
+  logFolders,
   longRestart,
   sendsRefused,
   slowKeyLookups,
@@ -27,6 +28,7 @@ type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Itera
 const CHECKS: readonly Check[] = [
   loggedFindings,
   diskNearlyFull,
+  logFolders,
   filesNotDeleted,
   slowSync,
   dispatchBehind,

@@ -103,6 +103,24 @@ export function* diskNearlyFull({ disk, retention }: BrokerSnapshot): Iterable<F
   };
 }
 
+export function* logFolders({ disk, log: { folders = [] } }: BrokerSnapshot): Iterable<Finding> {
+  for (const { path: folder, exists, files, isWritable, used = 0 } of folders) {
+    const isFull = isWritable && disk !== undefined && used > Math.min(disk.forcedAt ?? 1, disk.fullAt);
+    if (exists && !isFull) continue;
+    yield {
+      id: 'log-folder',
+      severity: !exists && files > 0 ? 'error' : 'warning',
+      figures: { folder, files, used },
+      text: exists
+        ? `The disk of ${folder} is ${percentText(used)} full. It gets no new files while another has room.`
+        : `${folder}, a folder of the log with ${countOf(files, 'file')}, is missing.`,
+      advice: exists
+        ? 'Add space, or wait until its files expire.'
+        : 'Mount its disk. If it had no files, you can take it out of the settings.',
+    };
+  }
+}
+
 export function* filesNotDeleted({ retention: { obstacle } }: BrokerSnapshot): Iterable<Finding> {
   if (obstacle === undefined) return;
   yield {

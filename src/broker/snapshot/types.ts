@@ -2,7 +2,7 @@
 // An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
 
 import type { Lag, StandingFinding } from '../../common/index.ts';
-import type { Watermarks } from '../../store/index.ts';
+import type { FolderUsage, Watermarks } from '../../store/index.ts';
 
 export type { Lag };
 
@@ -57,7 +57,10 @@ export interface NetworkState {
 export type Follower = 'flushed' | 'confirmed' | 'dispatched' | 'indexed';
 
 export interface LogState {
+  /** The folder of new files. Several are separated by commas. */
   readonly folder: string;
+  /** This is undefined for a log in one folder. */
+  readonly folders?: readonly FolderUsage[] | undefined;
   readonly flushDiskType: string;
   readonly watermarks: Readonly<Watermarks>;
   /** For how long each watermark has been trying to reach a position of the one that it follows. */
@@ -73,8 +76,10 @@ export interface LogState {
   readonly firstMs: number | undefined;
 }
 
-/** All but `totalBytes` are fractions of the partition. */
+/** Describes the partition that the limits apply to. All but `totalBytes` are fractions. */
 export interface DiskState {
+  /** The used fraction of the partition of the queues. It is given for a log in several folders. */
+  readonly usedOfQueues?: number | undefined;
   readonly totalBytes: number | undefined;
   readonly used: number;
   /** Above this, files are removed before their time. Undefined if that is switched off. */
@@ -209,6 +214,7 @@ export type FindingId =
   | 'slow-sync'
   | 'dispatch-behind'
   | 'disk-nearly-full'
+  | 'log-folder'
   | 'cold-reads'
   | 'delay-level-stuck'
   | 'timer-behind'

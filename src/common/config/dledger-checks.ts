@@ -26,8 +26,6 @@ export function checkDLedger(settings: Settings): void {
   ) {
     settings.warnings.push(`${named('preferredLeaderId')} names a broker that is not in dLegerPeers`);
   }
-  if (settings.text('storePathDLedgerCommitLog')?.includes(','))
-    throw refusal('storePathDLedgerCommitLog', 'must be one directory');
   const excluded = EXCLUDED.find((key) => settings.value(key) === true);
   if (excluded !== undefined) throw refusal(excluded, 'cannot be combined with enableDLegerCommitLog');
 }

@@ -109,8 +109,6 @@ test('a setting that decides who may write, who may connect, what is durable or 
     'duplicationEnable=true',
     'configManagerVersion=v3',
     'messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore',
-    'readOnlyCommitLogStorePaths=/a',
-    'storePathCommitLog=/a,/b',
   ];
   for (const line of refused) {
     const message = refusal(`\n${line}`, 'CONFIG_UNSUPPORTED');

@@ -1,11 +1,5 @@
 // Settings of the store: where data lies, what is durable, and how bytes get into the files.
 
-import { type Guard, must, mustBeEmpty } from './setting.ts';
-
-const ONE_DIRECTORY = 'Gantry cannot spread the CommitLog over several directories yet';
-const NAME_ONE = 'name one directory if the store is new, or keep RocketMQ for this broker';
-const IF_NEW_STORE = 'remove this setting if the store is new, or keep RocketMQ for this broker';
-
 export const FILES = {
   // Where data lies.
   storePathRootDir: {
@@ -18,21 +12,18 @@ export const FILES = {
     type: 'text',
     default: null,
     important: true,
-    text: 'Directory for the messages themselves (the CommitLog). Without a value it is commitlog in storePathRootDir. Set it to put messages on a disk of their own.',
-    guard: must((value) => typeof value !== 'string' || !value.includes(','), ONE_DIRECTORY, NAME_ONE) as Guard,
+    text: 'Directory for the messages themselves (the CommitLog). Without a value it is commitlog in storePathRootDir. Set it to put messages on a disk of their own. Several directories, separated by commas, get new files in turn, except those whose disk is above diskSpaceCleanForciblyRatio.',
   },
   readOnlyCommitLogStorePaths: {
     type: 'text',
     default: null,
-    text: 'Further directories with messages that are only read.',
-    missing: 'The CommitLog lies in one directory.',
-    guard: mustBeEmpty(ONE_DIRECTORY, IF_NEW_STORE) as Guard,
+    text: 'Directories of the CommitLog that get no new files, separated by commas. Their files are read, and removed when they expire.',
   },
   storePathDLedgerCommitLog: {
     type: 'text',
     default: null,
     important: true,
-    text: 'Directory of the log of a DLedger group. Without a value it is dledger-ID/data in the store.',
+    text: 'Directory of the log of a DLedger group, or several as in storePathCommitLog. Without a value it is dledger-ID/data in the store.',
   },
   storePathEpochFile: {
     type: 'text',

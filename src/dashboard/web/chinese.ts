@@ -195,6 +195,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '请查看 Broker 日志，并检查磁盘空间、目录权限和 ulimit -n。',
   ],
   'disk-nearly-full': ['磁盘已使用 {used}，超过 {fullAt} 将拒绝发送。', '请扩容，或调低 fileReservedTime。'],
+  'log-folder': ['CommitLog 目录 {folder} 不存在，或其磁盘已满。', '请检查该磁盘是否已挂载，或扩容。'],
   'cold-reads': [
     '{group} 等消费组在一分钟内读取了 {bytes} 冷数据。',
     '可设置 coldDataFlowControlEnable=true 或 slaveReadEnable=true。',

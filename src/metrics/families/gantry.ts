@@ -13,6 +13,8 @@ export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
     delayLevels.map((state) => [{ level: state.level }, state[figure]]);
   const findings = summed(diagnose(broker, groups).map(({ id, severity }) => [{ id, severity }, 1]));
   const replicas = replication.replicas.map(({ address, behindBytes }): Point => [{ replica: address }, behindBytes]);
+  const folders = (key: 'used' | 'totalBytes' | 'files'): Point[] =>
+    (log.folders ?? []).map((one) => [{ folder: one.path }, one[key]]);
   const dead = groups
     .filter(({ deadLetters }) => deadLetters > 0)
     .map(({ group, deadLetters }): Point => [{ consumer_group: group }, deadLetters]);
@@ -25,6 +27,14 @@ export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
     counter('gantry_sync_seconds_total', 'Time that syncs took', [[{}, totals.syncMs / 1000]]),
     counter('gantry_cold_read_bytes_total', 'Delivered bytes too old for the page cache', [[{}, totals.coldBytes]]),
     gauge('gantry_disk_used_ratio', 'Used fraction of the partition', [[{}, disk?.used]]),
+    gauge('gantry_log_folder_used_ratio', 'Used fraction of the partition of a folder of the log', folders('used')),
+    gauge(
+      'gantry_log_folder_partition',
+      'Size of the partition of a folder of the log',
+      folders('totalBytes'),
+      'bytes',
+    ),
+    gauge('gantry_log_folder_files', 'Files in a folder of the log', folders('files')),
     gauge('gantry_delay_level_messages', 'Messages that wait in a delay level', levels('waiting')),
     gauge('gantry_delay_level_overdue', 'How late a delay level is', levels('overdueMs'), MS),
     gauge('gantry_dead_letters', 'Dead letters in the store', dead),

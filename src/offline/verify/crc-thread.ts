@@ -35,7 +35,7 @@ export function checkCrcs(log: LogFiles): CrcResult {
 /** Returns undefined if a thread would not help: the caller then checks the CRCs itself. */
 export function startCrcThread(fs: FileSystem, root: string, log: LogFiles, bytes: number): CrcThread | undefined {
   if (fs !== nodeFileSystem || bytes < MIN_BYTES || log.rejected.size > 0) return undefined;
-  const task: CrcTask = { root, commitLog: log.folder, mappedFileSizeCommitLog: log.fileBytes, knownEnd: log.knownEnd };
+  const task: CrcTask = { root, folders: log.folders, mappedFileSizeCommitLog: log.fileBytes, knownEnd: log.knownEnd };
   const worker = new Worker(new URL('./crc-worker.js', import.meta.url), { execArgv: [], workerData: task });
   const answer = new Promise<CrcResult | undefined>((resolve) => {
     worker.once('message', resolve);

@@ -43,9 +43,9 @@ const PARTS: ReadonlyArray<[RegExp, Fault['of']]> = [
 ];
 
 /** Returns a fault of a whole file or folder. */
-export function faultOfPath(root: string, logFolder: string, file: string, reason: string): Fault {
+export function faultOfPath(root: string, logFolders: string | readonly string[], file: string, reason: string): Fault {
   const part = PARTS.find(([pattern]) => pattern.test(file.slice(root.length + 1)))?.[1] ?? 'other';
-  return { of: file.startsWith(logFolder) ? 'log' : part, file, byte: 0, reason };
+  return { of: [logFolders].flat().some((folder) => file.startsWith(folder)) ? 'log' : part, file, byte: 0, reason };
 }
 
 export function noFilesFault(folder: string, records: number): Fault {

@@ -8,7 +8,7 @@ import { segmentName } from '../../store/index.ts';
 export const SEGMENT_NAME: RegExp = /^0000[0-8]\d{15}$/;
 
 export class FileBytes {
-  readonly files: Array<{ path: string; base: number; size: number }> = [];
+  readonly files: Array<{ path: string; base: number; size: number }>;
   /** The paths in the folder with other names. */
   readonly foreign: string[] = [];
   readonly folder: string;
@@ -24,12 +24,19 @@ export class FileBytes {
   #blockAt = 0;
   #blockBytes = 0;
 
-  /** `blockBytes` are read at once. */
-  constructor(fs: FileSystem, folder: string, unitBytes: number, blockBytes: number) {
+  /** `blockBytes` are read at once. Files that lie in several folders are passed as `listed`, in their order. */
+  constructor(
+    fs: FileSystem,
+    folder: string,
+    unitBytes: number,
+    blockBytes: number,
+    listed?: Readonly<FileBytes['files']>,
+  ) {
     this.#fs = fs;
     this.folder = folder;
+    this.files = [...(listed ?? [])];
     const { files } = this;
-    for (const name of fs.list(folder).sort()) {
+    for (const name of listed === undefined ? fs.list(folder).sort() : []) {
       const path = `${folder}/${name}`;
       if (SEGMENT_NAME.test(name)) files.push({ path, base: Number(name), size: fs.stat(path)?.size ?? 0 });
       else this.foreign.push(path);

@@ -7,7 +7,7 @@ export { type Fault, faultOfPath } from './fault.ts';
 export { commonSize, FileBytes, readAt } from './file-bytes.ts';
 export { guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts';
 export { type Damage, LogCursor } from './log-cursor.ts';
-export { LogFiles } from './log-files.ts';
+export { findFolders, LogFiles } from './log-files.ts';
 export { LogTimes } from './log-times.ts';
 export { listQueues, type QueueFiles, type QueueUnit } from './queue-files.ts';
 export { IS_FOLDER, ReadingDisk } from './reading-disk.ts';

@@ -4,7 +4,15 @@
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
-import { segmentName } from '../../store/index.ts';
+import {
+  type FolderList,
+  type FolderSettings,
+  folderListOf,
+  folderToWrite,
+  readFolderNote,
+  segmentName,
+  surveyFolders,
+} from '../../store/index.ts';
 import type { Fault } from './fault.ts';
 import { commonSize, readAt, SEGMENT_NAME } from './file-bytes.ts';
 
@@ -18,14 +26,18 @@ export interface LogFile {
 }
 
 export interface LogOptions {
-  /** Says where the log lies. The default is `commitlog` in the store, or the folder of its DLedger. */
+  /** Says where the log lies, as storePathCommitLog does. The default is what the store tells. */
   commitLog?: string | undefined;
+  /** Names all folders of the log, in place of `commitLog`. */
+  folders?: FolderList | undefined;
   /** The default is what the files suggest. */
   mappedFileSizeCommitLog?: number | undefined;
 }
 
 export class LogFiles {
+  /** The first of the folders that get new files. */
   readonly folder: string;
+  readonly folders: FolderList;
   /** The files are in the order of the log. */
   readonly files: readonly LogFile[];
   readonly fileBytes: number;
@@ -35,44 +47,51 @@ export class LogFiles {
   readonly foreign: string[] = [];
   /** These faults name files that are missing, renamed or of a wrong length. */
   readonly faults: Fault[] = [];
+  /** These of the faults need a decision of the operator: a folder is missing, or two folders have the same file. */
+  readonly folderFaults: Fault[] = [];
+  /** These sentences name folders without files, where nothing shows that they should have any. */
+  readonly warnings: readonly string[];
   /** The records that look sound but are known to be damaged, with the reason. */
   readonly rejected: Map<number, string> = new Map();
   /** The log is known to have reached this offset. Zeros before it are searched for later records, however many. */
   knownEnd = 0;
-  /** A store that was switched to DLedger has its log below this offset in `commitlog`. */
+  /** A store that was switched to DLedger has its log below this offset in `folders.older`. */
   readonly folderStart: number;
-  readonly #olderFolder: string;
   readonly #fs: FileSystem;
   readonly #byBase = new Map<number, LogFile>();
 
   constructor(fs: FileSystem, root: string, options: LogOptions = {}) {
     this.#fs = fs;
-    const dledger = fs.list(root).find((name) => name.startsWith('dledger-'));
-    this.folder = options.commitLog ?? `${root}/${dledger === undefined ? 'commitlog' : `${dledger}/data`}`;
-    this.headBytes = /dledger-[^/]*\/data$/.test(this.folder) ? ENTRY_HEAD_BYTES : 0;
-    const filesIn = (folder: string, headBytes: number): LogFile[] =>
-      fs
-        .list(folder)
-        .sort()
-        .map((name) => this.#identify(folder, name, headBytes));
-    const own = filesIn(this.folder, this.headBytes);
-    this.#olderFolder = `${root}/commitlog`;
+    this.folders = options.folders ?? findFolders(fs, root, { storePathCommitLog: options.commitLog });
+    const { writable, readOnly, older: olderFolders } = this.folders;
+    this.folder = writable[0]!;
+    this.headBytes = olderFolders.length > 0 ? ENTRY_HEAD_BYTES : 0;
+    const filesIn = (folders: readonly string[], headBytes: number): LogFile[] =>
+      folders
+        .flatMap((folder) => fs.list(folder).map((name) => this.#identify(folder, name, headBytes)))
+        .sort((a, b) => Number(nameOf(a) > nameOf(b)) - Number(nameOf(a) < nameOf(b)));
+    const own = filesIn([...writable, ...readOnly], this.headBytes);
     this.folderStart = this.headBytes === 0 ? 0 : (own.find(({ base }) => base >= 0)?.base ?? Number.POSITIVE_INFINITY);
-    const older = this.folderStart === 0 ? [] : filesIn(this.#olderFolder, 0);
+    const older = this.folderStart === 0 ? [] : filesIn(olderFolders, 0);
     const found = [...older.filter(({ base }) => base < this.folderStart), ...own];
     this.fileBytes = options.mappedFileSizeCommitLog ?? fileBytesOf(found.filter(({ base }) => base >= 0));
-    const isRenamed = (file: LogFile): number => Number(file.path !== this.pathOf(file.base));
-    for (const file of found.sort((a, b) => isRenamed(a) - isRenamed(b))) {
+    const isRenamed = (file: LogFile): number => Number(nameOf(file) !== segmentName(file.base));
+    for (const file of found.sort((a, b) => isRenamed(a) - isRenamed(b) || Number(b.isUsed) - Number(a.isUsed))) {
       const fits = file.base >= 0 && file.base % this.fileBytes === 0 && !this.#byBase.has(file.base);
       // A copy of an expired file must not become the log's beginning.
       const isNear = [-1, 1].some((step) => this.#byBase.has(file.base + step * this.fileBytes));
       if (fits && (!isRenamed(file) || isNear || this.#byBase.size === 0)) this.#byBase.set(file.base, file);
-      else this.foreign.push(file.path);
+      else this.#setApart(file, !isRenamed(file));
     }
     const files = [...this.#byBase.values()].sort((a, b) => a.base - b.base);
     // An empty newest file was just being made.
     if (files.at(-1)?.size === 0) files.pop();
     this.files = files;
+    const { missing, warnings } = surveyFolders(fs, root, this.folders, this.fileBytes);
+    this.warnings = warnings;
+    if (missing)
+      this.folderFaults.unshift({ of: 'log', file: missing.folder, byte: 0, reason: `it ${missing.reason}` });
+    this.faults.unshift(...this.folderFaults);
     this.#checkFiles();
   }
 
@@ -95,7 +114,13 @@ export class LogFiles {
 
   /** Returns the path that the file with this offset should have. */
   pathOf(offset: number): string {
-    return `${offset < this.folderStart ? this.#olderFolder : this.folder}/${segmentName(this.baseOf(offset))}`;
+    const base = this.baseOf(offset);
+    const { writable, readOnly, older } = this.folders;
+    const isOlder = offset < this.folderStart;
+    // A file stays in the folder in which it is.
+    const present = this.#byBase.get(base)?.path.replace(/\/[^/]*$/, '');
+    const folder = (isOlder ? older : [...writable, ...readOnly]).find((one) => one === present);
+    return `${folder ?? folderToWrite(isOlder ? older : writable, base, this.fileBytes)}/${segmentName(base)}`;
   }
 
   faultAt(offset: number, reason: string): Fault {
@@ -126,6 +151,16 @@ export class LogFiles {
     return { path, base: Number.isSafeInteger(base) ? base : -1, size, modifiedMs, isUsed: peekI64(first, 0) !== 0 };
   }
 
+  /** Notes a file that is no part of the log. Of two files with one name, only an unused one is known to be wrong. */
+  #setApart({ path, base, isUsed }: LogFile, hasItsName: boolean): void {
+    this.foreign.push(path);
+    const other = hasItsName ? this.#byBase.get(base)?.path : undefined;
+    if (other === undefined) return;
+    const remedy = isUsed ? 'compare them, and move one away' : 'this one begins with no record';
+    const reason = `it is the same part of the log as ${other}; ${remedy}`;
+    (isUsed ? this.folderFaults : this.faults).push({ of: 'log', file: path, byte: 0, reason });
+  }
+
   #checkFiles(): void {
     let expected = this.start;
     for (const { path, base, size } of this.files) {
@@ -136,6 +171,28 @@ export class LogFiles {
       expected = base + this.fileBytes;
     }
   }
+}
+
+/**
+ * Returns the folders that the settings name. If they say nothing, not even null, the folders are those that the last
+ * broker has noted, unless this store is a copy.
+ */
+export function findFolders(fs: FileSystem, root: string, settings: FolderSettings): FolderList {
+  const { storePathCommitLog: plain, storePathDLedgerCommitLog: entries, readOnlyCommitLogStorePaths } = settings;
+  const isStated = [plain, entries, readOnlyCommitLogStorePaths].some((value) => value !== undefined);
+  const note = isStated ? undefined : readFolderNote(fs, root);
+  const identityOf = (path: string): string => `${fs.stat(path)?.device} ${fs.stat(path)?.id}`;
+  if (note !== undefined && identityOf(note.root) === identityOf(root))
+    return { writable: note.writable, readOnly: note.readOnly, older: note.older };
+  // The tools also take the folder of a DLedger log in place of a plain one.
+  if (plain && /dledger-[^/]*\/data$/.test(plain))
+    return folderListOf(root, { storePathDLedgerCommitLog: plain }, root);
+  const dledger = fs.list(root).find((name) => name.startsWith('dledger-'));
+  return folderListOf(root, settings, dledger && `${root}/${dledger}`);
+}
+
+function nameOf({ path }: LogFile): string {
+  return path.slice(path.lastIndexOf('/') + 1);
 }
 
 function fileBytesOf(files: readonly LogFile[]): number {

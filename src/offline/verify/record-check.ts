@@ -128,7 +128,7 @@ export class RecordCheck {
     const [index, timer, damaged] = [this.#index, this.#timer, this.#damaged];
     index.close();
     timer.end({
-      folder: this.#log.folder,
+      files: this.#log.files,
       start: Math.max(this.#logStart, this.#log.folderStart),
       end,
       newestMs: this.#newestMs,

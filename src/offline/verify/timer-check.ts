@@ -47,7 +47,7 @@ const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 
 /** The results of the CommitLog scan. */
 export interface WalkedRecords {
-  readonly folder: string;
+  readonly files: ReadonlyArray<{ path: string; base: number; size: number }>;
   readonly start: number;
   readonly end: number;
   /** The store time of the newest record, in ms. */
@@ -126,7 +126,7 @@ export class TimerCheck {
     const log = this.#log;
     if (log === undefined) return;
     try {
-      const records = new FileBytes(this.#fs, walked.folder, 1, RECORDS_BYTES);
+      const records = new FileBytes(this.#fs, '', 1, RECORDS_BYTES, walked.files);
       this.#checkCheckpoint(log, walked);
       const end = Math.min(this.#flushPos, log.last);
       log.end = end;

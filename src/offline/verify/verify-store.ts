@@ -3,7 +3,7 @@
 
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
-import { nameRulesOf, withTopicFolders } from '../../store/index.ts';
+import { allFolders, nameRulesOf, withTopicFolders } from '../../store/index.ts';
 import { checkSecondKind } from './compare-saved.ts';
 import { type CrcResult, startCrcThread } from './crc-thread.ts';
 import { type Fault, faultOfPath } from './fault.ts';
@@ -86,7 +86,7 @@ async function compareAll(
   const isSound = saved.isReadable && derived.faults.every(({ of }) => of !== 'queue');
   const second = isSound ? checkSecondKind(saved, log.start, marks.isClean) : { faults: [], notes: [] };
   const faults = [
-    ...[...problems].map(([path, reason]) => faultOfPath(root, log.folder, path, reason)),
+    ...[...problems].map(([path, reason]) => faultOfPath(root, allFolders(log.folders), path, reason)),
     ...log.faults,
     ...walked.damage.map(({ start, reason, isTail }) =>
       log.faultAt(start, isTail ? `${reason}; nothing sound lies behind it` : reason),

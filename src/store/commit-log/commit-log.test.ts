@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { FakeClock, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem, type SyncLane } from '../../io/index.ts';
+import { oneFolder } from '../folders/one-folder.test.support.ts';
 import { ReadCache, ReadLane } from '../segment/index.ts';
 import { CommitLog } from './commit-log.ts';
 
@@ -18,7 +19,7 @@ async function openLog(
     fs,
     clock,
     logger: silentLogger,
-    folder: '/store/commitlog',
+    folders: oneFolder(fs, '/store/commitlog'),
     fileSize: 512 * MIB,
     files: [],
     end: 0,

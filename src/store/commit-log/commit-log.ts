@@ -16,6 +16,7 @@
 import { assert, type Clock, type GantryError, guarded, type Logger } from '../../common/index.ts';
 import type { FileSystem, SyncLane } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
+import type { LogFolders } from '../folders/index.ts';
 import {
   BufferedMemory,
   type Chunk,
@@ -41,7 +42,7 @@ export interface CommitLogDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  folder: string;
+  folders: LogFolders;
   /** A new file gets its length at this path, before it is moved into the folder. new-files.ts explains why. */
   draftPath?: string | undefined;
   /** Each file has this many bytes. */
@@ -355,7 +356,11 @@ export class CommitLog {
     this.#tail.cutTo(offset);
     for (const file of this.files) if (file.end > offset) this.#memory.forget(file);
     this.#newFiles.drop();
-    cutSegments(this.#deps.fs, this.#deps.folder, this.files, offset, true);
+    // The first file stays in any case.
+    const removedFrom = Math.max(offset, this.minimum + 1);
+    this.#newFiles.dropTaken(removedFrom);
+    this.#deps.folders.forget(removedFrom);
+    cutSegments(this.#deps.fs, this.files, offset, true);
     if (this.files.length === 0 || this.#last().end === offset) this.#addFile(offset - (offset % this.fileSize));
     this.cuts++;
     this.wrote = offset;
@@ -374,11 +379,13 @@ export class CommitLog {
   /** Lets an empty log begin at `base`. Its file is renamed, so that no crash leaves the store without one. */
   moveTo(base: number): void {
     this.#assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
-    const { folder, cache } = this.#deps;
+    const { folders, cache } = this.#deps;
     this.#newFiles.drop();
-    cutSegments(this.#deps.fs, folder, this.files, this.wrote, true);
+    folders.forget(0);
+    cutSegments(this.#deps.fs, this.files, this.wrote, true);
     const old = this.#last();
-    const file = new SegmentFile(this.#deps.fs, folder, base, this.fileSize, true);
+    // The file stays in its folder, since it cannot be renamed onto another disk.
+    const file = new SegmentFile(this.#deps.fs, old.folder, base, this.fileSize, true);
     this.#tail.cutTo(0);
     this.#memory.forget(old);
     cache.forget(old);
@@ -391,7 +398,8 @@ export class CommitLog {
     this.dispatched = base;
     this.#ownFrom = base;
     this.#sync.flushed = base;
-    this.#deps.fs.syncDirectory(folder);
+    this.#deps.fs.syncDirectory(file.folder);
+    folders.add(file);
     this.#newFiles.prepare(file.end);
   }
 
@@ -426,6 +434,7 @@ export class CommitLog {
     // A mapped chunk would keep the file's blocks on disk.
     this.#tail.dropFile(file);
     this.#memory.forget(file);
+    this.#deps.folders.forget(file.base, file.end);
     this.files.shift();
     file.close();
     return file;

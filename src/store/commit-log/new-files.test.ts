@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FakeClock, SeededRandom, silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
+import { oneFolder } from '../folders/one-folder.test.support.ts';
 import { NewFiles } from './new-files.ts';
 
 const SIZE = 4096;
@@ -12,7 +13,7 @@ function makeFile(draftPath: string | undefined, prepare?: (fs: MemoryFileSystem
   const clock = new FakeClock();
   const fs = new MemoryFileSystem({ directories: ['/s', '/s/data'], schedule: (task) => tasks.push(task), clock });
   prepare?.(fs);
-  const options = { fs, clock, logger: silentLogger, folder: '/s/data', fileSize: SIZE, draftPath };
+  const options = { fs, clock, logger: silentLogger, folders: oneFolder(fs, '/s/data'), fileSize: SIZE, draftPath };
   const file = new NewFiles(options, () => {}).take(0);
   const step = (count: number): void => {
     for (let n = 0; n < count; n++) tasks.shift()?.();

@@ -6,6 +6,7 @@
 
 import type { Clock, GantryError, Logger } from '../../common/index.ts';
 import type { Done, FileSystem } from '../../io/index.ts';
+import type { LogFolders } from '../folders/index.ts';
 import { SegmentFile, type WarmFiles } from '../segment/index.ts';
 
 const RETRY_MS = 1000;
@@ -14,7 +15,7 @@ export interface NewFilesDependencies {
   fs: FileSystem;
   clock: Clock;
   logger: Logger;
-  folder: string;
+  folders: LogFolders;
   /** Each file has this many bytes. */
   fileSize: number;
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
@@ -73,6 +74,14 @@ export class NewFiles {
     else this.#unwanted.add(ahead);
   }
 
+  /**
+   * Lets files that a cut has taken out of the log be removed once they are made. If one stayed, the same file could be
+   * made again in another folder.
+   */
+  dropTaken(offset: number): void {
+    for (const file of this.#creating) if (file.base >= offset) this.#unwanted.add(file);
+  }
+
   /** Works like `drop`, when the log is closed. If the file stays, the next start finds it empty. */
   dropAtEnd(): void {
     try {
@@ -88,8 +97,8 @@ export class NewFiles {
   }
 
   #create(base: number): SegmentFile {
-    const { fs, folder, fileSize } = this.#deps;
-    const file = new SegmentFile(fs, folder, base, fileSize, false);
+    const { fs, folders, fileSize } = this.#deps;
+    const file = new SegmentFile(fs, folders.folderFor(base), base, fileSize, false);
     if (this.#creating.push(file) === 1) this.#createNext();
     return file;
   }
@@ -114,13 +123,13 @@ export class NewFiles {
   }
 
   #createSized(file: SegmentFile, done: Done): void {
-    const { fs, folder, draftPath } = this.#deps;
+    const { fs, draftPath } = this.#deps;
     const inPlace = (): void => fs.createSized(file.path, file.size, done);
     // A draft that a crash has left is never used again: on some disks it could be a second name of a file of the log.
     if (draftPath === undefined || !succeeds(() => fs.remove(draftPath))) return inPlace();
     fs.createSized(draftPath, file.size, (error) => {
       const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(draftPath, file.path));
-      if (isMoved) return fs.syncDirectoryLater(folder, done);
+      if (isMoved) return fs.syncDirectoryLater(file.folder, done);
       // No draft can be moved into a folder that is the root of its disk.
       succeeds(() => fs.remove(draftPath));
       if (!this.#closed) inPlace();
@@ -129,7 +138,10 @@ export class NewFiles {
 
   #created(file: SegmentFile): void {
     if (this.#unwanted.delete(file)) this.#removeUnwanted(file);
-    else file.ready = true;
+    else {
+      if (!this.#closed) this.#deps.folders.add(file);
+      file.ready = true;
+    }
     this.#creating.shift();
     this.#createNext();
     if (file.ready && !this.#closed) this.#onReady();
@@ -148,8 +160,9 @@ export class NewFiles {
    * would have a gap.
    */
   #remove(file: SegmentFile): void {
+    this.#deps.folders.forget(file.base, file.end);
     this.#deps.fs.remove(file.path);
-    this.#deps.fs.syncDirectory(this.#deps.folder);
+    this.#deps.fs.syncDirectory(file.folder);
   }
 }
 

@@ -314,7 +314,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     if (oldEnd > queueOffset) this.#oldEnds.set(queue, queueOffset);
     const onDisk = Math.max(queue.written, oldEnd);
     if (force || onDisk > queueOffset || (queue.files.at(-1)?.base ?? 0) > byte) {
-      cutSegments(this.#fs, queue.folder, queue.files, byte);
+      cutSegments(this.#fs, queue.files, byte);
       const last = queue.files.at(-1);
       if (last !== undefined) this.#folders.opened(last);
     }

@@ -231,7 +231,7 @@ export class StreamStore {
       if (file.base >= position) this.#forget(file);
     }
     if (stream.files.length > 0 && stream.files.at(-1)!.end > position) {
-      cutSegments(this.#fs, stream.folder, stream.files, position);
+      cutSegments(this.#fs, stream.files, position);
       const last = stream.files.at(-1);
       if (last !== undefined) this.#folders.opened(last);
     }

@@ -7,6 +7,9 @@
 //      ROOM          EXPIRED: expired files go  FORCED: the oldest go        FULL: and sends are refused
 //                    at any hour
 //
+// As in RocketMQ, the emptiest disk of the log counts, since new files go there, or the disk of the store's other files
+// if that is fuller.
+//
 // With replicasPerDiskPartition above 1, several brokers share the partition. The first two limits then apply to this
 // store's files and its equal share, so that it does not remove its own files because of the others.
 
@@ -37,7 +40,7 @@ export interface DiskGuardDependencies {
   logger: Logger;
   /** The store's root folder. */
   root: string;
-  /** The fullest partition of these folders counts. */
+  /** New files of the log are made in these folders. */
   folders: readonly string[];
   /** The settings are read at each measurement, since they may change while the store runs. */
   config: Pick<
@@ -116,8 +119,8 @@ export class DiskGuard {
 
   /** Measures the disk and returns what it allows. */
   probe(): DiskLevel {
-    const { fs, folders, logger } = this.#deps;
-    this.used = Math.max(...folders.map((folder) => fs.usedFraction(folder)));
+    const { fs, root, folders, logger } = this.#deps;
+    this.used = decidingDisk(fs, root, folders).used;
     const { setting, full, forced, expired } = this.limits();
     if (this.used > full) {
       this.#full = `the disk is full: ${percent(this.used)} of the partition is used, the limit ${setting} is ${percent(full)}`;
@@ -140,23 +143,41 @@ export class DiskGuard {
    */
   #levelOfShare(expired: number): DiskLevel {
     const { config, folders, fs, storedBytes } = this.#deps;
-    const share = fs.partitionBytes(folders[0]!) / config.replicasPerDiskPartition;
+    const partitions = new Map(folders.map((folder) => [fs.stat(folder)?.device ?? folder, fs.partitionBytes(folder)]));
+    const share = [...partitions.values()].reduce((sum, bytes) => sum + bytes) / config.replicasPerDiskPartition;
     const part = share > 0 ? storedBytes() / share : 0;
     if (part > config.logicalDiskSpaceCleanForciblyThreshold) return DiskLevel.FORCED;
     return part > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
   }
 
-  /** Returns the limits. As in RocketMQ, settings outside of certain bounds are moved to the nearest one. */
-  limits(): { setting: string; full: number; forced: number; expired: number } {
-    const { config } = this.#deps;
-    const own = config.gantryDiskFullRatio;
-    return {
-      setting: own === null ? 'diskSpaceWarningLevelRatio' : 'gantryDiskFullRatio',
-      full: own ?? between(0.35, config.diskSpaceWarningLevelRatio / 100, 0.9),
-      forced: between(0.3, config.diskSpaceCleanForciblyRatio / 100, 0.85),
-      expired: between(0.1, config.diskMaxUsedSpaceRatio / 100, 0.95),
-    };
+  limits(): ReturnType<typeof diskLimits> {
+    return diskLimits(this.#deps.config);
   }
+}
+
+/** Returns a folder on the disk that the limits apply to, and its used fraction, which is -1 if none is known. */
+export function decidingDisk(fs: FileSystem, root: string, folders: readonly string[]): { path: string; used: number } {
+  const measure = (path: string) => ({ path, used: fs.usedFraction(path) });
+  const known = folders.map(measure).filter(({ used }) => used >= 0);
+  const [emptiest] = known.sort((a, b) => a.used - b.used);
+  const ofRoot = measure(root);
+  return emptiest !== undefined && emptiest.used > ofRoot.used ? emptiest : ofRoot;
+}
+
+/** Returns the limits. As in RocketMQ, settings outside of certain bounds are moved to the nearest one. */
+export function diskLimits(config: DiskGuardDependencies['config']): {
+  setting: string;
+  full: number;
+  forced: number;
+  expired: number;
+} {
+  const own = config.gantryDiskFullRatio;
+  return {
+    setting: own === null ? 'diskSpaceWarningLevelRatio' : 'gantryDiskFullRatio',
+    full: own ?? between(0.35, config.diskSpaceWarningLevelRatio / 100, 0.9),
+    forced: between(0.3, config.diskSpaceCleanForciblyRatio / 100, 0.85),
+    expired: between(0.1, config.diskMaxUsedSpaceRatio / 100, 0.95),
+  };
 }
 
 function between(min: number, value: number, max: number): number {

@@ -1,7 +1,8 @@
-// Finds out where the log of a store lies. A DLedger log has a folder of its own, and may continue a plain log.
+// Finds out where the log of a store lies. A DLedger log has folders of its own, and may continue a plain log.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
+import { type FolderList, folderListOf, surveyFolders } from '../folders/index.ts';
 import { loadSegments, type SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
@@ -9,21 +10,30 @@ export function ledgerFolderOf(config: MessageStoreConfig): string {
   return `${config.storePathRootDir}/dledger-${config.dLegerSelfId}`;
 }
 
-/** Returns the folder in which new files of the log are made. */
-export function logFolderOf(config: MessageStoreConfig): string {
-  if (!config.enableDLegerCommitLog) return plainFolderOf(config);
-  return config.storePathDLedgerCommitLog || `${ledgerFolderOf(config)}/data`;
+/** @throws GantryError CONFIG_VALUE. */
+export function logFoldersOf(config: MessageStoreConfig): FolderList {
+  return folderListOf(
+    config.storePathRootDir,
+    config,
+    config.enableDLegerCommitLog ? ledgerFolderOf(config) : undefined,
+  );
 }
 
-/** Returns all files of the log, oldest first. @throws GantryError CONFIG_VALUE, or as `loadSegments`. */
+/**
+ * Returns all files of the log, oldest first.
+ * @throws GantryError CONFIG_VALUE, STORE_DAMAGED if a folder is missing, or as `loadSegments`.
+ */
 export function loadLogFiles(fs: FileSystem, config: MessageStoreConfig, logger: Logger): SegmentFile[] {
   refuseForeignLedger(fs, config);
   const size = config.mappedFileSizeCommitLog;
-  const load = (path: string) =>
-    loadSegments({ fs, path, size, setting: 'mappedFileSizeCommitLog', derived: false, logger });
-  const plain = load(plainFolderOf(config));
-  if (!config.enableDLegerCommitLog) return plain;
-  const entries = load(logFolderOf(config));
+  const list = logFoldersOf(config);
+  const { missing, warnings } = surveyFolders(fs, config.storePathRootDir, list, size);
+  if (missing !== undefined) throw new GantryError('STORE_DAMAGED', `${missing.folder} ${missing.reason}`);
+  for (const warning of warnings) logger.warn(warning);
+  const load = (paths: readonly string[]) =>
+    loadSegments({ fs, paths, size, setting: 'mappedFileSizeCommitLog', derived: false, logger });
+  const plain = load(list.older);
+  const entries = load([...list.writable, ...list.readOnly]);
   const [last, first] = [plain.at(-1), entries[0]];
   if (last !== undefined && first !== undefined && last.end !== first.base) {
     throw new GantryError(
@@ -32,10 +42,6 @@ export function loadLogFiles(fs: FileSystem, config: MessageStoreConfig, logger:
     );
   }
   return [...plain, ...entries];
-}
-
-function plainFolderOf(config: MessageStoreConfig): string {
-  return config.storePathCommitLog ?? `${config.storePathRootDir}/commitlog`;
 }
 
 /**

@@ -17,6 +17,7 @@ import {
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { truncate } from '../cut/truncation.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
+import type { LogFolders } from '../folders/index.ts';
 import type { MessageAppender } from '../put/index.ts';
 import { RawReader } from '../read/raw-reader.ts';
 import type { Replication, ReplicationDependencies } from '../replication/replication.ts';
@@ -35,7 +36,7 @@ export interface Entries {
 
 export type LedgerDependencies = ReplicationDependencies &
   LedgerCheckpointDependencies & {
-    logFolder: string;
+    folders: LogFolders;
     appender: MessageAppender;
     writer: EntryWriter;
     replication: Replication;
@@ -69,10 +70,10 @@ export class Ledger {
 
   /** Closes a plain log that lies below, and recovers the index. */
   async open(): Promise<void> {
-    const { fs, clock, logger, logFolder, report } = this.#deps;
+    const { fs, clock, logger, folders, report } = this.#deps;
     makeDirectoryDurably(fs, `${this.folder}/index`);
     const log = this.#log;
-    log.entriesFrom = log.files.findLast((file) => !file.path.startsWith(`${logFolder}/`))?.end ?? 0;
+    log.entriesFrom = log.files.findLast((file) => folders.list.older.includes(file.folder))?.end ?? 0;
     if (log.wrote < log.entriesFrom) {
       log.endFile();
       await this.#deps.replication.settle();

@@ -37,7 +37,10 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
     aside = keepAside(fs, clock, logger, files, end, `${root}/gantry/cut`);
     await recovery.syncs?.ended();
   }
-  if (plan.remove !== 'nothing') cutSegments(fs, recovery.logFolder, files, end, true);
+  if (plan.remove !== 'nothing') {
+    recovery.folders.forget(Math.max(end, files[0]!.base + 1));
+    cutSegments(fs, files, end, true);
+  }
   takeBackClaims(recovery, plan);
   return aside;
 }
@@ -46,7 +49,7 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
 export async function emptyStore(store: FoundStore & Pick<Recovery, 'index'>): Promise<RecoveryReport> {
   const { kinds, logger } = store;
   if (!kinds.all().next().done) {
-    logger.warn(`${store.logFolder} has no file: the ConsumeQueues and the index describe nothing and are removed`);
+    logger.warn(`${store.folders.name} has no file: the ConsumeQueues and the index describe nothing and are removed`);
     kinds.removeAll();
   }
   await store.index?.destroy();

@@ -1,8 +1,8 @@
 // After a crash, the bytes that a start finds in the log may be in the system's memory only. They count as durable once
 // synced.
 
-import type { FileSystem } from '../../io/index.ts';
 import { finished } from '../cut/keep-aside.ts';
+import type { LogFolders } from '../folders/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 /** Syncs the files of the CommitLog, one after the other, while the log is scanned. */
@@ -33,9 +33,9 @@ export class LogSyncs {
   }
 
   /** Waits for all syncs, and makes the names of the files durable too. @throws GantryError IO, DISK_FULL. */
-  async finish({ fs, logFolder }: { fs: FileSystem; logFolder: string }): Promise<void> {
+  async finish({ folders }: { folders: LogFolders }): Promise<void> {
     await this.#last;
-    fs.syncDirectory(logFolder);
+    folders.sync();
   }
 
   /** Starts no further sync. Resolves when the running one has ended. */

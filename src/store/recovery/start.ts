@@ -205,10 +205,11 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
 /**
  * Makes the store's folders and the file `abort`. A start that finds this file knows that there was no orderly stop.
  */
-function markRunning({ fs, root, logFolder, clean }: FoundStore, processId: number): void {
-  for (const folder of [logFolder, `${root}/consumequeue`, `${root}/index`, `${root}/gantry`]) {
+function markRunning({ fs, root, folders, files, clean }: FoundStore, processId: number): void {
+  for (const folder of [`${root}/consumequeue`, `${root}/index`, `${root}/gantry`]) {
     makeDirectoryDurably(fs, folder);
   }
+  folders.open(files);
   writeWhole(fs, `${root}/abort`, String(processId), true);
   fs.syncDirectory(root);
   // A killed process may have renamed files there without syncing the folder.

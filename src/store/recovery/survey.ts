@@ -4,6 +4,7 @@ import type { Clock, Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
+import type { LogFolders } from '../folders/index.ts';
 import { DeletedTopics } from '../notes/deleted-topics.ts';
 import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
 import type { ShareParser } from '../scan/share-parser.ts';
@@ -21,7 +22,7 @@ export interface StartDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly root: string;
-  readonly logFolder: string;
+  readonly folders: LogFolders;
   /** The threads that parse the log; undefined if the settings don't ask for them. */
   readonly parser: ShareParser | undefined;
   /** The milliseconds after which a long step saves its progress. */
@@ -63,7 +64,7 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
   // A Java broker may have added records without a change of the offset in the checkpoint.
   if (durable === undefined) bounds.times = undefined;
   const saved = { ...deps, clean, files, checkpoint, deleted, durable, bounds };
-  if (files.length === 0) checkLogIsNotMissing(saved);
+  if (files.length === 0) checkLogIsNotMissing({ ...saved, logFolder: deps.folders.name });
   return saved;
 }
 

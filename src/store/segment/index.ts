@@ -6,6 +6,7 @@ export {
   SegmentFile,
   segmentAt,
   segmentName,
+  segmentNames,
   shortRead,
   zeroBytes,
 } from './segment-directory.ts';

@@ -1,5 +1,5 @@
 // The CommitLog and each ConsumeQueue are a folder of equally long files that together form one range of bytes.
-// RocketMQ calls this MappedFileQueue.
+// RocketMQ calls this MappedFileQueue. The files of the CommitLog may be spread over several folders.
 //
 //   00000000000000000000   00000000000000065536   00000000000000131072
 //   |------ size --------| |------ size --------| |------ size --------|
@@ -38,10 +38,13 @@ export class SegmentFile {
     this.ready = ready;
   }
 
+  get folder(): string {
+    return typeof this.#folder === 'string' ? this.#folder : this.#folder.folder;
+  }
+
   /** The path is built on demand, because with very many files the strings would take most of their memory. */
   get path(): string {
-    const folder = typeof this.#folder === 'string' ? this.#folder : this.#folder.folder;
-    return `${folder}/${segmentName(this.base)}`;
+    return `${this.folder}/${segmentName(this.base)}`;
   }
 
   get end(): number {
@@ -106,10 +109,18 @@ export function segmentName(base: number): string {
   return String(base).padStart(20, '0');
 }
 
-/** `loadSegments` needs to know this of a folder. */
+const SEGMENT_NAME = /^\d{20}$/;
+
+/** Returns the names in a folder that are offsets, unsorted. */
+export function segmentNames(fs: FileSystem, folder: string): string[] {
+  return fs.list(folder).filter((name) => SEGMENT_NAME.test(name));
+}
+
+/** `loadSegments` needs to know this of the files. */
 export interface SegmentFolder {
   fs: FileSystem;
-  path: string;
+  /** The files of all these folders together form one range. */
+  paths: readonly string[];
   /** Each file has this many bytes. */
   size: number;
   /** Names the setting that `size` comes from, for the error message. */
@@ -125,38 +136,38 @@ export interface SegmentFolder {
 }
 
 /**
- * Lists a folder's files, oldest first. Removes an empty last file, left by a kill between creating and sizing it.
+ * Lists the files, oldest first. Removes an empty last file, left by a kill between creating and sizing it.
  * Foreign files are logged once. Nothing else is changed.
- * @throws GantryError STORE_FILE_SIZE for a file of another length, STORE_DAMAGED for a gap between files.
+ * @throws GantryError STORE_FILE_SIZE for a file of another length, STORE_DAMAGED for a gap between files, or for a
+ * file that lies in two folders.
  */
 export function loadSegments(folder: SegmentFolder): SegmentFile[] {
-  const { fs, path, size, logger } = folder;
-  const names = fs.list(path).sort();
-  const ours = names.filter((name) => /^\d{20}$/.test(name));
-  const foreign = names.filter((name) => !/^\d{20}$/.test(name));
-  for (const name of foreign) {
-    if (fs.stat(`${path}/${name}`)?.isDirectory === false)
-      logger.warn(`${path}/${name} is not a store file; it is left alone`);
-  }
+  const { fs, size, logger } = folder;
+  const folderOf = findSegments(folder);
+  const ours = [...folderOf.keys()].sort();
+  const removeFrom = (index: number): void => {
+    for (const name of ours.slice(index)) fs.remove(`${folderOf.get(name)}/${name}`);
+  };
   const files: SegmentFile[] = [];
   for (const [index, name] of ours.entries()) {
+    const path = folderOf.get(name)!;
     const full = `${path}/${name}`;
     const length = fs.stat(full)?.size ?? 0;
     const previous = files.at(-1);
     const gap = previous !== undefined && previous.end !== Number(name);
     if (length === 0 && (index === ours.length - 1 || folder.derived)) {
       logger.warn(`${full} has length 0 (the last run ended while it was being created); it is removed`);
-      for (const later of ours.slice(index)) fs.remove(`${path}/${later}`);
+      removeFrom(index);
       break;
     }
     if (gap && folder.derived) {
       logger.warn(`${path}: ${segmentName(previous.end)} is missing; what follows it is built again from the log`);
-      for (const later of ours.slice(index)) fs.remove(`${path}/${later}`);
+      removeFrom(index);
       break;
     }
     if (length !== size && folder.isDamage?.(length)) {
       logger.warn(`${full} has ${length} bytes instead of ${size}: it and what follows is built again from the log`);
-      for (const later of ours.slice(index)) fs.remove(`${path}/${later}`);
+      removeFrom(index);
       break;
     }
     if (length !== size) {
@@ -174,12 +185,38 @@ export function loadSegments(folder: SegmentFolder): SegmentFile[] {
     if (gap) {
       throw new GantryError(
         'STORE_DAMAGED',
-        `${path} has no file for the bytes ${previous.end} to ${file.base}: ${segmentName(previous.end)} is missing`,
+        `${folder.paths.join(',')} has no file for the bytes ${previous.end} to ${file.base}: ${segmentName(previous.end)} is missing`,
       );
     }
     files.push(file);
   }
   return files;
+}
+
+/** Returns the folder of each file by its name. @throws GantryError STORE_DAMAGED if two folders have the same. */
+function findSegments({ fs, paths, size, logger }: SegmentFolder): Map<string, string> {
+  const folderOf = new Map<string, string>();
+  for (const path of paths) {
+    for (const name of fs.list(path).sort()) {
+      const other = folderOf.get(name);
+      if (other !== undefined)
+        throw twoFiles([other, path].map((one) => new SegmentFile(fs, one, Number(name), size, true)));
+      if (SEGMENT_NAME.test(name)) folderOf.set(name, path);
+      else if (fs.stat(`${path}/${name}`)?.isDirectory === false)
+        logger.warn(`${path}/${name} is not a store file; it is left alone`);
+    }
+  }
+  return folderOf;
+}
+
+/** RocketMQ leaves an empty second file if a disk fills up after it has made a file ahead there. */
+function twoFiles(files: readonly SegmentFile[]): GantryError {
+  const blank = files.find(isBlank);
+  const remedy = blank ? `${blank.path} begins with no record: move it away` : 'compare them, and move one away';
+  return new GantryError(
+    'STORE_DAMAGED',
+    `${files.map(({ path }) => path).join(' and ')} are the same part of the log; ${remedy}`,
+  );
 }
 
 /**
@@ -211,7 +248,6 @@ const ZERO_RUN_BYTES = 4 * 1024 * 1024;
  */
 export function cutSegments(
   fs: FileSystem,
-  folder: string,
   files: SegmentFile[],
   offset: number,
   keepsFirst: boolean = offset > 0,
@@ -222,7 +258,7 @@ export function cutSegments(
     file.close();
     fs.remove(file.path);
     // Sync each removal, newest first. Otherwise a power cut could restore any of the files and leave a gap.
-    fs.syncDirectory(folder);
+    fs.syncDirectory(file.folder);
   }
   const last = files.at(-1);
   if (last !== undefined && offset < last.end) zeroTail(last, offset - last.base);

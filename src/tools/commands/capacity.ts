@@ -28,6 +28,8 @@ export interface Forecast {
   /** This is undefined if retention keeps the store below the limit. */
   readonly daysUntilFull: number | undefined;
   readonly hoursThatFit: number | undefined;
+  /** For a log in several folders, this lists the partitions that get new files, and their bytes below the limit. */
+  readonly disks?: ReadonlyArray<{ folders: string[]; freeBytes: number }> | undefined;
 }
 
 const DAY_MS = 86_400_000;
@@ -68,15 +70,49 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
   const { perMs, measuredMs } = assumed.rate === undefined ? measuredRate(broker) : { perMs: assumed.rate / 1000 };
   const bytesPerDay = perMs * DAY_MS * withDerived;
   const limit = Math.min(disk.forcedAt ?? 1, disk.fullAt);
-  const freeBytes = (limit - disk.used) * disk.totalBytes;
-  const roomBytes = Math.max(0, freeBytes + (log.watermarks.wrote - log.watermarks.minimum) * withDerived);
+  const { freeBytes, share, disks } = spaceOf(log, { ...disk, totalBytes: disk.totalBytes }, limit);
+  const roomBytes = Math.max(0, freeBytes + (log.watermarks.wrote - log.watermarks.minimum) * share * withDerived);
   // A file is removed only when its last message has expired.
   const neededBytes = (bytesPerDay * hours) / 24 + log.fileBytes;
   const fills = bytesPerDay > 0 && neededBytes > roomBytes;
   const daysUntilFull = freeBytes <= 0 ? 0 : fills ? freeBytes / bytesPerDay : undefined;
   const hoursThatFit =
     bytesPerDay > 0 ? Math.floor((24 * Math.max(0, roomBytes - log.fileBytes)) / bytesPerDay) : undefined;
-  return { bytesPerDay, measuredMs, hours, copies, neededBytes, roomBytes, limit, daysUntilFull, hoursThatFit };
+  return {
+    bytesPerDay,
+    measuredMs,
+    hours,
+    copies,
+    neededBytes,
+    roomBytes,
+    limit,
+    daysUntilFull,
+    hoursThatFit,
+    ...(disks && { disks }),
+  };
+}
+
+/**
+ * Returns the bytes that are free below the limit, and the share of the log whose space is used again when it expires.
+ * Read-only folders count for neither, and folders on one partition count once.
+ */
+function spaceOf(
+  { folders, files }: BrokerSnapshot['log'],
+  disk: { used: number; totalBytes: number },
+  limit: number,
+): { freeBytes: number; share: number; disks?: Forecast['disks'] } {
+  const ofDisk = (limit - disk.used) * disk.totalBytes;
+  if (folders === undefined) return { freeBytes: ofDisk, share: 1 };
+  const writable = folders.filter(({ isWritable }) => isWritable);
+  const disks = [...new Set(writable.map(({ device, path }) => device ?? path))].map((key) => {
+    const own = writable.filter(({ device, path }) => (device ?? path) === key);
+    const { used = 1, totalBytes = 0 } = own[0]!;
+    return { folders: own.map(({ path }) => path), freeBytes: Math.max(0, (limit - used) * totalBytes) };
+  });
+  // If the disk of the queues is above the limit, it does not help that the log has room.
+  const freeBytes = ofDisk <= 0 ? 0 : disks.reduce((sum, one) => sum + one.freeBytes, 0);
+  const share = Math.min(1, writable.reduce((sum, one) => sum + one.files, 0) / Math.max(1, files));
+  return { freeBytes, share, disks };
 }
 
 function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: number; measuredMs?: number } {
@@ -99,7 +135,14 @@ function forecastText(forecast: Forecast): string {
     ['growth', `${bytesText(bytesPerDay)} a day, ${source}`],
     ['needs', `${bytesText(neededBytes)} to keep ${forecast.hours} hours`],
     [`${copies} copies`, copies > 1 ? `${bytesText(copies * neededBytes)} on all disks together` : undefined],
-    ['room', `${bytesText(forecast.roomBytes)}, up to ${percentText(forecast.limit)} of the disk`],
+    [
+      'room',
+      `${bytesText(forecast.roomBytes)}, up to ${percentText(forecast.limit)} of ${forecast.disks ? 'each' : 'the'} disk`,
+    ],
+    ...(forecast.disks ?? []).map(({ folders, freeBytes }): [string, string] => [
+      'free',
+      `${bytesText(freeBytes)} for ${folders.join(', ')}`,
+    ]),
     ['full', days === undefined ? 'never at this rate' : `${when}: ${remedy}`],
   ]);
 }

@@ -3,6 +3,7 @@ import type { BrokerReport, ReplicationState } from '../../broker/index.ts';
 import { bytesText, countOf, countText, durationText, percentText, rateText, timeText } from '../../common/index.ts';
 import type { Reported } from '../cluster.ts';
 import { ExitCode } from '../exit.ts';
+import { folderFacts } from '../log-folders.ts';
 import { isHealthy } from '../output/findings.ts';
 import { facts, paint, print, printJson, safeText } from '../output/index.ts';
 import { clusterCommand, onCluster, sumOf } from './cluster-command.ts';
@@ -56,6 +57,7 @@ function reportText({ broker, groups, findings }: BrokerReport): string {
     ['oldest', log.firstMs === undefined ? undefined : timeText(log.firstMs)],
     ['sync', `${log.flushDiskType}, ${bytesText(Math.max(0, wrote - flushed))} behind`],
     ['disk', disk && `${percentText(disk.used)} of ${bytesText(disk.totalBytes)} used`],
+    ...folderFacts(log.folders),
     ['consumers', `${countOf(ofUsers.length, 'group')}, ${lag} behind, ${dead}`],
     [
       'waiting',

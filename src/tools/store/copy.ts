@@ -40,7 +40,7 @@ export async function exportStore(
   options: StoreOptions & Selection & { to?: string; toStore?: string },
 ): Promise<void> {
   const store = await openStore(directory, options);
-  const { to, toStore, storePathCommitLog: _ofSource, ...rest } = options;
+  const { to, toStore, storePathCommitLog: _ofSource, readOnlyCommitLogStorePaths: _readOnly, ...rest } = options;
   const faults = new FaultNotes();
   for (const path of [to, toStore]) if (path !== undefined) requireOutside(store, path);
   if (toStore === undefined) {

@@ -4,6 +4,7 @@ import { bytesText, countOf, countText, percentText, timeText } from '../../comm
 import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.ts';
 import { PLACES } from '../../tables/index.ts';
 import { CommandFailure } from '../exit.ts';
+import { folderFacts } from '../log-folders.ts';
 import { type Column, facts, print, printJson, table } from '../output/index.ts';
 import { openStore, type StoreOptions } from './open.ts';
 import { failOnFaults, faultText, printEach } from './output.ts';
@@ -55,6 +56,7 @@ function summary({
   checkpoint,
   timerReadTime,
   diskUsed,
+  folders,
 }: Inspection): string {
   const synced = (field: string): string => timeText(checkpoint?.[`${field}MsgTimestamp`] || undefined);
   return facts([
@@ -74,6 +76,7 @@ function summary({
     ],
     ['timer', timerReadTime === undefined ? undefined : `delivered up to ${timeText(timerReadTime)}`],
     ['disk', diskUsed === undefined ? undefined : `${percentText(diskUsed)} used`],
+    ...folderFacts(folders),
   ]);
 }
 

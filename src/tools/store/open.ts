@@ -5,7 +5,9 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { bytesText } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { defaultSettings, StoreDirectory, type StoreSettings, type Progress as Update } from '../../offline/index.ts';
+import { allFolders } from '../../store/index.ts';
 import { CommandFailure } from '../exit.ts';
+import { resolvedFolderSettings, resolveFolders } from '../log-folders.ts';
 import { Progress } from '../output/index.ts';
 
 const NUMBERS = ['maxHashSlotNum', 'maxIndexNum', 'timerPrecisionMs'] as const;
@@ -13,6 +15,7 @@ const NUMBERS = ['maxHashSlotNum', 'maxIndexNum', 'timerPrecisionMs'] as const;
 export interface StoreOptions extends Partial<Record<(typeof NUMBERS)[number], string>> {
   configFile?: string;
   storePathCommitLog?: string;
+  readOnlyCommitLogStorePaths?: string;
   messageDelayLevel?: string;
   json?: boolean;
 }
@@ -29,9 +32,13 @@ export async function openDirectory(directory: string, options: StoreOptions): P
   const given = await givenSettings(directory, options);
   const { mappedFileSizeCommitLog: stated, ...others } = given;
   const store = new StoreDirectory(nodeFileSystem, directory, others);
-  if (store.log.headBytes === 0 && store.fs.list(directory).some((name) => name.startsWith('dledger-'))) {
+  if (
+    options.storePathCommitLog !== undefined &&
+    store.log.headBytes > 0 &&
+    store.log.folder !== given.storePathCommitLog
+  ) {
     throw new CommandFailure(
-      `${directory} has a DLedger log; in place of storePathCommitLog, link the older log as ${directory}/commitlog`,
+      `${directory} has a DLedger log; in place of --storePathCommitLog, name the broker's configuration with -c, or link the older log as ${directory}/commitlog`,
     );
   }
   if (stated === undefined) return store;
@@ -46,7 +53,7 @@ export async function openDirectory(directory: string, options: StoreOptions): P
 }
 
 export async function givenSettings(directory: string, options: StoreOptions): Promise<Partial<StoreSettings>> {
-  const { configFile, storePathCommitLog, messageDelayLevel } = options;
+  const { configFile, messageDelayLevel } = options;
   const given = configFile === undefined ? {} : await settingsInFile(directory, configFile);
   for (const name of NUMBERS) {
     const text = options[name];
@@ -56,22 +63,23 @@ export async function givenSettings(directory: string, options: StoreOptions): P
       throw new CommandFailure(`--${name} ${text} is no number from ${least} to 999999999`);
     given[name] = Number(text);
   }
-  if (storePathCommitLog !== undefined) given.storePathCommitLog = resolve(storePathCommitLog);
+  for (const name of ['storePathCommitLog', 'readOnlyCommitLogStorePaths'] as const)
+    if (options[name] !== undefined) given[name] = resolveFolders(options[name]);
   if (messageDelayLevel !== undefined) given.messageDelayLevel = messageDelayLevel;
   return given;
 }
 
 async function settingsInFile(directory: string, configFile: string): Promise<Partial<StoreSettings>> {
   const { brokerSettings } = await import('../server-settings.ts');
-  const { storePathRootDir, storePathCommitLog, ...settings } = brokerSettings(
-    { configFile, logLevel: 'warn' },
-    {},
-  ).fill(defaultSettings(directory));
+  const all = brokerSettings({ configFile, logLevel: 'warn' }, {}).fill(defaultSettings(directory));
+  const { storePathRootDir, storePathCommitLog, storePathDLedgerCommitLog, readOnlyCommitLogStorePaths, ...settings } =
+    all;
   // The directory may be a copy, and the file's paths then lead to the original's log.
-  const isOriginal = realPath(storePathRootDir ?? '') === realPath(directory);
-  if (!isOriginal || !storePathCommitLog || realPath(storePathCommitLog) === realPath(`${directory}/commitlog`))
-    return settings;
-  return { ...settings, storePathCommitLog: resolve(storePathCommitLog) };
+  if (realPath(storePathRootDir ?? '') !== realPath(directory)) return settings;
+  const folders = resolvedFolderSettings((key) => all[key]);
+  const isUsual = storePathCommitLog && realPath(storePathCommitLog) === realPath(`${directory}/commitlog`);
+  if (isUsual && !readOnlyCommitLogStorePaths) folders.storePathCommitLog = null;
+  return { ...settings, ...folders };
 }
 
 /** If `writes` is true, `work` runs under the store's lock, and gets the store as it is after the lock was taken. */
@@ -101,7 +109,7 @@ export async function withProgress<T>(label: string, work: (progress: Update) =>
 
 /** A command that only reads a store must not put its output there either. */
 export function requireOutside({ root, log }: StoreDirectory, path: string): void {
-  if ([root, log.folder].some((folder) => `${realPath(path)}/`.startsWith(`${realPath(folder)}/`))) {
+  if ([root, ...allFolders(log.folders)].some((folder) => `${realPath(path)}/`.startsWith(`${realPath(folder)}/`))) {
     throw new CommandFailure(`${path} lies inside the store; choose another place`);
   }
 }

@@ -57,6 +57,8 @@ async function mend(store: StoreDirectory, report: StoreReport, options: Options
 
 /** Moves damaged derived files aside. Gantry's next start builds them again. */
 async function moveAside(store: StoreDirectory, { faults }: StoreReport): Promise<Outcome> {
+  // Without a folder of the log, sound queues look damaged.
+  store.requireFolders();
   const outcome: Outcome = { steps: [], advice: [], moved: [], left: faults };
   // Without a log, all derived files look damaged, and none could be built again.
   if (store.log.files.length > 0 && faults.some(({ of }) => ['queue', 'index', 'timer', 'compaction'].includes(of))) {

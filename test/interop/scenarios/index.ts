@@ -39,6 +39,7 @@ import { roundTrip } from './round-trip.ts';
 
 import { security } from './security.ts';
 
+import { severalFolders } from './several-folders.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
 
@@ -53,6 +54,7 @@ export const suites: readonly Suite[] = [
   rocketMqTests,
   roundTrip,
   migration,
+  severalFolders,
   allKinds,
   wire,
   javaProducer,

@@ -10,6 +10,7 @@ export function addMigrate(parent: Command): void {
       new Option('-b, --broker <broker>', 'a running broker instead: its name, or host:port').conflicts([
         'configFile',
         'storePathCommitLog',
+        'readOnlyCommitLogStorePaths',
         'messageDelayLevel',
       ]),
     )

@@ -14,7 +14,11 @@ export function storeCommand(parent: Command, name: string, description: string)
 export function withStoreOptions(of: Command): Command {
   return of
     .option('-c, --configFile <file>', "the broker's configuration (default: what the store's files tell)")
-    .option('--storePathCommitLog <directory>', 'where the log lies (default: commitlog in the store)')
+    .option(
+      '--storePathCommitLog <directory>',
+      'where the log lies; several with commas (default: what the store tells)',
+    )
+    .option('--readOnlyCommitLogStorePaths <directory>', 'further folders of the log, which get no new files')
     .option('--json', 'print JSON');
 }
 

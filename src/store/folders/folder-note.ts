@@ -1,0 +1,48 @@
+// The file gantry/log-folders.json names one file of the log for each folder that has any. A disk that is not mounted
+// looks like an empty folder, and only this note tells the two apart (docs/formats/gantry-folder.md). Nothing is marked
+// in the folders themselves, because RocketMQ refuses to start if they hold other files.
+
+import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import type { FolderList } from './folder-list.ts';
+
+export interface FolderNote extends FolderList {
+  /** The store that the note belongs to. A copy of the store must not be led to the original's log. */
+  readonly root: string;
+  readonly savedMs: number;
+  /** Holds, for each folder with files, the offset at which one of them begins. */
+  readonly files: Readonly<Record<string, number>>;
+}
+
+export function folderNotePath(root: string): string {
+  return `${root}/gantry/log-folders.json`;
+}
+
+/** Returns undefined if there is no note, or none that can be understood. @throws GantryError IO. */
+export function readFolderNote(fs: FileSystem, root: string): FolderNote | undefined {
+  const bytes = readWhole(fs, folderNotePath(root));
+  if (bytes === undefined) return undefined;
+  const isPaths = (list: unknown): boolean => Array.isArray(list) && list.every((path) => typeof path === 'string');
+  try {
+    const note = JSON.parse(Buffer.from(bytes).toString());
+    const hasPaths = [note.writable, note.readOnly, note.older, [note.root]].every(isPaths) && note.writable.length > 0;
+    const hasNumbers = [note.savedMs, ...Object.values(note.files)].every(Number.isFinite);
+    return note.version === 1 && hasPaths && hasNumbers ? note : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Replaces the note atomically and durably. @throws GantryError IO, DISK_FULL. */
+export function writeFolderNote(fs: FileSystem, root: string, note: FolderNote): void {
+  const path = folderNotePath(root);
+  writeWhole(fs, `${path}.tmp`, JSON.stringify({ version: 1, ...note }), true);
+  fs.rename(`${path}.tmp`, path);
+  fs.syncDirectory(`${root}/gantry`);
+}
+
+/** Removes the note durably, which needs no space. @throws GantryError IO. */
+export function removeFolderNote(fs: FileSystem, root: string): void {
+  if (fs.stat(folderNotePath(root)) === undefined) return;
+  fs.remove(folderNotePath(root));
+  fs.syncDirectory(`${root}/gantry`);
+}

@@ -1,0 +1,12 @@
+export {
+  allFolders,
+  type FolderList,
+  type FolderSettings,
+  folderListOf,
+  folderToWrite,
+  hasSeveralFolders,
+} from './folder-list.ts';
+export { folderNotePath, readFolderNote } from './folder-note.ts';
+export { type FolderUsage, usageOfFolders } from './folder-usage.ts';
+export { LogFolders } from './log-folders.ts';
+export { type FolderFindings, surveyFolders } from './missing-folder.ts';

@@ -1,0 +1,125 @@
+// Keeps the folders of an open log: chooses one for each new file, and notes which of them have files. RocketMQ calls
+// this MultiPathMappedFileQueue.
+//
+// The note never names a file that is not there, and no record is written into a folder that it does not name. So a
+// file is added when it exists durably and before it is used, and is forgotten before it is removed. The note names
+// only one file of each folder. It is saved, on the event loop, only when a folder gets its first file or loses the
+// named one.
+
+import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import type { SegmentFile } from '../segment/index.ts';
+import { allFolders, type FolderList, folderToWrite, hasSeveralFolders } from './folder-list.ts';
+import { removeFolderNote, writeFolderNote } from './folder-note.ts';
+import { type FolderUsage, statFolder, usageOfFolders } from './folder-usage.ts';
+
+export interface LogFoldersDependencies {
+  fs: FileSystem;
+  clock: Clock;
+  logger: Logger;
+  root: string;
+  list: FolderList;
+  fileSize: number;
+  /** Returns the used fractions of a disk above which old files are removed by force, and sends are refused. */
+  limits: () => { forced: number; full: number };
+}
+
+export class LogFolders {
+  readonly list: FolderList;
+  readonly #deps: LogFoldersDependencies;
+  readonly #isSeveral: boolean;
+  /** Holds the folder of each file by the file's first offset. */
+  readonly #folderAt = new Map<number, string>();
+  /** Holds what the note says. It is empty if the note could not be saved. */
+  #noted = new Map<string, number>();
+
+  constructor(deps: LogFoldersDependencies) {
+    this.list = deps.list;
+    this.#deps = deps;
+    this.#isSeveral = hasSeveralFolders(deps.list);
+  }
+
+  /** Returns the folders that get new files, as a list with commas. */
+  get name(): string {
+    return this.list.writable.join(',');
+  }
+
+  /** Makes the folders, and notes the files that a start has found. @throws GantryError IO, DISK_FULL. */
+  open(files: readonly SegmentFile[]): void {
+    const { fs, root } = this.#deps;
+    for (const folder of this.list.writable) makeDirectoryDurably(fs, folder);
+    if (!this.#isSeveral) return removeFolderNote(fs, root);
+    // A killed process may have made or removed a file without syncing its folder. A power cut could undo that after
+    // other folders have changed, and leave a gap or the same file twice.
+    this.sync();
+    this.#folderAt.clear();
+    for (const { base, folder } of files) this.#folderAt.set(base, folder);
+    this.#save();
+  }
+
+  /** Makes the names of all files durable. @throws GantryError IO. */
+  sync(): void {
+    const { fs } = this.#deps;
+    for (const folder of allFolders(this.list)) if (fs.stat(folder)) fs.syncDirectory(folder);
+  }
+
+  /**
+   * Returns the folder for a new file. As in RocketMQ, full folders are left out unless all are full. Unlike RocketMQ,
+   * Gantry then still avoids those at which sends would be refused, and it leaves out a folder that has vanished.
+   */
+  folderFor(base: number): string {
+    const { fs, fileSize, limits } = this.#deps;
+    const { writable } = this.list;
+    if (writable.length === 1) return writable[0]!;
+    const { forced, full } = limits();
+    const present = writable.filter((folder) => statFolder(fs, folder)?.isDirectory);
+    const upTo = (limit: number): string[] => present.filter((folder) => fs.usedFraction(folder) <= limit);
+    const folders = [upTo(Math.min(forced, full)), upTo(full), present].find((some) => some.length > 0);
+    return folderToWrite(folders ?? writable, base, fileSize);
+  }
+
+  /** Call this when a file exists durably, before anything is written into it. */
+  add({ base, folder }: SegmentFile): void {
+    if (!this.#isSeveral) return;
+    this.#folderAt.set(base, folder);
+    if (!this.#noted.has(folder)) this.#save();
+  }
+
+  /** Call this before the files that begin in [from, to) are removed or renamed. */
+  forget(from: number, to: number = Number.POSITIVE_INFINITY): void {
+    const isGone = (base: number): boolean => from <= base && base < to;
+    for (const base of this.#folderAt.keys()) if (isGone(base)) this.#folderAt.delete(base);
+    if ([...this.#noted.values()].some(isGone)) this.#save();
+  }
+
+  /** Measures each folder. A log in one folder has no such list. */
+  usage(): FolderUsage[] | undefined {
+    return usageOfFolders(this.#deps.fs, this.list, [...this.#folderAt.values()]);
+  }
+
+  /**
+   * If the note cannot be saved, it is removed. Retention must be able to make room on a full disk, and a note that
+   * names a removed file would refuse the next start.
+   */
+  #save(): void {
+    const { fs, clock, root } = this.#deps;
+    const newest = new Map<string, number>();
+    for (const [base, folder] of this.#folderAt) newest.set(folder, Math.max(base, newest.get(folder) ?? 0));
+    const note = { root, savedMs: clock.now(), ...this.list, files: Object.fromEntries(newest) };
+    const isSaved = this.#attempt(() => writeFolderNote(fs, root, note));
+    this.#noted = isSaved ? newest : new Map();
+    if (!isSaved) this.#attempt(() => removeFolderNote(fs, root));
+  }
+
+  #attempt(change: () => void): boolean {
+    try {
+      change();
+      return true;
+    } catch (error) {
+      if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
+      const effect = 'until the next file of the log is made, a start may misjudge a folder without files';
+      this.#deps.logger.warn(`the folders of the log cannot be noted (${error.message}); ${effect}`);
+      return false;
+    }
+  }
+}
