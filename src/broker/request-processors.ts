@@ -53,10 +53,12 @@ export async function registerRequestProcessors(
   const popAcks = [new AckMessageProcessor(context), new ChangeInvisibleTimeProcessor(context)];
   for (const processor of popAcks) processor.register(registry);
   // The log is committed once for each turn, and the answers leave with the turn's output.
-  server.onTurnEnd(() => {
+  server.onTurnEnd((isEarly) => {
     send.endTurn();
     ends.endTurn();
     for (const processor of popAcks) processor.endTurn();
     store.endTurn();
+    // A client that has its answer may ask for the message at once, and that request may be read in this same turn.
+    if (isEarly) store.dispatchNow();
   });
 }

@@ -165,6 +165,7 @@ export class SocketChannel implements ServedChannel {
 
   /** Takes bytes that the socket has read; false if it should read no more for now. */
   input(buffer: Buffer, length: number): boolean {
+    this.#hub.beginRead();
     if (this.#discardsInput || !this.#open) return true;
     this.#hub.wake();
     this.#activeAt = this.#hub.now;

@@ -32,3 +32,24 @@ test('a broken invariant at the end of a turn fails the owner, and the output st
   runFailingTurns(logger, new InvariantError('two and two make four'));
   assert.match(logger.failStop.failure!.message, /two and two make four/);
 });
+
+test('a turn with many reads answers after each 64 of them, and a shorter turn only at its end', () => {
+  const clock = new FakeClock(0, { manual: true });
+  const hub = new ConnectionHub(clock, new CollectingLogger(), {});
+  const steps: string[] = [];
+  let flushed = 0;
+  hub.onTurnEnd((isEarly) => steps.push(`${isEarly ? 'early' : 'end'}, ${flushed} flushed before`));
+  const turnWith = (reads: number): string[] => {
+    flushed = 0;
+    for (let i = 0; i < reads; i++) {
+      hub.beginRead();
+      hub.queueOutput({ continueInput() {}, flush: () => flushed++, sweep() {} });
+    }
+    clock.runSoon();
+    assert.equal(flushed, reads);
+    return steps.splice(0);
+  };
+  assert.deepEqual(turnWith(130), ['early, 0 flushed before', 'early, 64 flushed before', 'end, 128 flushed before']);
+  assert.deepEqual(turnWith(64), ['end, 0 flushed before']);
+  assert.equal(hub.turn, 2, 'an early answer gives no connection a new share');
+});

@@ -3,6 +3,7 @@
 //
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
+// A turn with very many reads also runs the callbacks and writes the output in between.
 
 import { type Clock, errorText, type Logger, reportBroken, SeldomWarning, type Timer } from '../common/index.ts';
 import { CallLimit } from './call-limit.ts';
@@ -61,6 +62,11 @@ export const CHUNK_BYTES = 65_536;
 
 /** Turns count as shared for this long after the sending connection last changed. */
 const SHARED_MS = 100;
+/**
+ * After this many reads in one turn, their answers are written before the next read. Their requests and sockets are
+ * then still in the processor's cache, and one write to the log is already shared widely enough.
+ */
+const MAX_UNANSWERED_READS = 64;
 const SWEEP_MS = 5_000;
 /** Back-pressure holds a connection's input for at most this long. */
 const MAX_HOLD_MS = 1_000;
@@ -114,7 +120,8 @@ export class ConnectionHub {
   heldConnections = 0;
 
   readonly #seldom: SeldomWarning;
-  readonly #turnEnds: Array<() => void> = [];
+  readonly #turnEnds: Array<(isEarly: boolean) => void> = [];
+  #unansweredReads = 0;
   #output: HubMember[] = [];
   #input: HubMember[] = [];
   #holdTimer: Timer | undefined;
@@ -141,8 +148,8 @@ export class ConnectionHub {
     this.now = clock.monotonic();
   }
 
-  /** Calls `fn` once at the end of each turn that had input or output, before output is written. */
-  onTurnEnd(fn: () => void): void {
+  /** `RemotingServer.onTurnEnd` describes this. */
+  onTurnEnd(fn: (isEarly: boolean) => void): void {
     this.#turnEnds.push(fn);
   }
 
@@ -171,6 +178,12 @@ export class ConnectionHub {
     if (this.#ending) return;
     this.now = this.clock.monotonic();
     this.clock.soon(this.#endTurnLater);
+  }
+
+  /** This is called before the bytes of a read are handled. It may write the output of all members. */
+  beginRead(): void {
+    if (this.#unansweredReads >= MAX_UNANSWERED_READS && !this.#ending) this.#answer(true);
+    this.#unansweredReads++;
   }
 
   /** Says whether more than one connection has sent recently. */
@@ -243,10 +256,7 @@ export class ConnectionHub {
     this.#scheduled = false;
     this.#ending = true;
     try {
-      for (const fn of this.#turnEnds) this.#call(fn);
-      const output = this.#output;
-      this.#output = [];
-      for (const member of output) member.flush();
+      this.#answer(false);
       this.turn++;
       if (this.#input.length > 0 && this.#holds()) return;
       const input = this.#input;
@@ -263,13 +273,22 @@ export class ConnectionHub {
     }
   }
 
+  /** Runs the turn-end callbacks, and writes the output. */
+  #answer(isEarly: boolean): void {
+    this.#unansweredReads = 0;
+    for (const fn of this.#turnEnds) this.#call(fn, isEarly);
+    const output = this.#output;
+    this.#output = [];
+    for (const member of output) member.flush();
+  }
+
   /**
    * Calls a turn-end callback. If it throws, the turn still ends. Otherwise its output would stay queued, and the loop
    * would spin on the same throw.
    */
-  #call(fn: () => void): void {
+  #call(fn: (isEarly: boolean) => void, isEarly: boolean): void {
     try {
-      fn();
+      fn(isEarly);
     } catch (error) {
       const hasOwner = this.logger.failStop !== undefined;
       if (hasOwner && reportBroken(this.logger, error)) return;

@@ -120,8 +120,11 @@ export class RemotingServer {
    * Calls `fn` at the end of each loop turn that had input or output, before the turn's answers are written: the place
    * to commit what a turn's requests have appended. It costs nothing beyond the call; `clock.soon` would cost a
    * callback of its own.
+   *
+   * A turn with more than 64 reads also calls it after each 64, between two requests, and then writes the answers so
+   * far. `isEarly` is true then, and further requests are handled before anything from `clock.soon` runs.
    */
-  onTurnEnd(fn: () => void): void {
+  onTurnEnd(fn: (isEarly: boolean) => void): void {
     this.#hub.onTurnEnd(fn);
   }
 

@@ -545,6 +545,11 @@ export class MessageStore {
     this.#turns.endTurn();
   }
 
+  /** Dispatches confirmed messages now, which otherwise follows at the end of this turn of the event loop. */
+  dispatchNow(): void {
+    if (this.#turns.asked) this.#turns.progress();
+  }
+
   /** Syncs what is written of the log now. @throws GantryError IO, DISK_FULL. */
   flushLog(): Promise<void> {
     return new Promise((resolve, reject) => {
