@@ -42,14 +42,18 @@ export class Account {
 
   /** Returns undefined if no entry matches. */
   decide(need: Need, sourceIp: string): PolicyEntry['decision'] | undefined {
-    if (this.isSuper) return 'Allow';
+    return this.isSuper ? 'Allow' : this.decidingEntry(need, sourceIp)?.decision;
+  }
+
+  /** Returns the matching entry that outranks the others, if any matches. */
+  decidingEntry(need: Need, sourceIp: string): PolicyEntry | undefined {
     let best: Rule | undefined;
     for (const rules of [this.#byName.get(need.name) ?? [], this.#wildcards]) {
       for (const rule of rules) {
         if (matches(rule, need, sourceIp) && (best === undefined || outranks(rule, best))) best = rule;
       }
     }
-    return best?.decision;
+    return best;
   }
 }
 

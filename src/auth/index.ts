@@ -1,10 +1,22 @@
 export { AccessControl } from './access-control.ts';
+export { readAclInfo } from './account-info.ts';
+export { isAddressRange } from './address-ranges.ts';
 export { type AuthConfig, authConfigOf, innerCredentials } from './auth-config.ts';
 export { protectBroker } from './broker-access.ts';
 export { guardChanges } from './change-guard.ts';
+export { type AccessExplanation, explainAccess } from './explain-access.ts';
 export { exposureWarning, reportExposure } from './exposure.ts';
 export { GrpcGuard } from './grpc-guard.ts';
-export type { Action, Need } from './model.ts';
+export {
+  type Action,
+  type Need,
+  type PolicyEntry,
+  parseResource,
+  resourceKey,
+  subjectOf,
+  type User,
+  usernameOf,
+} from './model.ts';
 export { RemoteAccounts } from './remote-accounts.ts';
 export { RemotingGuard } from './remoting-guard.ts';
 export { ReplicaAccess } from './replica-access.ts';

@@ -39,7 +39,7 @@ export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountSt
       // RocketMQ and earlier versions of Gantry have migrated the account as the file has it, without traces.
       if (known === undefined || isSame(known, account)) added.set(username, wanted);
       else {
-        logger.warn(`${path}: ${username} exists already with other settings, which stay; change them with mqadmin`);
+        logger.warn(`${path}: ${username} exists already with other settings, which stay; see "gantry users"`);
       }
     }
   }

@@ -11,5 +11,6 @@ export { copyOf, putInternal } from './internal-put.ts';
 export type { HandlerRegistry } from './requests/handler-registry.ts';
 export { registerProcessors } from './simple-processors.ts';
 export * from './snapshot/index.ts';
+export type { LogicQueueMappingItem } from './statictopic/topic-queue-mapping.ts';
 export { copyLater, messagesOf, selectLater } from './store-reads.ts';
 export { isWriteable } from './topic/topic-config.ts';

@@ -147,7 +147,7 @@ export class ControllerCore {
   }
 
   whyNoMaster(set: ReplicaSet): string {
-    const force = 'mqadmin electMaster ends the wait, and may lose messages';
+    const force = '"gantry replicas elect" ends the wait, and may lose messages';
     if (set.isRelearned) return `the controller has forgotten who is in sync, and waits for more replicas (${force})`;
     const { absent } = new Candidates(set, this.liveness);
     const inSync = set.syncStateSet.filter((id) => this.liveness.isAlive(set.brokerName, id));

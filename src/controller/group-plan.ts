@@ -35,7 +35,7 @@ export function checkMembers({ peers }: GroupPlan, members: Members, logger: Log
   if (differing.length === 0) return;
   const text =
     `the settings list the controllers ${namesOf(peers)}, but the group consists of ${namesOf(members)}; ` +
-    'add or remove one at a time with mqadmin updateControllerConfig -k controllerDLegerPeers';
+    'add or remove one at a time with "gantry controllers add" or "gantry controllers delete"';
   const newcomers = differing.filter((id) => Object.hasOwn(peers, id));
   if (2 * newcomers.length > Object.keys(peers).length) throw new GantryError('CONFIG_VALUE', text);
   logger.warn(text);

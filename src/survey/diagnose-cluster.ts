@@ -124,7 +124,7 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
     figures: { reason },
     text: `${isReplica ? 'The controller counts on this broker' : 'This broker left without an orderly stop'}, and it does not answer: ${reason}.`,
     advice: isReplica
-      ? 'Start it. If it is gone for good, remove it with "mqadmin cleanBrokerMetadata".'
+      ? 'Start it. If it is gone for good, remove it with "gantry replicas delete".'
       : 'Start it. If it is gone for good, the name servers forget it after a day, or at their restart.',
   };
 }

@@ -17,4 +17,13 @@ export {
   servingBrokers,
   withoutMaster,
 } from './routes.ts';
-export { ANSWER_MS, type Survey, surveyCluster } from './survey.ts';
+export {
+  ANSWER_MS,
+  askControllerGroups,
+  askControllers,
+  type ControllerGroup,
+  type ControllerState,
+  type ReplicaSet,
+  type Survey,
+  surveyCluster,
+} from './survey.ts';

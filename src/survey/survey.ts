@@ -54,6 +54,9 @@ export interface ControllerState {
 /** What the leading controller knows of a broker group. */
 export interface ReplicaSet {
   readonly masterAddress?: string;
+  readonly masterBrokerId?: number;
+  readonly masterEpoch?: number;
+  readonly syncStateSetEpoch?: number;
   readonly inSyncReplicas: ReadonlyArray<{ brokerId: number; brokerAddress: string; alive?: boolean }>;
   readonly notInSyncReplicas: ReplicaSet['inSyncReplicas'];
 }
@@ -65,6 +68,8 @@ export interface ControllerGroup {
   /** The sets are keyed by broker name. They are undefined if no leader has answered. */
   readonly sets: Readonly<Record<string, ReplicaSet>> | undefined;
 }
+
+type ControlledBroker = Pick<MemberState, 'address' | 'brokerName' | 'settings'>;
 
 export interface Survey {
   readonly nameServers: readonly NameServerState[];
@@ -190,18 +195,27 @@ function seenFromHere(address: string, server: string): string {
   return server.slice(0, server.lastIndexOf(':')) + address.slice(address.lastIndexOf(':'));
 }
 
-function askControllerGroups(requests: AdminRequests, members: readonly MemberState[]): Promise<ControllerGroup[]> {
-  const controllersOf = ({ address, settings }: MemberState): string[] =>
+/** Asks the controllers that these brokers name. Each group is asked for `names`, or else for its own brokers. */
+export function askControllerGroups(
+  requests: AdminRequests,
+  members: readonly ControlledBroker[],
+  names?: readonly string[],
+): Promise<ControllerGroup[]> {
+  const controllersOf = ({ address, settings }: ControlledBroker): string[] =>
     listed(settings.get('controllerAddr')).map((one) => seenFromHere(one, address));
   const controlled = members.filter(({ settings }) => settings.get('enableControllerMode') === 'true');
   return Promise.all(
     byKey(controlled, (member) => controllersOf(member).sort().join()).map((brokers) =>
-      askControllers(requests, controllersOf(brokers[0]!), [...new Set(brokers.map(({ brokerName }) => brokerName))]),
+      askControllers(
+        requests,
+        controllersOf(brokers[0]!),
+        names ?? [...new Set(brokers.map(({ brokerName }) => brokerName))],
+      ),
     ),
   );
 }
 
-async function askControllers(
+export async function askControllers(
   requests: AdminRequests,
   addresses: readonly string[],
   brokerNames: readonly string[],

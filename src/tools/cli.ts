@@ -2,32 +2,40 @@
 // code 2.
 
 import { Command, CommanderError } from 'commander';
+import { addAcl } from './commands/acl.ts';
 import { addBroker } from './commands/broker.ts';
 import { addCapacity } from './commands/capacity.ts';
 import { addCompletion } from './commands/completion.ts';
 import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
 import { addController } from './commands/controller.ts';
+import { addControllers } from './commands/controllers.ts';
 import { addDeadLetters } from './commands/dead-letters.ts';
 import { addDoctor } from './commands/doctor.ts';
+import { addFigures } from './commands/figures.ts';
 import { addFind } from './commands/find.ts';
 import type { Ends } from './commands/frame.ts';
 import { addGroups } from './commands/groups.ts';
 import { addHelp } from './commands/help.ts';
 import { addLag } from './commands/lag.ts';
+import { addMaintain } from './commands/maintain.ts';
 import { addMigrate } from './commands/migrate.ts';
 import { addMqadminNames, isMqadminName } from './commands/mqadmin-names.ts';
+import { addKv, addWrites } from './commands/name-server-tables.ts';
 import { addNamesrv } from './commands/namesrv.ts';
 import { addProduce } from './commands/produce.ts';
 import { addProxy } from './commands/proxy.ts';
 import { addReplay } from './commands/replay.ts';
+import { addReplicas } from './commands/replicas.ts';
 import { addReset } from './commands/reset.ts';
 import { addStart } from './commands/start.ts';
 import { addStatus } from './commands/status.ts';
 import { addStore } from './commands/store/index.ts';
 import { addTop } from './commands/top.ts';
 import { addTopics } from './commands/topics.ts';
+import { addTrace } from './commands/trace.ts';
 import { addTransactions } from './commands/transactions.ts';
+import { addUsers } from './commands/users.ts';
 import { CommandFailure, ExitCode, reportFailure } from './exit.ts';
 import { expandHomeInPaths } from './home-path.ts';
 import { packageVersion } from './package-version.ts';
@@ -35,10 +43,12 @@ import { packageVersion } from './package-version.ts';
 /** The commands are grouped by their headings in the help. */
 const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
   'Servers:': [addStart, addNamesrv, addBroker, addProxy, addController],
-  'Messages:': [addProduce, addConsume, addFind, addDeadLetters, addReplay, addTransactions],
+  'Messages:': [addProduce, addConsume, addFind, addTrace, addDeadLetters, addReplay, addTransactions],
   'Topics and groups:': [addTopics, addGroups, addLag, addReset],
-  'Health:': [addStatus, addTop, addDoctor, addCapacity],
-  'Files and settings:': [addStore, addMigrate, addConfig],
+  'Access:': [addUsers, addAcl],
+  'Cluster:': [addReplicas, addControllers, addWrites, addKv],
+  'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity],
+  'Files and settings:': [addStore, addMaintain, addMigrate, addConfig],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };
 

@@ -76,6 +76,10 @@ export class Cluster extends AdminRequests {
     return this.options.broker?.includes(':') ? this.options.broker : undefined;
   }
 
+  get nameServers(): readonly string[] {
+    return this.#client.nameServers.addresses;
+  }
+
   /** Returns the chosen brokers, as the first name server that answers knows them. */
   async routes(): Promise<Routes> {
     const { addresses } = this.#client.nameServers;

@@ -7,16 +7,16 @@ import { fileURLToPath } from 'node:url';
 export const PROGRAM: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 
 export class Gantry {
-  readonly #namesrv: string;
+  readonly #environment: Record<string, string>;
 
-  constructor(namesrv: string) {
-    this.#namesrv = namesrv;
+  constructor(namesrv: string, environment: Record<string, string> = {}) {
+    this.#environment = { NAMESRV_ADDR: namesrv, ...environment };
   }
 
   /** Checks the exit code. Returns stdout, or stderr if that is empty. */
   async run(words: string, exitCode = 0): Promise<string> {
     const [code, stdout, stderr] = await new Promise<[unknown, string, string]>((resolve) => {
-      const env = { NAMESRV_ADDR: this.#namesrv };
+      const env = this.#environment;
       execFile(process.execPath, [PROGRAM, ...words.split(' ')], { env }, (error, ...output) =>
         resolve([error === null ? 0 : error.code, ...output]),
       );

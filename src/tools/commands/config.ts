@@ -1,16 +1,22 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { CommandFailure } from '../exit.ts';
 import type { ExplainOptions } from '../explain.ts';
 import { safeText } from '../output/index.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
+import { askAll, changeAll, printMerged } from './every-server.ts';
 import { clientCommand, command } from './frame.ts';
+
+interface ServerChoice {
+  namesrv?: boolean;
+  controller?: string;
+}
 
 export function addConfig(program: Command): void {
   const config = command(program, 'config', 'Explain, read and change settings.');
-  clusterCommand(config, 'get [key]', 'Print one or all settings of running brokers.', {
-    examples: ['gantry config get fileReservedTime'],
+  const getCommand = clusterCommand(config, 'get [key]', 'Print one or all settings of running brokers.', {
+    examples: ['gantry config get fileReservedTime', 'gantry config get --namesrv'],
   }).action(onCluster(get));
-  clusterCommand(
+  const setCommand = clusterCommand(
     config,
     'set <key> <value>',
     'Change a setting of running masters, or of the broker at -b host:port.',
@@ -19,6 +25,12 @@ export function addConfig(program: Command): void {
       examples: ['gantry config set fileReservedTime 168'],
     },
   ).action(onCluster(set));
+  for (const one of [getCommand, setCommand]) {
+    const controller = new Option('-a, --controller <addresses>', 'the settings of these controllers instead');
+    one
+      .addOption(new Option('--namesrv', 'the settings of the name servers instead').conflicts(['broker', 'cluster']))
+      .addOption(controller.conflicts(['broker', 'cluster', 'namesrv']));
+  }
   clientCommand(
     config,
     'explain',
@@ -44,7 +56,25 @@ Examples:
     });
 }
 
-async function get(cluster: Cluster, only: string | undefined): Promise<void> {
+/** Returns the name servers or controllers that a command is about, or undefined if it is about brokers. */
+function otherServers(cluster: Cluster, { controller, namesrv }: ServerChoice) {
+  if (controller !== undefined) return { kind: 'CONTROLLER', addresses: controller.split(/[;,]/) } as const;
+  return namesrv ? ({ kind: 'NAMESRV', addresses: cluster.nameServers } as const) : undefined;
+}
+
+async function get(cluster: Cluster, only: string | undefined, choice: ServerChoice): Promise<void> {
+  const others = otherServers(cluster, choice);
+  if (others !== undefined) {
+    const found = await askAll(cluster, others.addresses, async (address) =>
+      [...(await cluster.settings(address, `GET_${others.kind}_CONFIG`))]
+        .filter(([key]) => key === (only ?? key))
+        .map(([key, value]) => ({ key, value })),
+    );
+    return printMerged(cluster, found, 'It is not a setting, or it has no value.', [
+      { title: 'SETTING', text: (row) => row.key },
+      { title: 'VALUE', text: (row) => row.value },
+    ]);
+  }
   const { BROKER_TABLES, nearestName } = await import('../../common/config/index.ts');
   const known = new Map(BROKER_TABLES.flatMap(({ settings }) => settings.map(({ key, live }) => [key, live === true])));
   const rows = [];
@@ -65,10 +95,16 @@ async function get(cluster: Cluster, only: string | undefined): Promise<void> {
   ]);
 }
 
-async function set(cluster: Cluster, key: string, value: string): Promise<void> {
+async function set(cluster: Cluster, key: string, value: string, choice: ServerChoice): Promise<void> {
   if (!/^[\w.]+$/.test(key)) throw new CommandFailure(`${key} is not a setting`);
   const { escapeValue } = await import('../../common/config/index.ts');
   const body = `${key}=${escapeValue(value)}\n`;
+  const others = otherServers(cluster, choice);
+  if (others !== undefined) {
+    return changeAll(cluster, others.addresses, `${key} is changed`, (address) =>
+      cluster.ask(address, `UPDATE_${others.kind}_CONFIG`, null, { body }),
+    );
+  }
   await changeEach(cluster, await cluster.addresses(), `${key} is changed`, async (address) => {
     const { remark } = await cluster.ask(address, 'UPDATE_BROKER_CONFIG', null, { body });
     if (remark) process.stderr.write(`gantry: ${safeText(`${address}: ${remark}`)}\n`);

@@ -1,4 +1,4 @@
-import type { Command } from 'commander';
+import { Argument, type Command } from 'commander';
 import { BUILT_IN_GROUP } from '../../protocol/index.ts';
 import { facts, print, printJson, table } from '../output/index.ts';
 import {
@@ -45,7 +45,15 @@ export function addGroups(program: Command): void {
     .option('--orderly <boolean>', 'whether gRPC clients get messages in order', trueOrFalse)
     .option('--retries <n>', 'retries before a message becomes a dead letter (a new group: 16)', zeroOrMore)
     .option('--retry-queues <n>', 'queues of its retry topic', zeroOrMore)
+    .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
+  clusterCommand(groups, 'mode <group> <topic>', 'Choose whether push consumers of a group pull or pop a topic.', {
+    notes: 'It counts for clients that let the broker assign their queues (clientRebalance=false).',
+    examples: ['gantry groups mode billing orders pop'],
+  })
+    .addArgument(new Argument('<mode>', 'how they read').choices(['pull', 'pop']))
+    .option('--share <n>', 'a client also pops the queues of so many others; 0 means of all', zeroOrMore, 0)
+    .action(onCluster(setMode));
   clusterCommand(groups, 'delete <group>', 'Delete a group. Its dead letters stay.', {
     examples: ['gantry groups delete billing'],
   })
@@ -112,12 +120,32 @@ async function show(cluster: Cluster, group: string): Promise<void> {
 }
 
 async function set(cluster: Cluster, group: string, options: Record<string, unknown>): Promise<void> {
+  const changes = String(options['attributes'] ?? '')
+    .split(',')
+    .filter((change) => change !== '');
+  const attributes = Object.fromEntries(
+    changes.map((change) => [change.split('=')[0], change.replace(/^[^=]*=?/, '')]),
+  );
   await changeEach(cluster, await cluster.addresses(), `group ${group} is saved`, async (brokerAddr) => {
     // The attributes in a request are read as changes, so an empty set keeps the present ones.
-    const settings: Record<string, unknown> = { ...(await cluster.groups(brokerAddr)).get(group), attributes: {} };
+    const settings: Record<string, unknown> = { ...(await cluster.groups(brokerAddr)).get(group), attributes };
     for (const [option, field] of Object.entries(FIELDS)) if (option in options) settings[field] = options[option];
     await cluster.admin.createSubscriptionGroup(group, settings, { brokerAddr });
   });
+}
+
+async function setMode(
+  cluster: Cluster,
+  consumerGroup: string,
+  topic: string,
+  mode: string,
+  { share }: { share: number },
+): Promise<void> {
+  const addresses = [...new Set((await cluster.queues(topic)).map(({ address }) => address))];
+  const body = JSON.stringify({ topic, consumerGroup, mode: mode.toUpperCase(), popShareQueueNum: share });
+  await changeEach(cluster, addresses, `group ${consumerGroup} will ${mode} ${topic}`, (address) =>
+    cluster.ask(address, 'SET_MESSAGE_REQUEST_MODE', null, { body }),
+  );
 }
 
 async function remove(cluster: Cluster, group: string, { offsets }: { offsets: boolean }): Promise<void> {

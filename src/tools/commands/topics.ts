@@ -3,6 +3,7 @@ import { timeText } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { Progress } from '../output/index.ts';
+import type { StaticTopicWish } from '../static-topic.ts';
 import {
   type Cluster,
   changeEach,
@@ -64,6 +65,18 @@ export function addTopics(program: Command): void {
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
+  clusterCommand(topics, 'static <topic>', 'Create a static topic, add queues to it, or move its queues.', {
+    notes: `The queues are spread evenly, with the fewest moves. A queue refuses sends for the moment in which it moves.
+If the command is interrupted, run it again. Do not run two of them for one topic at once.`,
+    examples: [
+      'gantry topics static ledger --queues 4 --on broker-a',
+      'gantry topics static ledger --on broker-a,broker-b',
+    ],
+  })
+    .option('--queues <n>', 'queues on all brokers together', wholeNumber)
+    .option('--on <brokers>', 'their names, with commas (default: the present ones, or all)', (text) => text.split(','))
+    .option('--force', 'create anew the queues that no running broker has')
+    .action(onCluster(setStatic));
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
     examples: ['gantry topics delete orders'],
   }).action(onCluster(remove));
@@ -158,6 +171,15 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
       attributes: options.attributes ?? '',
     });
   });
+}
+
+async function setStatic(cluster: Cluster, topic: string, wish: StaticTopicWish): Promise<void> {
+  const { setStaticTopic } = await import('../static-topic.ts');
+  printRows(cluster, await setStaticTopic(cluster, topic, wish), '', [
+    figure('QUEUE', (row) => row.queueId),
+    { title: 'BROKER', text: (row) => row.brokerName },
+    figure('FROM OFFSET', (row) => row.firstOffset),
+  ]);
 }
 
 async function remove(cluster: Cluster, topic: string): Promise<void> {

@@ -36,7 +36,7 @@ export function openKvStore(deps: PopStateDependencies): KvPut | undefined {
   if (isDatabase(fs, path)) {
     logger.warn(
       `${path} is not read, so unacknowledged messages in it don't come back; ` +
-        'set popConsumerKVServiceInit=true, or remove the folder if "mqadmin exportPopRecord" has emptied it',
+        'set popConsumerKVServiceInit=true, or remove the folder if "gantry maintain export-pops" has emptied it',
     );
   }
   return undefined;

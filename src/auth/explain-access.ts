@@ -1,0 +1,36 @@
+// Explains a decision of the access control to an administrator. It asks the code that decides real requests.
+
+import { type Clock, silentLogger } from '../common/index.ts';
+import { AccessControl } from './access-control.ts';
+import { Account } from './account.ts';
+import { authConfigOf } from './auth-config.ts';
+import type { Need, PolicyEntry, User } from './model.ts';
+
+export interface AccessQuestion {
+  readonly username: string;
+  /** It is undefined if the broker has no such user. The password plays no part. */
+  readonly user: Omit<User, 'password'> | undefined;
+  readonly entries: readonly PolicyEntry[];
+  readonly need: Need;
+  readonly sourceIp: string;
+}
+
+export interface AccessExplanation {
+  /** The words in which a broker refuses the request. It is undefined if the request is allowed. */
+  readonly refusal: string | undefined;
+  /** It is undefined if no entry matches, or if the user's type or state decides. */
+  readonly entry: PolicyEntry | undefined;
+}
+
+/** Explains what a broker with authorization does with a request that is signed correctly. */
+export function explainAccess(question: AccessQuestion, clock: Clock): AccessExplanation {
+  const { entries, need, sourceIp, user, username } = question;
+  const account = user && new Account({ ...user, password: 'unused' }, entries);
+  const config = { ...authConfigOf(undefined), authorization: { enabled: true, whitelist: new Set<string>() } };
+  const access = new AccessControl(config, { get: () => account }, { clock, logger: silentLogger });
+  const usesEntries = account !== undefined && !account.isSuper && account.user.userStatus === 'enable';
+  return {
+    refusal: access.refusal(username, [need], sourceIp, 'explain'),
+    entry: usesEntries ? account.decidingEntry(need, sourceIp) : undefined,
+  };
+}

@@ -1,0 +1,31 @@
+import type { Command } from 'commander';
+import { type Cluster, clusterCommand, onCluster, printRows } from './cluster-command.ts';
+import { askAll, expectAll } from './every-server.ts';
+
+export function addFigures(program: Command): void {
+  clusterCommand(program, 'figures [word]', 'Print the counters of brokers, or those with this word in their name.', {
+    examples: ['gantry figures -b broker-a', 'gantry figures SetAside'],
+  }).action(onCluster(figures));
+}
+
+async function figures(cluster: Cluster, word: string | undefined): Promise<void> {
+  const found = await askAll(cluster, await cluster.addresses('broker'), async (address) =>
+    Object.entries(await cluster.admin.brokerRuntimeInfo(address))
+      .filter(([name]) => name.toLowerCase().includes(word?.toLowerCase() ?? ''))
+      .sort(([a], [b]) => (a < b ? -1 : 1))
+      .map(([name, value]) => ({ address, name, value })),
+  );
+  if (found.answers.length > 0) {
+    printRows(
+      cluster,
+      found.answers.flatMap(({ value }) => value),
+      'No figure has such a name.',
+      [
+        { title: 'BROKER', text: (row) => row.address },
+        { title: 'FIGURE', text: (row) => row.name },
+        { title: 'VALUE', text: (row) => row.value },
+      ],
+    );
+  }
+  expectAll(found);
+}

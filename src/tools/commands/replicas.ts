@@ -1,0 +1,211 @@
+import { type Command, InvalidArgumentError } from 'commander';
+import type { ReplicaSet } from '../../survey/index.ts';
+import { CommandFailure, ExitCode } from '../exit.ts';
+import { print, printJson, safeText } from '../output/index.ts';
+import { type Cluster, changeEach, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
+import { type ControllerOption, controllerCommand } from './controllers.ts';
+import { askAll, expectAll } from './every-server.ts';
+import { command } from './frame.ts';
+
+interface SlaveConnection {
+  addr: string;
+  slaveAckOffset: number;
+  diff: number;
+  inSync: boolean;
+}
+
+export function addReplicas(program: Command): void {
+  const replicas = command(program, 'replicas', 'Show masters and slaves, elect a master, and remove old replicas.');
+  controllerCommand(replicas, 'list', 'List the replicas that the controller knows, and which are in sync.', {
+    examples: ['gantry replicas'],
+  }).action(onCluster((cluster, options: ControllerOption) => list(cluster, undefined, options)));
+  controllerCommand(replicas, 'show <brokerName>', 'List the replicas of one name. With -a it needs no name server.', {
+    examples: ['gantry replicas show broker-a -a 10.0.0.1:9878'],
+  }).action(onCluster(list));
+  clusterCommand(replicas, 'progress', 'Print how far the slaves of each master have copied its log.', {
+    examples: ['gantry replicas progress -b broker-a'],
+  }).action(onCluster(progress));
+  clusterCommand(replicas, 'epochs', 'Print which part of the log each master has written, as each broker knows it.', {
+    examples: ['gantry replicas epochs -b broker-a'],
+  }).action(onCluster(epochs));
+  controllerCommand(replicas, 'elect', 'Make a replica the master of its group.', {
+    notes: `The replica must be alive and in sync. If the controller is waiting for absent replicas, this ends the wait,
+and messages that only those have are lost.`,
+    examples: ['gantry replicas elect broker-a 2'],
+  })
+    .argument('<brokerName>', 'the name of the group')
+    .argument('<id>', 'the id that "gantry replicas" shows', brokerId)
+    .action(onCluster(elect));
+  controllerCommand(replicas, 'delete', 'Make the controller forget replicas that will not come back.', {
+    examples: ['gantry replicas delete broker-a 3', 'gantry replicas delete broker-old --all'],
+  })
+    .alias('remove')
+    .argument('<brokerName>', 'the name of the group')
+    .argument('[ids...]', 'the ids that "gantry replicas" shows', (text, ids: number[] = []) => [
+      ...ids,
+      brokerId(text),
+    ])
+    .option('--all', 'forget the whole group')
+    .option('--living', 'with --all: also if replicas are alive')
+    .action(onCluster(remove));
+}
+
+function brokerId(text: string): number {
+  if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError('It must be the id of a replica.');
+  return Number(text);
+}
+
+function replicaRows(brokerName: string, set: ReplicaSet) {
+  const { inSyncReplicas = [], notInSyncReplicas = [], masterBrokerId, masterEpoch, syncStateSetEpoch } = set;
+  return [...inSyncReplicas, ...notInSyncReplicas]
+    .map((replica) => ({
+      brokerName,
+      brokerId: replica.brokerId,
+      address: replica.brokerAddress,
+      isMaster: replica.brokerId === masterBrokerId,
+      inSync: inSyncReplicas.includes(replica),
+      alive: replica.alive,
+      masterEpoch,
+      syncStateSetEpoch,
+    }))
+    .sort((a, b) => a.brokerId - b.brokerId);
+}
+
+/** Returns the sync state sets of one name or of all, each with the address of the controller that decides on it. */
+async function setsOf(cluster: Cluster, only: string | undefined, { controller }: ControllerOption) {
+  const { findControllers, leaderOf } = await import('../controllers.ts');
+  const groups = await findControllers(cluster, controller, only === undefined ? undefined : [only]);
+  const knowing = groups.filter(({ sets = {} }) => only !== undefined && Object.hasOwn(sets, only));
+  const found = (knowing.length > 0 ? knowing : groups).flatMap((group) => {
+    const leader = leaderOf(group).address;
+    return Object.entries(group.sets ?? {}).map(([name, set]) => ({ leader, name, rows: replicaRows(name, set) }));
+  });
+  if (only !== undefined && found.length === 0) {
+    throw new CommandFailure(`the controller knows no brokers named ${only}; see "gantry replicas"`);
+  }
+  return found.sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Returns the leader that decides on these replicas. @throws CommandFailure if it does not know one of them. */
+async function leaderFor(cluster: Cluster, name: string, ids: number[], options: ControllerOption): Promise<string> {
+  const [set, other] = await setsOf(cluster, name, options);
+  if (other !== undefined) throw new CommandFailure(`several groups of controllers know ${name}; choose one with -a`);
+  const known = set!.rows.map((row) => row.brokerId);
+  const unknown = ids.find((id) => !known.includes(id));
+  if (unknown !== undefined) throw new CommandFailure(`${name} has no replica ${unknown}, only ${known.join(', ')}`);
+  return set!.leader;
+}
+
+async function list(cluster: Cluster, only: string | undefined, options: ControllerOption): Promise<void> {
+  const rows = (await setsOf(cluster, only, options)).flatMap((set) => set.rows);
+  printRows(cluster, rows, 'The controller knows none of these brokers.', [
+    { title: 'BROKER', text: (row) => row.brokerName },
+    figure('ID', (row) => row.brokerId),
+    { title: 'ADDRESS', text: (row) => row.address },
+    { title: 'ROLE', text: (row) => (row.isMaster ? 'master' : 'slave') },
+    { title: 'IN SYNC', text: (row) => yesOrNo(row.inSync) },
+    { title: 'ALIVE', text: (row) => yesOrNo(row.alive) },
+    figure('EPOCH', (row) => row.masterEpoch),
+  ]);
+}
+
+function yesOrNo(value: boolean | undefined): string {
+  if (value === undefined) return '-';
+  return value ? 'yes' : 'no';
+}
+
+async function progress(cluster: Cluster): Promise<void> {
+  type Status = { master: boolean; haConnectionInfo?: SlaveConnection[] };
+  const found = await askAll(cluster, await cluster.addresses(), async (master) => {
+    const status = await cluster.json<Status>(master, 'GET_BROKER_HA_STATUS');
+    if (status?.master === false) throw new CommandFailure(`${master} is a slave; ask its master`);
+    return (status?.haConnectionInfo ?? []).map(({ addr, diff, inSync, slaveAckOffset }) => ({
+      master,
+      slave: addr,
+      slaveAckOffset,
+      behindBytes: diff,
+      inSync,
+    }));
+  });
+  if (found.answers.length > 0) {
+    printRows(
+      cluster,
+      found.answers.flatMap(({ value }) => value),
+      'No slave is connected.',
+      [
+        { title: 'MASTER', text: (row) => row.master },
+        { title: 'SLAVE', text: (row) => row.slave },
+        figure('COPIED TO', (row) => row.slaveAckOffset),
+        figure('BYTES BEHIND', (row) => row.behindBytes),
+        { title: 'IN SYNC', text: (row) => yesOrNo(row.inSync) },
+      ],
+    );
+  }
+  expectAll(found);
+}
+
+async function epochs(cluster: Cluster): Promise<void> {
+  type Epochs = { epochList?: Array<{ epoch: number; startOffset: number }>; maxOffset: number };
+  const found = await askAll(cluster, await cluster.addresses('broker'), async (address) => {
+    const { epochList = [], maxOffset } = (await cluster.json<Epochs>(address, 'GET_BROKER_EPOCH_CACHE')) ?? {};
+    return epochList.map(({ epoch, startOffset }, i) => ({
+      address,
+      epoch,
+      startOffset,
+      endOffset: epochList[i + 1]?.startOffset ?? maxOffset,
+    }));
+  });
+  if (found.answers.length > 0) {
+    printRows(
+      cluster,
+      found.answers.flatMap(({ value }) => value),
+      'No epochs yet.',
+      [
+        { title: 'BROKER', text: (row) => row.address },
+        figure('EPOCH', (row) => row.epoch),
+        figure('FROM', (row) => row.startOffset),
+        figure('TO', (row) => row.endOffset),
+      ],
+    );
+  }
+  expectAll(found);
+}
+
+async function elect(cluster: Cluster, brokerName: string, id: number, options: ControllerOption): Promise<void> {
+  const { ResponseCode } = await import('../../remoting/index.ts');
+  const leader = await leaderFor(cluster, brokerName, [id], options);
+  const fields = { clusterName: await clusterOf(cluster, brokerName), brokerName, brokerId: id, designateElect: true };
+  const allowed = [ResponseCode.CONTROLLER_MASTER_STILL_EXIST];
+  const { ext } = await cluster.ask(leader, 'CONTROLLER_ELECT_MASTER', fields, { allowed });
+  const { masterAddress } = ext;
+  const [masterBrokerId, masterEpoch] = [Number(ext['masterBrokerId']), Number(ext['masterEpoch'])];
+  if (masterBrokerId !== id) throw new CommandFailure(`the controller has kept replica ${masterBrokerId} as master`);
+  if (cluster.options.json) printJson({ brokerName, masterBrokerId, masterAddress, masterEpoch });
+  else print(safeText(`${brokerName}: replica ${id} at ${masterAddress} is master in epoch ${masterEpoch}`));
+}
+
+/** RocketMQ's controller looks up heartbeats by the cluster's name. Gantry's needs none, and so no name server. */
+async function clusterOf(cluster: Cluster, name: string): Promise<string> {
+  if (cluster.options.cluster !== undefined) return cluster.options.cluster;
+  const routes = await cluster.routes().catch(() => undefined);
+  const places = routes === undefined ? [] : [...routes.brokers, ...routes.lost, ...routes.stopped];
+  return places.find(({ brokerName }) => brokerName === name)?.cluster ?? '';
+}
+
+async function remove(
+  cluster: Cluster,
+  brokerName: string,
+  given: number[] | undefined,
+  options: ControllerOption & { all?: boolean; living?: boolean },
+): Promise<void> {
+  const ids = given ?? [];
+  const { all = false, living = false } = options;
+  if (all === ids.length > 0) throw new CommandFailure('name either ids or --all', ExitCode.USAGE);
+  // With this switch, RocketMQ's controller ignores the ids and forgets the whole group.
+  if (living && !all) throw new CommandFailure('--living needs --all; stop a single replica first', ExitCode.USAGE);
+  const leader = await leaderFor(cluster, brokerName, ids, options);
+  const clusterName = await clusterOf(cluster, brokerName);
+  const fields = { clusterName, brokerName, brokerControllerIdsToClean: ids.join(';'), isCleanLivingBroker: living };
+  const done = all ? `${brokerName} is forgotten` : `${brokerName} is now without ${ids.join(', ')}`;
+  await changeEach(cluster, [leader], done, (address) => cluster.ask(address, 'CLEAN_BROKER_DATA', fields));
+}
