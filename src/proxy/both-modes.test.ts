@@ -96,6 +96,28 @@ for (const mode of ['local', 'cluster']) {
     }
   });
 
+  test(`a lite simple consumer receives, gives back and acknowledges (${mode} mode)`, async (t) => {
+    const { world, options, producer } = await open(t, mode, 'LITE');
+    await world.createGroup(consumerGroup, { attributes: { '+lite.bind.topic': topic } });
+    const client = new RawClient(options.endpoints);
+    world.clients.push(producer, client);
+    const names = { topic: { name: topic }, group: { name: consumerGroup } };
+    await telemetryOf(client, ClientType.LITE_SIMPLE_CONSUMER);
+    await client.call('SyncLiteSubscription', { ...names, liteTopicSet: ['anna'] });
+    const receive = { ...names, messageQueue: names, batchSize: 1, invisibleDuration: { seconds: 600 } };
+    const next = async () => {
+      const { messages } = await client.call<ReceiveMessageResponse>('ReceiveMessage', receive);
+      const { body, systemProperties } = messages.flatMap(({ message }) => message ?? [])[0]!;
+      return { text: `${Buffer.from(body)}#${systemProperties!.deliveryAttempt}`, entry: systemProperties };
+    };
+    for (const body of ['a', 'b']) await producer.send({ topic, liteTopic: 'anna', body: Buffer.from(body) });
+    const first = await next();
+    await client.call('ChangeInvisibleDuration', { ...names, ...first.entry, invisibleDuration: { nanos: 1e7 } });
+    const again = await next();
+    await client.call('AckMessage', { ...names, entries: [again.entry] });
+    assert.deepEqual([first.text, again.text, (await next()).text], ['a#1', 'a#2', 'b#1']);
+  });
+
   test(`a lite consumer gets only its lite topic, and hears when another takes it over (${mode} mode)`, async (t) => {
     const { world, options, producer } = await open(t, mode, 'LITE');
     await world.createGroup(consumerGroup, {
@@ -132,6 +154,24 @@ for (const mode of ['local', 'cluster']) {
     assert.equal(await subscribed(), false);
   });
 }
+
+test("a client's properties are logged, and refused beyond their limits", async (t) => {
+  const world = await openProxyWorld(t);
+  const client = new RawClient(world.endpoints);
+  world.clients.push(client);
+  const codeOf = async (clientProperties: object) =>
+    (await client.tell({ clientType: ClientType.PRODUCER, publishing: {}, clientProperties })).status?.code;
+  const many = (count: number, value: string) =>
+    Object.fromEntries(Array.from({ length: count }, (_, i) => [`key${i}`, value]));
+  for (const good of [many(32, ''), { ['k'.repeat(64)]: '語'.repeat(256) }, { 'app.zone': 'north' }]) {
+    assert.equal(await codeOf(good), Code.OK);
+  }
+  assert.match(JSON.stringify(world.logger.lines), /describes itself.*north/);
+  const long = 'v'.repeat(256);
+  for (const bad of [many(33, ''), many(16, long), { a: `${long}v` }, { '1a': '' }, { ['k'.repeat(65)]: '' }]) {
+    assert.equal(await codeOf(bad), Code.INVALID_CLIENT_PROPERTIES);
+  }
+});
 
 for (const mode of ['local', 'cluster'])
   test(`a client is asked for its stack, to verify a message, and to reconnect at a stop (${mode} mode)`, async (t) => {

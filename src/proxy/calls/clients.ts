@@ -2,6 +2,7 @@
 // calls this ClientActivity.
 
 import type { ConsumerMembership, GroupInfo } from '../brokers/brokers.ts';
+import { checkClientProperties } from '../clients/client-properties.ts';
 import type { ClientSession } from '../clients/client-session.ts';
 import { consumerSettings, producerSettings } from '../clients/client-settings.ts';
 import { groupName, topicName } from '../messages/names.ts';
@@ -19,10 +20,11 @@ import { reportNamespace } from './findings.ts';
 import { dropLiteSubscriptions } from './lite.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
-const CONSUMERS: ReadonlySet<number> = new Set([
-  ClientType.PUSH_CONSUMER,
-  ClientType.SIMPLE_CONSUMER,
-  ClientType.LITE_PUSH_CONSUMER,
+const CONSUMERS: ReadonlyMap<number, { isPush: boolean; isLite: boolean }> = new Map([
+  [ClientType.PUSH_CONSUMER, { isPush: true, isLite: false }],
+  [ClientType.SIMPLE_CONSUMER, { isPush: false, isLite: false }],
+  [ClientType.LITE_PUSH_CONSUMER, { isPush: true, isLite: true }],
+  [ClientType.LITE_SIMPLE_CONSUMER, { isPush: false, isLite: true }],
 ]);
 
 /**
@@ -76,7 +78,14 @@ export async function telemetry(
     return;
   }
   const isFirst = session.command !== reply;
+  checkClientProperties(command.settings);
   const settings = await accept(deps, session, command.settings);
+  const { clientProperties = {} } = command.settings;
+  if (isFirst && Object.keys(clientProperties).length > 0) {
+    deps.logger.info(
+      `client ${JSON.stringify(session.clientId)} describes itself: ${JSON.stringify(clientProperties)}`,
+    );
+  }
   checkNamespace(deps, caller, command.settings);
   session.command = reply;
   reply({ status: OK, settings });
@@ -138,7 +147,7 @@ function checkGroup(
   subscription: Subscription | null | undefined,
 ): GroupInfo {
   if (group === undefined) throw new ProxyError(Code.ILLEGAL_CONSUMER_GROUP, `group not found: ${name}`);
-  const isLite = clientType === ClientType.LITE_PUSH_CONSUMER;
+  const { isLite } = CONSUMERS.get(clientType)!;
   const bound = group.attributes.get('lite.bind.topic') ?? '';
   if (isLite !== (bound !== '')) {
     const text = isLite ? 'regular group cannot use LITE mode' : 'lite group must use LITE mode';
@@ -163,8 +172,7 @@ function membership(
 ): ConsumerMembership {
   return {
     group,
-    isPush: clientType !== ClientType.SIMPLE_CONSUMER,
-    isLite: clientType === ClientType.LITE_PUSH_CONSUMER,
+    ...CONSUMERS.get(clientType)!,
     subscriptions: subscription?.subscriptions.map(({ expression, topic }) => ({
       topic: topicName(topic),
       expression: expression?.expression ?? '*',

@@ -7,9 +7,10 @@ import { type RemotingResponse, RequestCode, ResponseCode, toJsonBytes } from '.
 import { toProtocolMessage } from '../messages/received-message.ts';
 import { encodeTransactionId } from '../messages/transaction-id.ts';
 import { Code } from '../protocol/codes.ts';
-import type { TelemetryCommand } from '../protocol/types.ts';
+import type { Settings, TelemetryCommand } from '../protocol/types.ts';
 
 export interface AskedClient {
+  readonly settings?: Settings | undefined;
   readonly command: ((command: TelemetryCommand) => void) | undefined;
 }
 
@@ -88,7 +89,7 @@ export class BrokerQuestions {
     if (answer.status?.code !== Code.OK) return refused(answer.status?.message ?? 'the client has no stack trace');
     const info = {
       jstack: answer.threadStackTrace?.threadStackTrace ?? '',
-      properties: {},
+      properties: this.#client.settings?.clientProperties ?? {},
       subscriptionSet: [],
       mqTable: {},
       statusTable: {},

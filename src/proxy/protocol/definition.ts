@@ -250,6 +250,7 @@ message Settings {
   oneof pub_sub { Publishing publishing = 5; Subscription subscription = 6; }
   UA user_agent = 7;
   Metric metric = 8;
+  map<string, string> client_properties = 9;
 }
 
 message ThreadStackTrace { string nonce = 1; optional string thread_stack_trace = 2; }

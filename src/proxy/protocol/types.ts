@@ -241,6 +241,7 @@ export interface Settings {
   subscription?: Subscription | null;
   userAgent: { language: number; version: string; platform: string; hostname: string } | null;
   metric: { on: boolean; endpoints?: Endpoints | null } | null;
+  clientProperties?: Readonly<Record<string, string>>;
 }
 
 /** At most one of the commands is set. */
