@@ -4,7 +4,7 @@
 
 import { isRetryTopic, replyTopic, retryTopic, withoutRetryPrefix } from '../protocol/index.ts';
 import { RequestCode } from '../remoting/index.ts';
-import { type Fields, objectsIn, textIn } from './fields.ts';
+import { type Fields, objectsIn, textIn, textsIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
 
 /** A rule may look at these facts. */
@@ -143,6 +143,10 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [topic(CREATE), 'UPDATE_AND_CREATE_TOPIC'],
   [inBody('topicConfigList', (item) => topicNeed(textIn(item, 'topicName'), CREATE)), 'UPDATE_AND_CREATE_TOPIC_LIST'],
   [topic(['Delete']), 'DELETE_TOPIC_IN_BROKER'],
+  [
+    ({ body }) => textsIn(body(), 'topicList').map((name) => topicNeed(name, ['Delete'])),
+    'DELETE_TOPIC_IN_BROKER_LIST',
+  ],
   [topic(UPDATE), 'RESUME_CHECK_HALF_MESSAGE'],
   [topic(SUB_OR_GET), 'QUERY_MESSAGE'],
   [ifGiven('topic', topic(GET)), 'VIEW_MESSAGE_BY_ID'],
@@ -158,6 +162,10 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
     'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST',
   ],
   [group(['Delete'], 'groupName'), 'DELETE_SUBSCRIPTIONGROUP'],
+  [
+    ({ body }) => textsIn(body(), 'groupNameList').map((name) => groupNeed(name, ['Delete'])),
+    'DELETE_SUBSCRIPTION_GROUP_LIST',
+  ],
   [groupAndTopic(UPDATE, 'group'), 'INVOKE_BROKER_TO_RESET_OFFSET', 'UPDATE_AND_GET_GROUP_FORBIDDEN'],
   [groupAndTopic(UPDATE, 'destGroup'), 'CLONE_GROUP_OFFSET'],
   [group(UPDATE, 'group'), 'TRIGGER_LITE_DISPATCH'],

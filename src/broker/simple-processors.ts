@@ -4,6 +4,7 @@ import { RequestCode, withBodyLimit } from '../remoting/index.ts';
 import { registerBrokerAdmin } from './admin/broker-admin.ts';
 import { registerClientAdmin } from './admin/client-admin.ts';
 import { registerColdDataAdmin } from './admin/cold-data-admin.ts';
+import { registerListRemoval } from './admin/list-removal.ts';
 import { registerMissingAdmin } from './admin/missing-admin.ts';
 import { registerOffsetAdmin } from './admin/offset-admin.ts';
 import { registerQueryMessage } from './admin/query-message.ts';
@@ -54,6 +55,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerTopicAdmin(registry, context);
   registerStaticTopicAdmin(registry, context);
   registerSubscriptionAdmin(registry, context);
+  registerListRemoval(registry, context);
   registerOffsetAdmin(registry, context);
   registerResetOffset(registry, context);
   registerStatsAdmin(registry, context);

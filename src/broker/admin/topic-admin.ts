@@ -121,14 +121,21 @@ function updateTopicList(context: Context, request: Request): void {
   });
 }
 
+/** Returns why an administrator may not delete a topic of this name, or undefined. */
+export function deletionFault(
+  { config, topics }: Pick<Context, 'config' | 'topics'>,
+  topic: string,
+): string | undefined {
+  if (topic.trim() === '') return 'The specified topic is blank.';
+  const isProtected = config.validateSystemTopicWhenUpdateTopic && topics.systemTopics.isSystem(topic);
+  return isProtected ? systemTopicRemark(topic) : undefined;
+}
+
 function deleteTopic(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
-  if (topic.trim() === '') {
-    request.respond(ResponseCode.INVALID_PARAMETER, 'The specified topic is blank.');
-    return;
-  }
-  if (context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic)) {
-    request.respond(ResponseCode.INVALID_PARAMETER, systemTopicRemark(topic));
+  const fault = deletionFault(context, topic);
+  if (fault !== undefined) {
+    request.respond(ResponseCode.INVALID_PARAMETER, fault);
     return;
   }
   answerLater(request, async (responder) => {

@@ -290,6 +290,18 @@ export const BASICS = {
     live: true,
     text: 'When a topic is deleted, delete its retry topics of pop consumers too.',
   },
+  batchDeleteTopicMaxRate: {
+    type: 'double',
+    default: 10,
+    live: true,
+    text: 'How many topics one request with a list may delete in a second. 0 means no limit. RocketMQ has it since 5.5.1.',
+  },
+  batchDeleteSubscriptionGroupMaxRate: {
+    type: 'double',
+    default: 10,
+    live: true,
+    text: 'How many groups one request with a list may delete in a second. 0 means no limit. RocketMQ has it since 5.5.1.',
+  },
   enableMixedMessageType: {
     type: 'bool',
     default: false,
