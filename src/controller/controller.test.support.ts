@@ -14,6 +14,7 @@ import {
   RequestCode,
 } from '../remoting/index.ts';
 import { Controller } from './controller.ts';
+import type { ControllerEvents } from './figures.ts';
 
 /** Requests of the test never time out: their clock stands still. */
 const still = { clock: new FakeClock(), logger: silentLogger };
@@ -81,10 +82,10 @@ export class World extends Caller {
     t.after(() => this.client.close());
   }
 
-  async start(id = 'n0', peers = 'n0-127.0.0.1:0'): Promise<Controller> {
+  async start(id = 'n0', peers = 'n0-127.0.0.1:0', events?: ControllerEvents): Promise<Controller> {
     const text = `controllerDLegerSelfId=${id}\ncontrollerDLegerPeers=${peers}\n`;
     const settings = readNamesrvSettings({ file: { path: '/store/controller.conf', text } });
-    const controller = await Controller.start({ settings, storePath: '/store', deps: this });
+    const controller = await Controller.start({ settings, storePath: '/store', deps: this, events });
     this.#t.after(() => controller.stop());
     return controller;
   }

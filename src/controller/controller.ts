@@ -32,6 +32,7 @@ import {
 import { listConfig, updateConfig } from './config-requests.ts';
 import { ControllerCore, type Decision } from './controller-core.ts';
 import { DecisionQueue } from './decision-queue.ts';
+import type { ControllerEvents, ControllerFigures, ElectionResult } from './figures.ts';
 import { ELECTION_TICKS, GroupMember, type StateMachine } from './group-member.ts';
 import { checkMembers, folderOf, type GroupPlan, planGroup } from './group-plan.ts';
 import { importJavaLog } from './java-log.ts';
@@ -39,7 +40,7 @@ import type { ControllerMetadata } from './protocol.ts';
 import { RaftFile, readRaftFile } from './raft-file.ts';
 import { CONTROLLER_RAFT_MESSAGE, decodeRaftMessage } from './raft-wire.ts';
 import { masterHeaderOf, type ReplicaSet, syncStateSetOf } from './replica-set.ts';
-import { LEADER_REQUESTS, readHeartbeat } from './requests.ts';
+import { type Decide, LEADER_REQUESTS, readHeartbeat } from './requests.ts';
 
 export interface ControllerOptions {
   /** These come from `readNamesrvSettings`, because a controller has the same file as a name server. */
@@ -47,6 +48,8 @@ export interface ControllerOptions {
   readonly storePath: string;
   /** This is the address to listen on. The default is the controller's own address in the list of peers. */
   readonly host?: string | undefined;
+  /** Is told of requests, appends and elections. */
+  readonly events?: ControllerEvents | undefined;
   readonly deps: { readonly fs: FileSystem; readonly clock: Clock; readonly logger: Logger; readonly random: Random };
 }
 
@@ -54,6 +57,12 @@ const MAX_BODY_BYTES = 1 << 20;
 /** With more than this unsent, messages to a peer are dropped. Raft sends them again. */
 const MAX_UNSENT_BYTES = 1 << 20;
 const STOP_GRACE_MS = 1_000;
+/** These answers to a request for an election change nothing. The other results come with a new epoch. */
+const REFUSED_ELECTIONS = new Map<number, ElectionResult>([
+  [ResponseCode.CONTROLLER_MASTER_STILL_EXIST, 'keep_current_master'],
+  [ResponseCode.CONTROLLER_MASTER_NOT_AVAILABLE, 'no_master_elected'],
+  [ResponseCode.CONTROLLER_ELECT_MASTER_FAILED, 'no_master_elected'],
+]);
 
 export class Controller {
   /** `host:port` for the `controllerAddr` of brokers. */
@@ -145,12 +154,29 @@ export class Controller {
       logger,
       send,
     });
-    this.#queue = new DecisionQueue(this.#core, this.#member, logger, (set, before) =>
+    this.#queue = new DecisionQueue(this.#core, timed(this.#member, options), logger, (set, before) =>
       this.#announceMaster(set, before),
     );
     this.#timer = this.#startTicks(settings.number('jRaftElectionTimeoutMs') / ELECTION_TICKS);
     this.#serveBrokersAndPeers();
     this.#serveConfig();
+  }
+
+  /** The name of this controller in its group. */
+  get id(): string {
+    return this.#plan.selfId;
+  }
+
+  get figures(): ControllerFigures {
+    const { deps, storePath } = this.#options;
+    const folder = folderOf(storePath, this.#plan);
+    const sizes = deps.fs.list(folder).map((name) => deps.fs.stat(`${folder}/${name}`)?.size ?? 0);
+    const living = [...this.#core.names].flatMap((brokerName) => {
+      const alive = this.#core.liveness.alive(brokerName);
+      const cluster = this.#core.sets.get(brokerName)?.clusterName ?? alive[0]?.heartbeat.clusterName;
+      return cluster === undefined ? [] : { cluster, brokerName, count: alive.length };
+    });
+    return { role: this.#member.role, storeBytes: sizes.reduce((sum, size) => sum + size, 0), living };
   }
 
   get metadata(): ControllerMetadata {
@@ -194,12 +220,12 @@ export class Controller {
   #serveBrokersAndPeers(): void {
     const server = this.#server;
     for (const [code, read] of Object.entries(LEADER_REQUESTS)) {
-      this.#serve(Number(code), (request) => this.#queue.decide(read(request)));
+      this.#serve(Number(code), (request) => this.#decide(request, read));
     }
-    server.register(RequestCode.CONTROLLER_GET_METADATA_INFO, (request) => {
+    this.#serveAtOnce(RequestCode.CONTROLLER_GET_METADATA_INFO, (request) => {
       request.respond(ResponseCode.SUCCESS, null, this.metadata);
     });
-    server.register(RequestCode.BROKER_HEARTBEAT, (request) => {
+    this.#serveAtOnce(RequestCode.BROKER_HEARTBEAT, (request) => {
       const isBack = this.#core.liveness.heartbeat(readHeartbeat(request.header), request.channel.id);
       request.respond(ResponseCode.SUCCESS);
       if (isBack) this.#queue.decideOverdue();
@@ -212,7 +238,7 @@ export class Controller {
     const { fs, logger } = this.#options.deps;
     const settings = new NamesrvSettings(this.#options.settings, fs, logger);
     const isReachable = (address: string) => this.#client.connect(address).then(Boolean, () => false);
-    this.#server.register(RequestCode.GET_CONTROLLER_CONFIG, (request) => {
+    this.#serveAtOnce(RequestCode.GET_CONTROLLER_CONFIG, (request) => {
       request.respond(ResponseCode.SUCCESS, null, null, Buffer.from(listConfig(settings, this.#member)));
     });
     this.#serve(RequestCode.UPDATE_CONTROLLER_CONFIG, (request) =>
@@ -220,16 +246,58 @@ export class Controller {
     );
   }
 
+  #decide(request: Request, read: (request: Request) => Decide): Promise<Decision> {
+    const decide = read(request);
+    if (request.code !== RequestCode.CONTROLLER_ELECT_MASTER) return this.#queue.decide(decide);
+    const brokerName = request.header.required('brokerName');
+    return this.#queue.decide((core) => {
+      const decision = decide(core);
+      const [result, set] = [REFUSED_ELECTIONS.get(decision.code), core.sets.get(brokerName)];
+      if (result && set) this.#options.events?.electionEnded(set.clusterName, brokerName, result);
+      return decision;
+    });
+  }
+
   #serve(requestCode: number, decide: (request: Request) => Promise<Decision>): void {
-    const handle = (request: Request): void => {
+    const handle = this.#counted(requestCode, (request, ended) => {
       const decided = decide(request);
       const responder = request.defer();
       decided.then(
-        ({ code, remark, header, body }) => responder.respond(code, remark, header, body && toJsonBytes(body)),
-        (error) => responder.respond(ResponseCode.SYSTEM_ERROR, errorText(error)),
+        ({ code, remark, header, body }) => {
+          ended(true);
+          responder.respond(code, remark, header, body && toJsonBytes(body));
+        },
+        (error) => {
+          ended(false);
+          responder.respond(ResponseCode.SYSTEM_ERROR, errorText(error));
+        },
       );
-    };
+    });
     this.#server.register(requestCode, withBodyLimit(handle, MAX_BODY_BYTES));
+  }
+
+  #serveAtOnce(requestCode: number, answer: (request: Request) => void): void {
+    const handle = this.#counted(requestCode, (request, ended) => {
+      answer(request);
+      ended(true);
+    });
+    this.#server.register(requestCode, handle);
+  }
+
+  /** Returns a handler that reports its requests to `events`. `handle` must either call `ended` or throw. */
+  #counted(code: number, handle: (request: Request, ended: (succeeded: boolean) => void) => void) {
+    const { deps, events } = this.#options;
+    return (request: Request): void => {
+      const began = deps.clock.monotonic();
+      const ended = (succeeded: boolean): void =>
+        events?.requestHandled(code, succeeded, deps.clock.monotonic() - began);
+      try {
+        handle(request, ended);
+      } catch (error) {
+        ended(false);
+        throw error;
+      }
+    };
   }
 
   #disconnected(channel: Channel): void {
@@ -273,6 +341,8 @@ export class Controller {
   #announceMaster(set: ReplicaSet, epochBefore: number): void {
     const { logger } = this.#options.deps;
     const { brokerName, masterBrokerId, masterEpoch } = set;
+    const result = masterBrokerId === undefined ? 'no_master_elected' : 'new_master_elected';
+    this.#options.events?.electionEnded(set.clusterName, brokerName, result);
     if (masterEpoch > epochBefore + 1) {
       logger.warn(
         `${brokerName}: this controller had lost its state, and goes on from the epochs that the brokers know`,
@@ -291,6 +361,22 @@ export class Controller {
         .catch((error) => logger.warn(`${address} learns of its master at its next poll: ${errorText(error)}`));
     }
   }
+}
+
+/** Returns a view of the member whose commits are reported to `events`. */
+function timed(member: GroupMember, { deps, events }: ControllerOptions) {
+  return {
+    get isLeader() {
+      return member.isLeader;
+    },
+    catchUp: () => member.catchUp(),
+    async commit(command: string): Promise<boolean> {
+      const began = deps.clock.monotonic();
+      const succeeded = await member.commit(command);
+      events?.appended(succeeded, deps.clock.monotonic() - began);
+      return succeeded;
+    },
+  };
 }
 
 function machineOf(core: ControllerCore): StateMachine {

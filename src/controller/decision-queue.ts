@@ -7,6 +7,7 @@ import type { GroupMember } from './group-member.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import type { Decide } from './requests.ts';
 
+type Member = Pick<GroupMember, 'catchUp' | 'commit' | 'isLeader'>;
 type MasterChanged = (set: ReplicaSet, epochBefore: number) => void;
 
 const MAX_WAITING = 10_000;
@@ -15,14 +16,14 @@ export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this contr
 
 export class DecisionQueue {
   readonly #core: ControllerCore;
-  readonly #member: GroupMember;
+  readonly #member: Member;
   readonly #logger: Logger;
   readonly #masterChanged: MasterChanged;
   readonly #overdue = new Set<string>();
   #last: Promise<unknown> = Promise.resolve();
   #waiting = 0;
 
-  constructor(core: ControllerCore, member: GroupMember, logger: Logger, masterChanged: MasterChanged) {
+  constructor(core: ControllerCore, member: Member, logger: Logger, masterChanged: MasterChanged) {
     this.#core = core;
     this.#member = member;
     this.#logger = logger;

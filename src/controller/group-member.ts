@@ -10,6 +10,7 @@ import {
   type Saved,
   type Write,
 } from '../raft/index.ts';
+import type { ControllerFigures } from './figures.ts';
 import type { RaftFile } from './raft-file.ts';
 
 export interface StateMachine {
@@ -64,6 +65,10 @@ export class GroupMember {
 
   get leader(): string | undefined {
     return this.#ended ? undefined : this.#node.election.leader;
+  }
+
+  get role(): ControllerFigures['role'] {
+    return this.#ended ? 'ended' : this.#node.election.role;
   }
 
   get isLeader(): boolean {

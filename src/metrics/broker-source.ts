@@ -1,6 +1,6 @@
 // Connects a broker to the metrics, and collects the groups of metrics that are switched on.
 
-import { type Broker, brokerSnapshot, groupSnapshots } from '../broker/index.ts';
+import { type Broker, brokerSnapshot, FilteredLag, groupSnapshots } from '../broker/index.ts';
 import { HeaderView } from '../remoting/index.ts';
 import { ConnectionMeter } from './connection-meter.ts';
 import { EventCounts } from './event-counts.ts';
@@ -20,6 +20,7 @@ export function brokerSource({ context, server }: Broker, config: MetricsConfig)
   for (const part of [stats, timer.figures, pop.revive, revive]) part.events = events;
   context.store.watchLog(events);
   const times = new RequestTimes();
+  const filteredLag = new FilteredLag(context);
   if (config.enableRemotingMetrics) {
     const header = new HeaderView();
     const meter = (): ConnectionMeter => new ConnectionMeter(times, context.peerClock, header);
@@ -37,7 +38,7 @@ export function brokerSource({ context, server }: Broker, config: MetricsConfig)
         config.enableStatsMetrics ? stateMetrics(reading) : [],
         config.enableRequestMetrics ? [...trafficMetrics(reading), ...times.creations()] : [],
         config.enableConnectionMetrics ? connectionMetrics(reading) : [],
-        config.enableLagAndDlqMetrics ? lagMetrics(reading) : [],
+        config.enableLagAndDlqMetrics ? lagMetrics({ ...reading, groups: await filteredLag.of(groups) }) : [],
         config.enableTransactionMetrics ? transactionMetrics(reading) : [],
         config.enableMessageStoreMetrics ? [...storeMetrics(reading), ...timerMetrics(reading)] : [],
         config.enablePopMetrics ? popMetrics(reading) : [],

@@ -5,8 +5,11 @@ import { resolve } from 'node:path';
 import { type Override, readNamesrvSettings, type Settings } from '../common/config/index.ts';
 import { GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
+import { ControllerMetrics } from '../metrics/index.ts';
+import { splitAddress } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import { readSettingsFile, type ServerOptions } from './server-settings.ts';
+import { openMonitoring } from './start-monitoring.ts';
 import { lockStore } from './store-lock.ts';
 
 export interface ControllerCommandOptions extends ServerOptions {
@@ -48,13 +51,21 @@ export async function openController(settings: Settings, running: Undo, logger: 
   makeDirectoryDurably(nodeFileSystem, folder);
   const lock = lockStore(folder);
   running.push(() => lock.release(false));
+  const host = settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined;
+  const metrics = settings.value('metricsExporterType') === 'DISABLE' ? undefined : new ControllerMetrics();
   const controller = await Controller.start({
     settings,
     storePath,
-    host: settings.isGiven('bindAddress') ? settings.text('bindAddress') : undefined,
+    host,
+    events: metrics,
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
   });
   running.push(() => controller.stop());
+  if (metrics !== undefined) {
+    const monitoring = await openMonitoring(settings, host ?? splitAddress(controller.address).host, running, logger);
+    running.push(() => monitoring.unwatch());
+    await monitoring.watch(metrics.sourceFor(controller));
+  }
   return controller.address;
 }
 

@@ -43,8 +43,8 @@ export const STATISTICS = {
   estimateAccumulation: {
     type: 'bool',
     default: true,
-    text: 'Whether the number of unread messages is estimated for groups that filter messages.',
-    missing: 'The lag counts all unread messages, whatever the filter.',
+    live: true,
+    text: "Whether the metrics of lag leave out the messages that a group's filter refuses. Their number is estimated.",
   },
   metricsExporterType: {
     type: ['DISABLE', 'OTLP_GRPC', 'PROM', 'LOG'],

@@ -79,15 +79,15 @@ export const QUEUES = {
     type: 'int',
     default: 20_000,
     unit: 'units',
+    live: true,
     text: 'How many queue entries are looked at before the number of unread messages is estimated.',
-    missing: 'The lag counts all unread messages, whatever the filter.',
   },
   sampleCountThreshold: {
     type: 'int',
     default: 5000,
     unit: 'units',
+    live: true,
     text: 'How many matching messages are counted before the number of unread messages is estimated.',
-    missing: 'The lag counts all unread messages, whatever the filter.',
   },
 
   // RocksDB.

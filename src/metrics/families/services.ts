@@ -10,11 +10,12 @@ const TIMER_BOUNDS_S = [5, 60, 300, 900, 3600, 14_400, 28_800, 86_400];
 const local = (value: number | undefined): Point[] => [[LOCAL, value]];
 
 /** Unlike RocketMQ, we have no rocketmq_processor_watermark, because it measures the queues of thread pools. */
-export function stateMetrics({ broker }: Reading): Family[] {
+export function stateMetrics({ broker, context }: Reading): Family[] {
   return [
     gauge('rocketmq_broker_permission', 'Permission bits: 4 read, 2 write', [[{}, broker.permission]]),
     gauge('rocketmq_topic_number', 'Topics', [[{}, broker.topicCount]]),
     gauge('rocketmq_consumer_group_number', 'Consumer groups', [[{}, broker.groupCount]]),
+    gauge('rocketmq_lmq_number', 'Light queues', [[{}, context.lite.lifecycle.lightQueues]]),
   ];
 }
 

@@ -11,6 +11,8 @@ import type { SystemKind } from '../system.ts';
 
 /** Gantry has no thread pools, and scans the merge buffer of pops only while it is in use. */
 const JAVA_ONLY = /^rocketmq_(processor_watermark|pop_buffer_scan_time)/;
+/** RocketMQ counts its light queues only since 5.5.1. */
+const GANTRY_ONLY = /^(gantry_|rocketmq_lmq_number)/;
 
 async function scrapeUnderLoad(env: Env, kind: SystemKind, store: string): Promise<Scrape> {
   const port = await env.freePort();
@@ -37,7 +39,7 @@ function shapeOf({ samples, types }: Scrape): Set<string> {
       Object.entries(labels).map(([key, value]) => `${name} ${key === 'le' ? Number(value) : key}`),
     ),
   ];
-  return new Set(lines.filter((line) => !line.startsWith('gantry_') && !JAVA_ONLY.test(line)));
+  return new Set(lines.filter((line) => !GANTRY_ONLY.test(line) && !JAVA_ONLY.test(line)));
 }
 
 export const metrics: Suite = {

@@ -1,0 +1,100 @@
+// Estimates how much of a group's lag passes its filter, for the metrics. The first unread messages of a queue are
+// searched as a pull would search them, and their share of matches is assumed for the rest. RocketMQ calls this
+// estimateMessageCount.
+
+import { GantryError, totalLag } from '../../common/index.ts';
+import { GetResult, type TagFilter } from '../../store/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { KeptFilters } from '../filter/kept-filters.ts';
+import { repeated } from '../store-reads.ts';
+import type { GroupSnapshot, QueueLag, TopicLag } from './types.ts';
+
+type Context = Pick<BrokerContext, 'clock' | 'config' | 'consumers' | 'groups' | 'store'>;
+
+/**
+ * An SQL92 filter has to read records, perhaps from disk, so its sample is small. RocketMQ looks only at filter bits,
+ * and without them counts every message.
+ */
+const MAX_SQL_SCAN = 1000;
+const MAX_SQL_MATCHES = 250;
+/** Other work gets a turn after this many ms. */
+const TURN_MS = 2;
+
+export class FilteredLag {
+  readonly #context: Context;
+  readonly #filters = new KeptFilters();
+  #turnEnd = 0;
+
+  constructor(context: Context) {
+    this.#context = context;
+  }
+
+  /** Returns the groups with estimates in the place of their counts, if `estimateAccumulation` is on. */
+  async of(groups: readonly GroupSnapshot[]): Promise<readonly GroupSnapshot[]> {
+    if (!this.#context.config.estimateAccumulation) return groups;
+    const estimated: GroupSnapshot[] = [];
+    for (const group of groups) {
+      const topics: TopicLag[] = [];
+      for (const topic of group.topics) topics.push(await this.#topicLag(group, topic));
+      estimated.push({ ...group, topics, ...totalLag(topics) });
+    }
+    return estimated;
+  }
+
+  async #topicLag({ group, mode }: GroupSnapshot, lag: TopicLag): Promise<TopicLag> {
+    if (lag.lag === 0 || lag.isRetry || lag.isLite) return lag;
+    try {
+      const filter = this.#filterOf(group, lag.topic);
+      if (filter === undefined || (filter.all && filter.record === undefined)) return lag;
+      const queues: QueueLag[] = [];
+      for (const queue of lag.queues) {
+        const count = (from: number, to: number) => this.#count(lag.topic, queue.queueId, from, to, filter);
+        const next = queue.maxOffset - queue.ready;
+        const ready = await count(next, queue.maxOffset);
+        // The messages in flight of a pop are counted one by one, so they have passed the filter.
+        const inFlight = mode === 'pop' ? queue.inFlight : await count(next - queue.inFlight, next);
+        queues.push({ ...queue, ready, inFlight, lag: ready + inFlight });
+      }
+      return { ...lag, queues, ...totalLag(queues) };
+    } catch (error) {
+      // With an invalid expression or an unreadable queue, all messages count.
+      if (error instanceof GantryError) return lag;
+      throw error;
+    }
+  }
+
+  #filterOf(group: string, topic: string): TagFilter | undefined {
+    const { config, consumers, groups } = this.#context;
+    if (config.useStaticSubscription) {
+      const stored = groups.find(group)?.subscriptionDataSet?.find((one) => one.topic === topic);
+      return stored && this.#filters.of(topic, stored.expression, stored.expressionType);
+    }
+    const live = consumers.subscription(group, topic)?.data;
+    return live && this.#filters.of(topic, live.subString, live.expressionType);
+  }
+
+  /** Estimates the matches from the offset `from` up to, but not including, `to`. A short range is counted exactly. */
+  async #count(topic: string, queueId: number, from: number, to: number, filter: TagFilter): Promise<number> {
+    if (from >= to) return 0;
+    const { clock, store } = this.#context;
+    const isSql = filter.record !== undefined;
+    const maxScan = Math.min(store.config.maxConsumeQueueScan, isSql ? MAX_SQL_SCAN : Infinity);
+    const maxMatches = Math.min(store.config.sampleCountThreshold, isSql ? MAX_SQL_MATCHES : Infinity);
+    const result = new GetResult();
+    const request = { topic, queueId, offset: from, maxMessages: result.sizes.length, maxBytes: 2 ** 30, filter };
+    let matches = 0;
+    do {
+      if (clock.monotonic() > this.#turnEnd) {
+        await new Promise<void>((resolve) => clock.soon(resolve));
+        this.#turnEnd = clock.monotonic() + TURN_MS;
+      }
+      await repeated((ready) => store.select(request, result, ready));
+      if (result.nextBeginOffset <= request.offset) break;
+      for (let i = 0; i < result.count; i++) if (result.queueOffsets[i]! < to) matches++;
+      matches += result.batched;
+      request.offset = Math.min(to, result.nextBeginOffset);
+    } while (request.offset < to && request.offset - from < maxScan && matches < maxMatches);
+    const scanned = request.offset - from;
+    return scanned === 0 ? to - from : Math.round(Math.min(1, matches / scanned) * (to - from));
+  }
+}
