@@ -21,6 +21,7 @@ const LAYERS = [
   'offline',
   'raft',
   'remoting',
+  'discovery',
   'auth',
   'client',
   'ha',

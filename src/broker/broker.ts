@@ -27,10 +27,10 @@ import {
   withFindings,
   withWallTime,
 } from '../common/index.ts';
+import type { LookupNetwork, NameServerList, NameServerSource } from '../discovery/index.ts';
 import { type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { hostField } from '../message/index.ts';
 import {
-  addressText,
   clientOptionsOf,
   type LoopbackChannel,
   type LoopbackPeer,
@@ -58,7 +58,9 @@ import { PullRequestHold } from './longpolling/pull-request-hold.ts';
 import type { NameServers } from './name-servers.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
 import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
-import { NameServerRegistration } from './register/name-server-registration.ts';
+import { createRegistration } from './register/create-registration.ts';
+import { findNameServers } from './register/find-name-servers.ts';
+import type { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
 import { registerRequestProcessors } from './request-processors.ts';
 import type { Replication } from './role/replication.ts';
@@ -78,8 +80,15 @@ export interface BrokerOptions {
   settings?: Settings;
   /** RocketMQ's defaults fill in what is missing. */
   storeConfig: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>;
-  /** The addresses of the name servers are written as in `a:1;b:2`. Without any, the broker registers nowhere. */
+  /**
+   * The name servers are written as in `a:1;b:2`, or in another form of namesrvAddr. They count until a request changes
+   * that setting. Without any, the broker registers nowhere, unless fetchNamesrvAddrByAddressServer is on.
+   */
   namesrvAddrs?: string;
+  /** The broker registers with this name server of its own process too, whatever the others are. */
+  ownNamesrvAddr?: string | undefined;
+  /** The name servers are told that the broker is in this zone. The command line takes it from ROCKETMQ_ZONE. */
+  zone?: string | undefined;
   /** The broker listens on this address. The default is 0.0.0.0. */
   host?: string;
   /** Clients are told this port, if it differs from the one that the broker listens on, as with port mapping. */
@@ -104,6 +113,8 @@ export interface BrokerDependencies {
   peerClock?: Clock;
   random?: Random;
   logger?: Logger;
+  /** Finds name servers by DNS and by address server. */
+  lookupNetwork?: LookupNetwork;
   memoryBytes?: number;
   processId?: number;
 }
@@ -131,6 +142,8 @@ interface RunningParts {
   readonly tables: OpenTables;
   readonly server: RemotingServer;
   readonly client: RemotingClient;
+  readonly nameServerList: NameServerList;
+  readonly ownNamesrvAddr: string | undefined;
   readonly registration: NameServerRegistration;
   readonly replication: Replication | undefined;
   readonly ledger: LedgerRole | undefined;
@@ -283,7 +296,15 @@ export class Broker {
       if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
 
       undo.push(async () => (replication ?? ledger)?.close());
-      registration = createRegistration(context, client, options.namesrvAddrs ?? '', () => replication?.haAddress);
+      const { namesrvAddrs: given = '', ownNamesrvAddr } = options;
+      const nameServerList = findNameServers(context, {
+        given,
+        hasOwn: ownNamesrvAddr !== undefined,
+        network: deps.lookupNetwork,
+      });
+      undo.push(async () => nameServerList.stop());
+      await nameServerList.refresh();
+      registration = createRegistration(context, client, nameServerList, options, () => replication?.haAddress);
       if (store.ledger !== undefined) {
         const { LedgerRole } = await import('./ledger-role.ts');
         ledger = new LedgerRole(context, registration, { tls, access: replicaAccess });
@@ -303,6 +324,8 @@ export class Broker {
         tables,
         server,
         client,
+        nameServerList,
+        ownNamesrvAddr,
         registration,
         replication,
         ledger,
@@ -347,6 +370,32 @@ export class Broker {
     return this.#running.access;
   }
 
+  /**
+   * The name servers at which the other brokers are found. The one in this process counts only if no other is known,
+   * because the other brokers may not register there.
+   */
+  get nameServers(): NameServerSource {
+    const { nameServerList: list, ownNamesrvAddr: own } = this.#running;
+    if (own === undefined) return list;
+    const addresses = (): readonly string[] => (list.addresses.length > 0 ? list.addresses : [own]);
+    return {
+      get addresses() {
+        return addresses();
+      },
+      known: async () => addresses(),
+      doubt: () => list.doubt(),
+    };
+  }
+
+  /** Says why no name server knows this broker at present. It is undefined if one does. */
+  get whyUnregistered(): string | undefined {
+    const states = this.registration.states();
+    if (states.some(({ registered }) => registered)) return undefined;
+    if (states.length === 0) return this.#running.nameServerList.error ?? 'none is configured';
+    const errors = states.flatMap(({ error }) => error ?? []);
+    return errors.length > 0 ? errors.join('; ') : 'it registers once it has its role in its group';
+  }
+
   /** Slaves connect to this `ip:port`, if that port is open. */
   get haAddress(): string | undefined {
     return this.#running.replication?.haAddress;
@@ -387,6 +436,7 @@ export class Broker {
     }
     this.#running.replication?.stop();
     this.#running.ledger?.stop();
+    this.#running.nameServerList.stop();
     await this.registration.stop();
     this.#stopSteps++;
     hold.stop();
@@ -534,42 +584,6 @@ function loadTables(context: BrokerContext): void {
   if (missing.includes(topics) && store.watermarks.wrote > 0) logger.warn(missingText(missing));
   for (const table of [mappings, filters, requestModes, orders]) table.load();
   transactions.metrics.load();
-}
-
-function createRegistration(
-  context: BrokerContext,
-  client: RemotingClient,
-  nameServers: string,
-  haAddress: () => string | undefined,
-): NameServerRegistration {
-  const { config, logger, mappings, peerClock, topics } = context;
-  return new NameServerRegistration(
-    {
-      identity: {
-        clusterName: config.brokerClusterName,
-        brokerName: config.brokerName,
-        brokerAddr: context.brokerAddress,
-        get brokerId() {
-          return config.brokerId;
-        },
-        get haServerAddr() {
-          return haAddress() ?? addressText(config.brokerIP1, config.listenPort + 1);
-        },
-        heartbeatTimeoutMillis: config.enableSlaveActingMaster ? config.brokerNotActiveTimeoutMillis : undefined,
-      },
-      topics,
-      mappings,
-      nameServers,
-      permission: () => config.brokerPermission,
-      periodMs: config.registerNameServerPeriod,
-      quietMs: config.disappearTimeAfterStart,
-      requestTimeoutMs: config.registerBrokerTimeoutMills,
-      forceRegister: config.forceRegister,
-      singleTopicRegister: config.enableSingleTopicRegister,
-      onOrderTopics: (orderTopics) => topics.updateOrderTopics(orderTopics),
-    },
-    { clock: peerClock, logger, connect: (address) => client.connect(address) },
-  );
 }
 
 function createTopicSpread({ clock, config, logger, topics }: BrokerContext, peers: NameServers): TopicSpread {

@@ -8,6 +8,7 @@
 // field. It answers some of them with success, although nothing was done.
 
 import { type Clock, crc32, type Logger } from '../common/index.ts';
+import { ZONE_MODE, ZONE_NAME } from '../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -30,8 +31,6 @@ const FAQ_HINT = '\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for 
 /** These limit the bodies of most requests, and of those with a broker's whole table (20,000 topics are 3 MiB). */
 const BODY_LIMIT = 1024 * 1024;
 const REGISTER_BODY_LIMIT = 8 * BODY_LIMIT;
-const ZONE_NAME = '__ZONE_NAME';
-const ZONE_MODE = '__ZONE_MODE';
 
 /** Maps codes to names, for the requests of RocketMQ's controller, which may run inside its name server. */
 const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(

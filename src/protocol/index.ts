@@ -3,3 +3,4 @@ export * as topicNames from './names.ts';
 export * from './permissions.ts';
 export * from './queue-sharing.ts';
 export * from './tag-expression.ts';
+export { ZONE_MODE, ZONE_NAME, type Zone, zoneIn } from './zone.ts';

@@ -26,9 +26,13 @@ export async function localBrokers(
     import('./brokers/own-broker.ts'),
   ]);
   const { config, logger, peerClock, random } = broker.context;
-  const nameServers = broker.registration.states().map(({ address }) => address);
+  const hasNameServers =
+    broker.nameServers.addresses.length > 0 ||
+    config.fetchNamesrvAddrByAddressServer ||
+    config.fetchNameSrvAddrByDnsLookup;
   const options = {
-    namesrvAddr: nameServers.join(';'),
+    namesrvAddr: '',
+    nameServers: others.namesrvAddr === undefined && hasNameServers ? broker.nameServers : undefined,
     clusterName: config.brokerClusterName,
     tls: broker.server.tls,
     refreshMs: REFRESH_MS,

@@ -16,6 +16,9 @@ export interface BrokerFacts {
   readonly role?: string | undefined;
   /** The name servers that the broker registers with, except the one in this process. */
   readonly namesrvAddrs: readonly string[];
+  /** Says why no name server knows the broker. It is undefined if one does. */
+  readonly whyUnregistered?: string | undefined;
+  readonly zone?: string | undefined;
 }
 
 export interface ServerFacts {
@@ -33,16 +36,19 @@ export interface ServerFacts {
 /** Returns the banner's text. `gantry` is the command that runs this program. */
 export function banner(facts: ServerFacts, gantry: string): string {
   const { namesrv, broker, grpc } = facts;
-  const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s`];
+  const but = broker?.whyUnregistered === undefined ? '' : ', but no name server knows this broker';
+  const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s${but}`];
   const add = (label: string, text: string): void => void lines.push(`  ${label.padEnd(14)}${text}`);
   if (namesrv !== undefined) add('name server', namesrv);
   if (facts.controller !== undefined) add('controller', facts.controller);
   if (broker !== undefined) {
     add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);
     if (broker.role !== undefined) add('role', broker.role);
+    if (broker.zone !== undefined) add('zone', broker.zone);
     add('clients', `connect to ${broker.advertised}, ${broker.address.why}`);
     add('store', `${broker.store} (${broker.flush})`);
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
+    if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
   if (grpc !== undefined) add('gRPC', `RocketMQ 5 clients connect to ${grpc}`);
   if (facts.dashboard !== undefined) {
@@ -55,7 +61,7 @@ export function banner(facts: ServerFacts, gantry: string): string {
 
 /** Returns the banner's facts as one line of JSON, for a program that has started the server. */
 export function readyLine({ version, controller, dashboard, namesrv, broker, grpc }: ServerFacts): string {
-  const { advertised, store } = broker ?? {};
+  const { advertised, store, whyUnregistered } = broker ?? {};
   const facts = {
     version,
     pid: process.pid,
@@ -66,6 +72,7 @@ export function readyLine({ version, controller, dashboard, namesrv, broker, grp
     dashboardUrl: dashboard?.url,
     dashboardPassword: dashboard?.password,
     store,
+    whyUnregistered,
   };
   return `${JSON.stringify(facts)}\n`;
 }

@@ -1,6 +1,6 @@
 // These helpers serve the commands that act as clients of a broker.
 
-import { GantryError, type Logger } from '../common/index.ts';
+import { GantryError, type Logger, lookupOf, splitEntries } from '../common/index.ts';
 import { CommandFailure } from './exit.ts';
 
 /** Returns the name servers from the option or the environment. The default is the one that `gantry start` runs. */
@@ -31,13 +31,18 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
   const { code, message } = error;
   if (isRefusal(message)) return refusalWithHint(message);
   if (code !== 'REMOTING_CONNECT' && code !== 'REMOTING_CLOSED') return error;
+  if (message.includes(' gives no name servers: ')) return new CommandFailure(`${message}; -n names another one`);
   if (/certificate|TLS|SSL/.test(message)) {
     return new CommandFailure(`${message}; docs/security.md explains GANTRY_TLS and the variables for certificates`);
   }
   if (code === 'REMOTING_CLOSED') {
     return new CommandFailure(`${message}; if the server requires TLS, see GANTRY_TLS in docs/security.md`);
   }
-  const isNameServer = namesrvAddr.split(';').some((address) => message.includes(address.trim()));
+  const entries = splitEntries(namesrvAddr);
+  const isNameServer = entries.some((address) => message.includes(address));
+  // The address in the message may be one that was looked up, so it is unknown which kind of server has failed.
+  if (!isNameServer && entries.some(lookupOf))
+    return new CommandFailure(`${message}; the name servers come from ${namesrvAddr}`);
   const hint = isNameServer
     ? 'is a name server running there, as by "gantry start"? -n names another one'
     : 'the broker tells clients to connect there: is it running, and can it be reached from here (brokerIP1, --advertise)?';

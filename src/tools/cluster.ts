@@ -64,7 +64,13 @@ export class Cluster extends AdminRequests {
 
   private constructor(options: ClusterOptions) {
     const namesrvAddr = clientAddress(options.namesrvAddr);
-    const client = new ClientInstance({ namesrvAddr, logger: silentLogger, requestTimeoutMs: TIMEOUT_MS });
+    // An operator's command must see the brokers of all zones.
+    const client = new ClientInstance({
+      namesrvAddr,
+      zoneMode: false,
+      logger: silentLogger,
+      requestTimeoutMs: TIMEOUT_MS,
+    });
     super((...request) => client.invokeBroker(...request));
     this.options = options;
     this.#client = client;
@@ -82,7 +88,7 @@ export class Cluster extends AdminRequests {
 
   /** Returns the chosen brokers, as the first name server that answers knows them. */
   async routes(): Promise<Routes> {
-    const { addresses } = this.#client.nameServers;
+    const addresses = await this.#client.nameServers.known();
     const { brokers, lost, stopped } = await Promise.any(addresses.map((address) => routesAt(this, address))).catch(
       (failure: AggregateError) => Promise.reject(failure.errors[0]),
     );
@@ -104,7 +110,7 @@ export class Cluster extends AdminRequests {
    */
   async survey(): Promise<Survey> {
     const broker = this.onlyAddress;
-    const start = broker === undefined ? { nameServers: this.#client.nameServers.addresses } : { broker };
+    const start = broker === undefined ? { nameServers: await this.#client.nameServers.known() } : { broker };
     const covers = (place: BrokerPlace): boolean => this.#covers(place);
     const survey = await surveyCluster({ requests: this, clock: systemClock, start, covers });
     if (survey.members.length === 0) throw this.noneKnown('broker');

@@ -6,7 +6,6 @@ import { resolve } from 'node:path';
 import {
   decodeProperties,
   type Override,
-  parseAddressList,
   readBrokerSettings,
   readNamesrvSettings,
   readProxySettings,
@@ -137,11 +136,6 @@ function splitAdvertised(text: string, from: string): Override[] {
 export function storeDirectory(settings: Settings): string {
   const named = settings.text('storePathRootDir');
   return resolve(named ?? (settings.file === undefined ? './gantry-data' : `${homedir()}/store`));
-}
-
-/** Returns the name servers to register with. The list may be empty. */
-export function namesrvAddresses(settings: Settings): string[] {
-  return parseAddressList(settings.text('namesrvAddr') ?? '', 'namesrvAddr');
 }
 
 /** As in RocketMQ, a broker without a name takes the host's name, or else DEFAULT_BROKER. */

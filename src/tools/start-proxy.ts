@@ -3,7 +3,17 @@
 import { authConfigOf, exposureWarning, hasTlsSettings, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { errorText, GantryError, type Logger, systemClock, systemRandom } from '../common/index.ts';
+import {
+  addressServerUrl,
+  errorText,
+  GantryError,
+  type Logger,
+  splitEntries,
+  systemClock,
+  systemRandom,
+  withFindings,
+} from '../common/index.ts';
+import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { GrpcProxy } from '../proxy/index.ts';
 import { formatAddress } from './advertised-address.ts';
@@ -30,10 +40,7 @@ export async function openLocalProxy(
   const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : broker.server.tls;
   const withoutFiles = settings.file === undefined && brokerSettings.file === undefined;
   const creates = settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : withoutFiles;
-  // `gantry start` also registers with its own name server, but the other brokers may know only those of the settings.
-  const namesrvAddr = brokerSettings.text('namesrvAddr');
   const others = {
-    ...(namesrvAddr ? { namesrvAddr } : {}),
     credentials: innerCredentials(settings) ?? innerCredentials(brokerSettings),
     refreshMs: settings.number('topicRouteServiceCacheRefreshSeconds') * 1000,
   };
@@ -82,12 +89,21 @@ export async function openClusterProxy(
       `${place} needs a broker in the same process: use gantry start --proxy-config`,
     );
   }
-  const namesrvAddr = settings.text('namesrvAddr');
+  const domain = settings.text('namesrvDomain');
+  const subGroup = settings.text('namesrvDomainSubgroup') ?? '';
+  // As in RocketMQ, a proxy prefers the address server. A broker prefers namesrvAddr.
+  const namesrvAddr = domain === undefined ? settings.text('namesrvAddr') : addressServerUrl(domain, subGroup);
   if (namesrvAddr === undefined) {
-    throw new GantryError('CONFIG_VALUE', 'no name server is named: use -n, namesrvAddr or NAMESRV_ADDR');
+    throw new GantryError(
+      'CONFIG_VALUE',
+      'no name server is named: use -n, namesrvAddr, NAMESRV_ADDR or namesrvDomain',
+    );
   }
   const { clusterBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
-  const deps = { clock: systemClock, random: systemRandom, logger };
+  const deps = { clock: systemClock, random: systemRandom, logger: withFindings(logger, systemClock) };
+  const nameServers = new NameServerList(splitEntries(namesrvAddr), deps);
+  running.push(async () => nameServers.stop());
+  await nameServers.refresh();
   const auth = authConfigOf(settings);
   const credentials = innerCredentials(settings);
   const tls = tlsOf(settings, { ...deps, fs: nodeFileSystem });
@@ -96,6 +112,7 @@ export async function openClusterProxy(
   const brokers = (): ReturnType<typeof clusterBrokers> =>
     clusterBrokers({
       namesrvAddr,
+      nameServers,
       auth,
       credentials,
       tls,

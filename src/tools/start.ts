@@ -8,9 +8,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { reportBroken, systemClock, systemRandom, withFailStop } from '../common/index.ts';
+import { reportBroken, splitEntries, systemClock, systemRandom, withFailStop } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
+import { zoneIn } from '../protocol/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
 import {
   type AdvertisedAddress,
@@ -33,7 +34,6 @@ import {
   configuredAddress,
   type EnvironmentVariables,
   hostBrokerName,
-  namesrvAddresses,
   namesrvSettings,
   printSettings,
   proxySettings,
@@ -106,12 +106,11 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
     const controller = await openEmbeddedController(namesrv, running, logger);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const own = nameServer.address;
-    const others = namesrvAddresses(settings).filter((address) => address !== own);
-    const { broker, facts } = await openBroker(plan, [own, ...others], running, logger);
+    const { broker, facts } = await openBroker(plan, own, environment, running, logger);
     undoStore.keep();
     const grpc = await openLocalProxy(proxy, host, broker, settings, running, logger);
     const dashboard = await openDashboard({ settings, options, environment }, broker, running, logger);
-    return { namesrv: own, controller, broker: { ...facts, namesrvAddrs: others }, grpc, dashboard };
+    return { namesrv: own, controller, broker: facts, grpc, dashboard };
   });
 }
 
@@ -120,15 +119,17 @@ export async function startBroker(options: BrokerOptions, environment: Environme
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
   const plan = await planBroker(settings, listenHost(settings), options, hostBrokerName());
-  const namesrvAddrs = namesrvAddresses(settings);
-  if (namesrvAddrs.length === 0) {
+  if (
+    splitEntries(settings.text('namesrvAddr') ?? '').length === 0 &&
+    settings.value('fetchNamesrvAddrByAddressServer') !== true
+  ) {
     settings.warnings.push(
       'no name server is configured, so clients cannot find this broker: set namesrvAddr or use -n',
     );
   }
   return run(options, [settings], async (running, logger) => {
     const undoStore = takeStore(plan.store, running);
-    const { broker, facts } = await openBroker(plan, namesrvAddrs, running, logger);
+    const { broker, facts } = await openBroker(plan, undefined, environment, running, logger);
     undoStore.keep();
     const dashboard = settings.isGiven('gantryDashboardPort')
       ? await openDashboard({ settings, options, environment }, broker, running, logger)
@@ -288,7 +289,8 @@ function removeIfEmpty(folder: string): void {
 
 async function openBroker(
   plan: BrokerPlan,
-  namesrvAddrs: readonly string[],
+  ownNamesrvAddr: string | undefined,
+  environment: EnvironmentVariables,
   running: Running,
   logger: ProcessLogger,
 ): Promise<{ broker: Broker; facts: BrokerFacts }> {
@@ -307,7 +309,9 @@ async function openBroker(
       ...resolvedFolderSettings((key) => settings.text(key)),
     },
     settings,
-    namesrvAddrs: namesrvAddrs.join(';'),
+    namesrvAddrs: settings.text('namesrvAddr') ?? '',
+    ownNamesrvAddr,
+    zone: zoneIn(environment).zone,
     host,
     ...advertisedPortOption(settings),
     ...haPortOption(settings),
@@ -330,7 +334,9 @@ async function openBroker(
     store,
     role: roleText(broker),
     flush: String(settings.value('flushDiskType')),
-    namesrvAddrs,
+    namesrvAddrs: broker.nameServers.addresses.filter((other) => other !== ownNamesrvAddr),
+    whyUnregistered: broker.whyUnregistered,
+    zone: options.zone,
   };
   return { broker, facts };
 }

@@ -5,6 +5,7 @@
 // connection ends or after its own restart.
 
 import { type Clock, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
+import { ZONE_NAME } from '../../protocol/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -14,7 +15,7 @@ import {
   ResponseCode,
 } from '../../remoting/index.ts';
 import { refused } from '../name-servers.ts';
-import type { RegistrationBodies, RegistrationBody } from './registration-body.ts';
+import type { RegistrationBodies, RegistrationBody, WholeFormat } from './registration-body.ts';
 
 /** How the broker identifies itself. */
 export interface BrokerIdentity {
@@ -27,6 +28,7 @@ export interface BrokerIdentity {
   readonly haServerAddr: string;
   /** With enableSlaveActingMaster, name servers drop the broker after this many ms without a heartbeat. */
   readonly heartbeatTimeoutMillis?: number | undefined;
+  readonly zone?: string | undefined;
 }
 
 export interface PeerOptions {
@@ -40,6 +42,9 @@ export interface PeerOptions {
   readonly requestTimeoutMs: number;
   /** Whether changed topics are sent one by one, with REGISTER_TOPIC_IN_NAMESRV. */
   readonly singleTopics: boolean;
+  /** Says how all topics are sent. */
+  readonly format: () => WholeFormat;
+  readonly failed: () => void;
   /** This is called with the response to each successful registration. */
   readonly registered: (peer: NameServerPeer, response: RemotingResponse) => void;
 }
@@ -55,6 +60,7 @@ const UNREGISTER_TIMEOUT_MS = 2_000;
 
 /** With more changed topics than this, all topics are sent. */
 const MAX_NAMES = 500;
+const DELETES_TOPICS = /^deleteTopicWithBrokerRegistration=true\s*$/m;
 
 export class NameServerPeer {
   readonly address: string;
@@ -64,6 +70,9 @@ export class NameServerPeer {
   #whole: Whole = 'yes';
   /** The changed topics that are not confirmed yet. */
   readonly #owed = new Set<string>();
+  /** The version of the topics that the name server has last confirmed on this connection. */
+  #version: string | undefined;
+  #hasRefusedParts = false;
   #running: Promise<void> | undefined;
   #waiting: Array<() => void> = [];
   #failures = 0;
@@ -191,6 +200,7 @@ export class NameServerPeer {
       throw new GantryError('CLIENT_STATE', 'the broker stops');
     }
     this.#channel = channel;
+    this.#version = undefined;
     this.#connectedAt = this.#options.clock.monotonic();
     channel.onClose(() => this.#connectionEnded(channel));
     return channel;
@@ -217,9 +227,7 @@ export class NameServerPeer {
     try {
       // A request with all topics is built between other work. A list of changed topics is not, so it must be short.
       if (whole === 'yes' || names.length > MAX_NAMES || (whole === 'if changed' && (await this.#isChanged(channel)))) {
-        const response = await this.#register(channel, await this.#options.bodies.whole());
-        if (response.code !== ResponseCode.SUCCESS) throw refused(response);
-        return this.#options.registered(this, response);
+        return await this.#registerAll(channel);
       }
       if (names.length === 0) return;
       if (this.#options.singleTopics) return await this.#registerOneByOne(channel, names);
@@ -235,8 +243,41 @@ export class NameServerPeer {
     }
   }
 
-  #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {
-    const { clusterName, brokerName, brokerAddr, brokerId, haServerAddr, heartbeatTimeoutMillis } =
+  async #registerAll(channel: Channel): Promise<void> {
+    const { bodies } = this.#options;
+    let format = this.#options.format();
+    if (format.partTopics !== undefined && !(await this.#takesParts(channel)))
+      format = { ...format, partTopics: undefined };
+    let response: RemotingResponse | undefined;
+    for (const part of await bodies.whole(format, this.#version)) {
+      // A part that arrived after the unregistration would bring the broker back.
+      if (this.#closed && response !== undefined) return;
+      response = await this.#register(channel, part);
+      if (response.code !== ResponseCode.SUCCESS) throw refused(response);
+    }
+    this.#options.registered(this, response!);
+  }
+
+  /**
+   * A name server with deleteTopicWithBrokerRegistration takes each part for the complete list, and deletes all other
+   * topics. Unlike RocketMQ, we ask for that setting first. If it is not told, enableSingleTopicRegister is the hint,
+   * since such a name server needs it.
+   */
+  async #takesParts(channel: Channel): Promise<boolean> {
+    const { logger, requestTimeoutMs, singleTopics } = this.#options;
+    const { body, code } = await channel.invoke(RequestCode.GET_NAMESRV_CONFIG, null, null, requestTimeoutMs);
+    const deletes = code === ResponseCode.SUCCESS ? DELETES_TOPICS.test(Buffer.from(body).toString()) : singleTopics;
+    if (deletes && !this.#hasRefusedParts) {
+      logger.warn(
+        `the name server ${this.address} gets all topics at once despite enableSplitRegistration: with deleteTopicWithBrokerRegistration it would keep only the last part`,
+      );
+    }
+    this.#hasRefusedParts = deletes;
+    return !deletes;
+  }
+
+  async #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {
+    const { clusterName, brokerName, brokerAddr, brokerId, haServerAddr, heartbeatTimeoutMillis, zone } =
       this.#options.identity;
     const gantryTerm = this.#options.term();
     const ext: ExtFields = {
@@ -245,13 +286,16 @@ export class NameServerPeer {
       brokerId,
       brokerName,
       clusterName,
-      compressed: false,
+      compressed: body.compressed,
       enableActingMaster: heartbeatTimeoutMillis !== undefined,
       haServerAddr,
       ...(gantryTerm === undefined ? {} : { gantryTerm }),
       ...(heartbeatTimeoutMillis === undefined ? {} : { heartbeatTimeoutMillis }),
+      ...(zone === undefined ? {} : { [ZONE_NAME]: zone }),
     };
-    return channel.invoke(RequestCode.REGISTER_BROKER, ext, body.bytes, this.#options.requestTimeoutMs);
+    const response = await channel.invoke(RequestCode.REGISTER_BROKER, ext, body.bytes, this.#options.requestTimeoutMs);
+    this.#version = response.code === ResponseCode.SUCCESS ? body.dataVersion : undefined;
+    return response;
   }
 
   async #registerOneByOne(channel: Channel, names: readonly string[]): Promise<void> {
@@ -294,6 +338,7 @@ export class NameServerPeer {
     this.#error = text;
     const pause = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(this.#failures, 10));
     this.#failures++;
+    this.#options.failed();
     // A try to connect costs little, and a name server that is back knows no route until it succeeds.
     this.#retryAfter(this.#channel === undefined ? FIRST_RETRY_MS : pause);
   }

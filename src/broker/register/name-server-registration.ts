@@ -6,7 +6,7 @@
 // clients find no route. Gantry does so at once when a connection ends, every second while the name server is down, and
 // after 1, 2, 4 and then every 5 s while it refuses.
 
-import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, splitEntries, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';
 import { type BrokerIdentity, NameServerPeer, type PeerOptions, within } from './name-server-peer.ts';
 import { type MappingTable, RegistrationBodies, type TopicTable } from './registration-body.ts';
@@ -54,6 +54,12 @@ export interface RegistrationOptions {
    * deleteTopicWithBrokerRegistration need this, since they take any list of topics as the complete one. Default false.
    */
   readonly singleTopicRegister?: boolean;
+  /** If true, a registration with all topics is compressed (compressedRegister). The default is false. */
+  readonly compressed?: boolean;
+  /** All topics are sent in parts of this many (splitRegistrationSize). By default they are sent in one. */
+  readonly partTopics?: number | undefined;
+  /** This is called after each failure of a name server. */
+  readonly onFailure?: () => void;
   /**
    * This is called with the names of ordered topics, if a registration's response contains them. Only one name server
    * is used for this.
@@ -71,7 +77,7 @@ export interface NameServerState {
 const SECOND_REGISTRATION_MS = 10_000;
 const MIN_PERIOD_MS = 10_000;
 const MAX_PERIOD_MS = 60_000;
-/** `registerTopics` waits at most this long for a name server that has answered so far. */
+/** `registerTopics` waits at most this long for a name server, and so does the removal of a replaced one. */
 const TOPIC_WAIT_MS = 3_000;
 const READ_WRITE = 6;
 
@@ -104,8 +110,14 @@ export class NameServerRegistration {
       connect: deps.connect,
       clock: deps.clock,
       logger: deps.logger,
-      requestTimeoutMs: options.requestTimeoutMs ?? 24_000,
-      singleTopics: options.singleTopicRegister ?? false,
+      get requestTimeoutMs() {
+        return options.requestTimeoutMs ?? 24_000;
+      },
+      get singleTopics() {
+        return options.singleTopicRegister ?? false;
+      },
+      format: () => ({ compressed: options.compressed ?? false, partTopics: options.partTopics }),
+      failed: () => options.onFailure?.(),
       registered: (peer, response) => this.#registered(peer, response),
     };
     this.setNameServers(options.nameServers);
@@ -157,17 +169,22 @@ export class NameServerRegistration {
 
   /**
    * Replaces the list of name servers, as in `a:1;b:2`. Resolves when the registration with new ones has succeeded or
-   * failed. The broker doesn't unregister from removed ones, since their clients may still need the routes for a while.
+   * failed. The connections to removed ones are closed, so these forget the broker.
    */
   async setNameServers(list: string): Promise<void> {
-    const addresses = [...new Set(splitAddresses(list))];
+    const addresses = [...new Set(splitEntries(list))];
     const known = new Map(this.#peers.map((peer) => [peer.address, peer]));
     this.#peers = addresses.map((address) => known.get(address) ?? new NameServerPeer(address, this.#peerOptions));
     const fresh = this.#peers.filter((peer) => !known.has(peer.address));
-    for (const [address, peer] of known) {
-      if (!addresses.includes(address)) peer.drop();
-    }
-    if (this.#started && !this.#stopped) await Promise.all(fresh.map((peer) => peer.registerWhole(false)));
+    const removed = [...known.values()].filter((peer) => !addresses.includes(peer.address));
+    // The new ones come first, so that clients always find the broker somewhere. Also, a new address may lead to the
+    // same server as an old one, and that server forgets a broker when the connection of its last registration ends.
+    const registered = Promise.all(
+      fresh.map((peer) => (this.#started && !this.#stopped ? peer.registerWhole(false) : undefined)),
+    );
+    if (fresh.length > 0 && removed.length > 0) await within(this.#deps.clock, TOPIC_WAIT_MS, registered);
+    for (const peer of removed) peer.drop();
+    await registered;
   }
 
   heartbeat(isOld: boolean): void {
@@ -216,13 +233,6 @@ export class NameServerRegistration {
       this.#deps.logger.warn(`the ordered topics of the name server ${peer.address} are ignored: ${errorText(error)}`);
     }
   }
-}
-
-function splitAddresses(list: string): string[] {
-  return list
-    .split(';')
-    .map((address) => address.trim())
-    .filter((address) => address !== '');
 }
 
 /** Returns the keys of a KVTable: `{"table":{topic:"broker-a:4;broker-b:4"}}`. */

@@ -1,6 +1,8 @@
-// Builds the body of a registration: RegisterBrokerBody in JSON, with the topics as RocketMQ writes them. With many
-// topics, it is built in slices between other work. All name servers share the result until the topics change.
+// Builds the body of a registration: RegisterBrokerBody in JSON or compressed, with the topics as RocketMQ writes
+// them. With many topics, it is built in slices between other work. All name servers share the result until the topics
+// change.
 
+import { deflateSync } from 'node:zlib';
 import { type Clock, crc32, crc32On } from '../../common/index.ts';
 import { toJson, toJsonBytes } from '../../remoting/index.ts';
 import { infoFields, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
@@ -25,8 +27,19 @@ export interface MappingTable {
 export interface RegistrationBody {
   readonly bytes: Uint8Array;
   readonly crc: number;
+  readonly compressed: boolean;
+  /** The version that the body holds, as JSON. */
+  readonly dataVersion: string;
 }
 
+export interface WholeFormat {
+  readonly compressed: boolean;
+  /** The number of topics in one body. If it is undefined, one body holds all. */
+  readonly partTopics: number | undefined;
+}
+
+/** A name server refuses a first registration that has only one topic. */
+const MIN_PART_TOPICS = 2;
 /** Topics per slice, which takes about 0.5 ms. */
 const SLICE_TOPICS = 500;
 const FILTER_SERVERS = '{"filterServerList":[],"topicConfigSerializeWrapper":{"dataVersion":';
@@ -42,7 +55,8 @@ export class RegistrationBodies {
   readonly #clock: Clock;
   readonly #mappings: MappingTable | undefined;
   #wholeKey = '';
-  #whole: Promise<RegistrationBody> | undefined;
+  /** Holds the bodies for `#wholeKey` in each form that a name server has needed. */
+  readonly #wholes = new Map<string, Promise<RegistrationBody[]>>();
 
   /** @param permission the broker's own permission bits (brokerPermission), which limit those of every topic */
   constructor(topics: TopicTable, permission: () => number, clock: Clock, mappings?: MappingTable) {
@@ -56,14 +70,23 @@ export class RegistrationBodies {
     return toJson(this.#topics.dataVersion.fields());
   }
 
-  /** Returns the body with all topics at the time of the call. */
-  whole(): Promise<RegistrationBody> {
-    const key = `${this.dataVersion()}/${this.#permission()}/${this.#mappings?.dataVersion.counter}`;
-    if (this.#whole === undefined || key !== this.#wholeKey) {
-      this.#wholeKey = key;
-      this.#whole = this.#build(this.dataVersion(), [...this.#topics.all()], [...(this.#mappings?.all() ?? [])]);
-    }
-    return this.#whole;
+  /**
+   * Returns the bodies that together hold all topics at the time of the call. They must be sent in this order.
+   *
+   * A name server updates the topics that it knows only if a body has another version than the one before. So if it
+   * doesn't have the present version yet (`confirmed`), each part gets a version of its own, and the last part the true
+   * one. Otherwise all parts have the true version, so that a permission which an operator has wiped there stays wiped.
+   */
+  whole(format: WholeFormat, confirmed?: string): Promise<RegistrationBody[]> {
+    const version = this.dataVersion();
+    const key = `${version}/${this.#permission()}/${this.#mappings?.dataVersion.counter}`;
+    if (key !== this.#wholeKey) this.#wholes.clear();
+    this.#wholeKey = key;
+    const isNews = format.partTopics !== undefined && confirmed !== version;
+    const variant = `${format.compressed}/${format.partTopics}/${isNews}`;
+    const whole = this.#wholes.get(variant) ?? this.#buildParts(format, isNews);
+    this.#wholes.set(variant, whole);
+    return whole;
   }
 
   /** Returns the body with some topics, under the version of the table. Topics that no longer exist are left out. */
@@ -90,6 +113,45 @@ export class RegistrationBodies {
     return toJsonBytes({ queueDatas: [{ brokerName, perm, readQueueNums, topicSysFlag, writeQueueNums }] });
   }
 
+  async #buildParts({ compressed, partTopics }: WholeFormat, isNews: boolean): Promise<RegistrationBody[]> {
+    const fields = this.#topics.dataVersion.fields();
+    const all = [...this.#topics.all()];
+    const allMappings = [...(this.#mappings?.all() ?? [])];
+    const size = Math.max(MIN_PART_TOPICS, partTopics ?? all.length);
+    const count = Math.max(1, Math.ceil(all.length / size));
+    const parts: RegistrationBody[] = [];
+    for (let i = 0; i < count; i++) {
+      const version = toJson(isNews ? { ...fields, timestamp: fields.timestamp + count - 1 - i } : fields);
+      const topics = all.slice(i * size, (i + 1) * size);
+      // The mappings come first, so that no client sees a static topic as a plain one.
+      const mappings = i === 0 ? allMappings : [];
+      // The compressed form has no place for topicSysFlag.
+      const compresses = compressed && topics.every(({ topicSysFlag }) => topicSysFlag === 0);
+      parts.push(
+        await (compresses ? this.#buildCompressed(version, topics, mappings) : this.#build(version, topics, mappings)),
+      );
+    }
+    return parts;
+  }
+
+  /** namesrv/register-body.ts shows the layout. Attributes are left out, because no name server keeps them. */
+  async #buildCompressed(
+    dataVersion: string,
+    topics: readonly TopicConfig[],
+    mappings: readonly TopicQueueMappingDetail[],
+  ): Promise<RegistrationBody> {
+    const parts = [block(dataVersion), int32(topics.length)];
+    for (let i = 0; i < topics.length; i += SLICE_TOPICS) {
+      parts.push(
+        Buffer.concat(topics.slice(i, i + SLICE_TOPICS).map((topic) => block(shortText(this.#limited(topic))))),
+      );
+      await new Promise<void>((resolve) => this.#clock.soon(resolve));
+    }
+    const infos = mappings.map((detail) => block(toJson(infoFields(detail))));
+    const bytes = deflateSync(Buffer.concat([...parts, block('[]'), int32(infos.length), ...infos]), { level: 1 });
+    return { bytes, crc: crc32(bytes), compressed: true, dataVersion };
+  }
+
   async #build(
     dataVersion: string,
     topics: readonly TopicConfig[],
@@ -108,7 +170,7 @@ export class RegistrationBodies {
       await new Promise<void>((resolve) => this.#clock.soon(resolve));
     }
     add(behind(mappings));
-    return { bytes: Buffer.concat(parts), crc: crc & 0x7fffffff };
+    return { bytes: Buffer.concat(parts), crc: crc & 0x7fffffff, compressed: false, dataVersion };
   }
 
   #entry(topic: TopicConfig): string {
@@ -129,7 +191,7 @@ function assemble(
   mappings: readonly TopicQueueMappingDetail[],
 ): RegistrationBody {
   const bytes = Buffer.from(before(dataVersion) + topics.join(',') + behind(mappings), 'utf8');
-  return { bytes, crc: crc32(bytes) };
+  return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
 }
 
 function before(dataVersion: string): string {
@@ -139,4 +201,18 @@ function before(dataVersion: string): string {
 function behind(mappings: readonly TopicQueueMappingDetail[]): string {
   const infos = mappings.map((detail) => `${JSON.stringify(detail.topic)}:${toJson(infoFields(detail))}`).join(',');
   return AFTER_TOPICS + infos + AFTER_MAPPINGS;
+}
+
+function shortText({ topicName, readQueueNums, writeQueueNums, perm, topicFilterType }: TopicConfig): string {
+  return `${topicName} ${readQueueNums} ${writeQueueNums} ${perm} ${topicFilterType} {}`;
+}
+
+function int32(value: number): Buffer {
+  const bytes = Buffer.allocUnsafe(4);
+  bytes.writeInt32BE(value);
+  return bytes;
+}
+
+function block(text: string): Buffer {
+  return Buffer.concat([int32(Buffer.byteLength(text)), Buffer.from(text)]);
 }

@@ -221,7 +221,7 @@ export class AdminClient extends Closable {
       await this.#broker(`deleting ${topic}`, address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic });
     }
     const header = { topic, clusterName: target.cluster };
-    for (const address of this.client.nameServers.addresses) {
+    for (const address of await this.client.nameServers.known()) {
       const response = await this.client.nameServers.invokeAt(
         address,
         RequestCode.DELETE_TOPIC_IN_NAMESRV,

@@ -14,6 +14,7 @@ import {
   type Timer,
   type Warn,
 } from '../../common/index.ts';
+import { NameServerList, type NameServerSource } from '../../discovery/index.ts';
 import { hostField, UniqueIds } from '../../message/index.ts';
 import {
   type Channel,
@@ -52,6 +53,8 @@ export interface Answered {
 export interface InstanceDefaults {
   /** This name is used if the options give none. The default is the process id and a random number. */
   instanceName?: string;
+  /** A server passes its own list of name servers, which then counts instead of `namesrvAddr`. @internal */
+  nameServers?: NameServerSource | undefined;
 }
 
 /**
@@ -79,6 +82,8 @@ export class ClientInstance {
   /** Holds a function for each producer group, which answers a broker that asks about a transaction. */
   readonly transactionChecks: Map<string, (request: TransactionCheckRequest) => void> = new Map();
   #connections: Connections | undefined;
+  readonly #givenList: NameServerSource | undefined;
+  #ownList: NameServerList | undefined;
   #nameServers: NameServers | undefined;
   #routes: RouteTable | undefined;
   #watch: MasterWatch | undefined;
@@ -97,7 +102,8 @@ export class ClientInstance {
 
   /** @throws GantryError CONFIG_VALUE */
   constructor(options: ClientOptions, defaults: InstanceDefaults = {}) {
-    const settings = clientSettings(options);
+    const settings = clientSettings(options, defaults.nameServers !== undefined);
+    this.#givenList = defaults.nameServers;
     this.settings = settings;
     this.clock = settings.clock;
     this.random = settings.random;
@@ -152,7 +158,7 @@ export class ClientInstance {
       connected: (address, channel) => this.#connected(address, channel),
       failed: (address) => this.#failed(address),
     });
-    this.#nameServers = new NameServers(settings.namesrvAddrs, this.#connections, {
+    this.#nameServers = new NameServers(this.#givenList ?? this.#openList(), this.#connections, {
       ...settings,
       timeoutMs: settings.requestTimeoutMs,
     });
@@ -183,6 +189,7 @@ export class ClientInstance {
     this.#rebalanceTimer = undefined;
     this.#watch?.stop();
     this.#watch = undefined;
+    this.#ownList?.stop();
     this.#pauses.wakeAll();
     const connections = this.#connections;
     this.#connections = undefined;
@@ -192,6 +199,13 @@ export class ClientInstance {
     this.#keepAlive = undefined;
     await connections?.close();
     keepAlive?.release();
+  }
+
+  #openList(): NameServerList {
+    const { clock, logger, namesrvAddrs } = this.settings;
+    this.#ownList = new NameServerList(namesrvAddrs, { clock, logger, isQuietWhileEmpty: true });
+    void this.#ownList.refresh();
+    return this.#ownList;
   }
 
   addProducer(group: string): void {

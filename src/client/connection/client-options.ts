@@ -9,24 +9,32 @@ import {
   guardedLogger,
   is,
   type Logger,
+  lookupOf,
   type Random,
   type Rule,
   type Rules,
+  splitEntries,
   systemClock,
   systemRandom,
   withFailStop,
 } from '../../common/index.ts';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import { type Zone, zoneIn } from '../../protocol/index.ts';
 import { stderrLogger } from '../stderr-logger.ts';
 import { type ClientSecurity, clientSecurity, SECURITY_RULES, type SecurityOptions } from './client-security.ts';
 
 /** These options say how a client reaches a cluster. */
 export interface ClientOptions extends SecurityOptions {
   /**
-   * The name servers, as `host:port;host:port`, with or without `http://`. The default is the environment variable
-   * NAMESRV_ADDR.
+   * The name servers, as `host:port;host:port`, with or without `http://`. `dns://name:port` stands for all IP
+   * addresses of a name, and a URL with a path for the answer of that address server. The default is the environment
+   * variable NAMESRV_ADDR.
    */
   namesrvAddr?: string;
+  /** The zone in which this client runs. The default is the environment variable ROCKETMQ_ZONE. */
+  zone?: string;
+  /** If true, the client uses only the brokers of its zone. The default is the environment variable ROCKETMQ_ZONE_MODE. */
+  zoneMode?: boolean;
   /**
    * The second part of the client id. It must differ between the clients of one machine. The default is the process id
    * and a random number. For broadcast consumers, which find their offsets by this name, it is `DEFAULT`.
@@ -75,6 +83,8 @@ const LOGGER = is.having('a logger', 'debug', 'info', 'warn', 'error');
 export const CLIENT_RULES: Rules<ClientOptions> = {
   ...SECURITY_RULES,
   namesrvAddr: { ...is.text, allowed: 'a string such as "host:port;host:port"' },
+  zone: is.text,
+  zoneMode: is.boolean,
   instanceName: { ...is.text, mend: (value) => (typeof value === 'number' ? String(value) : value) },
   clientIp: is.text,
   requestTimeoutMs: INTERVAL,
@@ -100,7 +110,8 @@ export function clientOptionsIn(options: ClientOptions): ClientOptions {
   return Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(CLIENT_RULES, name)));
 }
 
-export interface ClientSettings extends ClientSecurity {
+export interface ClientSettings extends ClientSecurity, Zone {
+  /** The entries of `namesrvAddr`. Some may still have to be looked up. */
   namesrvAddrs: string[];
   instanceName: string | undefined;
   clientIp: string;
@@ -121,16 +132,16 @@ export interface ClientSettings extends ClientSecurity {
  * @throws GantryError CONFIG_VALUE when there is none or one of them is not `host:port`.
  */
 export function parseNamesrvAddr(text: string | undefined): string[] {
-  const addresses = (text ?? '')
-    .split(';')
-    .map((part) => part.trim().replace(/^http:\/\//, ''))
-    .filter((part) => part !== '');
+  const addresses = splitEntries(text ?? '').map((entry) =>
+    lookupOf(entry) ? entry : entry.replace(/^http:\/\//, ''),
+  );
   if (addresses.length === 0) {
     throw new GantryError('CONFIG_VALUE', 'no name server: set namesrvAddr ("host:port;host:port") or NAMESRV_ADDR');
   }
   for (const address of addresses) {
+    if (lookupOf(address) !== undefined) continue;
     const port = Number(address.slice(address.lastIndexOf(':') + 1));
-    if (!address.includes(':') || !Number.isInteger(port) || port < 1 || port > 65_535) {
+    if (!address.includes(':') || address.includes('/') || !Number.isInteger(port) || port < 1 || port > 65_535) {
       throw new GantryError('CONFIG_VALUE', `the name server address "${address}" is not host:port`);
     }
   }
@@ -145,13 +156,19 @@ export function localAddress(): string {
   return '127.0.0.1';
 }
 
-/** Fills in the defaults. @throws GantryError CONFIG_VALUE */
-export function clientSettings(given: ClientOptions): ClientSettings {
+/**
+ * Fills in the defaults. If the client is given a list of name servers, `namesrvAddr` is not needed.
+ * @throws GantryError CONFIG_VALUE
+ */
+export function clientSettings(given: ClientOptions, hasList = false): ClientSettings {
   const warn = (text: string): void => loggerIn(given).warn(text);
   const options = checkFields(given, CLIENT_RULES, { what: 'the options of a ClientInstance', warn });
   const logger = withFailStop(guardedLogger(options.logger ?? stderrLogger));
+  const { zone, zoneMode } = zoneIn(process.env);
   return {
-    namesrvAddrs: parseNamesrvAddr(options.namesrvAddr ?? process.env['NAMESRV_ADDR']),
+    namesrvAddrs: hasList ? [] : parseNamesrvAddr(options.namesrvAddr ?? process.env['NAMESRV_ADDR']),
+    zone: options.zone ?? zone,
+    zoneMode: options.zoneMode ?? zoneMode,
     instanceName: options.instanceName,
     clientIp: options.clientIp ?? localAddress(),
     requestTimeoutMs: options.requestTimeoutMs ?? 3000,

@@ -1,54 +1,70 @@
 // Asks one name server until it fails, then the next one. All of them know the same.
 
 import { type Clock, errorText, GantryError, type Logger, type Random } from '../../common/index.ts';
+import type { NameServerSource } from '../../discovery/index.ts';
+import { ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
 import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, isNetworkError } from './client-errors.ts';
 import type { Connections } from './connections.ts';
 import { parseTopicRoute, type TopicRoute } from './route.ts';
 
+/** Stands in for the number of servers before the first look-up. Small numbers divide it, so clients spread evenly. */
+const UNKNOWN_COUNT = 840;
+
 export class NameServers {
-  readonly #addresses: string[];
+  readonly #source: NameServerSource;
   readonly #connections: Connections;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #timeoutMs: number;
-  #current: number;
+  readonly #zoneFields: ExtFields;
+  /** Chooses the server that is asked first, modulo their number. It grows with each failure. */
+  #turn: number;
 
   constructor(
-    addresses: readonly string[],
+    source: NameServerSource,
     connections: Connections,
-    options: { clock: Clock; random: Random; logger: Logger; timeoutMs: number },
+    options: Zone & { clock: Clock; random: Random; logger: Logger; timeoutMs: number },
   ) {
-    this.#addresses = [...addresses];
+    this.#source = source;
     this.#connections = connections;
     this.#clock = options.clock;
     this.#logger = options.logger;
     this.#timeoutMs = options.timeoutMs;
-    this.#current = options.random.int(addresses.length);
+    this.#zoneFields = { [ZONE_NAME]: options.zone, [ZONE_MODE]: options.zoneMode || undefined };
+    this.#turn = options.random.int(source.addresses.length || UNKNOWN_COUNT);
   }
 
+  /** The addresses that are known now. There may be none before the first look-up. */
   get addresses(): readonly string[] {
-    return this.#addresses;
+    return this.#source.addresses;
+  }
+
+  /** Returns at least one address, after a look-up if that is needed. @throws GantryError REMOTING_CONNECT */
+  known(): Promise<readonly string[]> {
+    return this.#source.known();
   }
 
   /** The address that is asked first. */
   get current(): string {
-    return this.#addresses[this.#current]!;
+    return this.addresses[this.#turn % this.addresses.length] ?? '';
   }
 
   /** Asks one name server, and after a network error the others. @throws GantryError REMOTING_... when all fail */
   async invoke(code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<RemotingResponse> {
+    const addresses = this.addresses.length > 0 ? this.addresses : await this.known();
     let failure: unknown;
-    for (let i = 0; i < this.#addresses.length; i++) {
-      const index = this.#current;
-      const address = this.#addresses[index]!;
+    for (let i = 0; i < addresses.length; i++) {
+      const turn = this.#turn;
+      const address = addresses[turn % addresses.length]!;
       try {
         return await this.#connections.invoke(address, code, ext, body, this.#timeoutMs);
       } catch (error) {
         if (!isNetworkError(error)) throw error;
         failure = error;
         // Another call may have done this already.
-        if (this.#current === index) this.#current = (index + 1) % this.#addresses.length;
+        if (this.#turn === turn) this.#turn++;
+        this.#source.doubt();
         this.#logger.debug(`the name server ${address} failed: ${errorText(error)}`);
       }
     }
@@ -66,7 +82,7 @@ export class NameServers {
    */
   async topicRoute(topic: string): Promise<TopicRoute | undefined> {
     const started = this.#clock.monotonic();
-    const response = await this.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic }, null);
+    const response = await this.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic, ...this.#zoneFields }, null);
     this.#logger.debug(`route of ${topic}: code ${response.code} after ${this.#clock.monotonic() - started} ms`);
     if (response.code === ResponseCode.TOPIC_NOT_EXIST) return undefined;
     if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(`the route of ${topic}`, this.current, response);

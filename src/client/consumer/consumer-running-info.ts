@@ -69,7 +69,7 @@ export function consumerRunningInfo(input: RunningInfoInput): object {
   }
   return {
     properties: {
-      PROP_NAMESERVER_ADDR: `${input.client.settings.namesrvAddrs.join(';')};`,
+      PROP_NAMESERVER_ADDR: `${input.client.nameServers.addresses.join(';')};`,
       PROP_THREADPOOL_CORE_SIZE: String(input.concurrency),
       PROP_CONSUMEORDERLY: String(input.orderly),
       PROP_CONSUME_TYPE: input.consumeType,

@@ -267,14 +267,14 @@ const PROXY = {
   namesrvDomain: {
     type: 'text',
     default: '',
-    text: 'Where the name servers are asked for by HTTP.',
-    missing: 'The proxy knows only the name servers in namesrvAddr.',
+    config: 'none',
+    text: 'The HTTP server that knows the name servers, as host or host:port. Without a port it is 8080. If it is set, gantry proxy ignores namesrvAddr. A proxy beside a broker uses the name servers of that broker.',
   },
   namesrvDomainSubgroup: {
     type: 'text',
     default: '',
-    text: 'Group of name servers there.',
-    missing: 'The proxy knows only the name servers in namesrvAddr.',
+    config: 'none',
+    text: 'Group of name servers that the HTTP server is asked for. The path is /rocketmq/ and this name, or nsaddr if it is empty.',
   },
   tlsCertWatchIntervalMs: {
     type: 'int',

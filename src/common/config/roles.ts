@@ -1,7 +1,7 @@
 // Says which tables apply to the file of a broker, a name server and a proxy, and makes the checks that need more than
 // one setting.
 
-import { GantryError } from '../index.ts';
+import { addressServerUrl, GantryError, lookupOf, splitEntries } from '../index.ts';
 import { AUTH_SETTINGS, SIGNATURE_SETTINGS } from './auth-settings.ts';
 import { BROKER_SETTINGS } from './broker-settings.ts';
 import { CONTROLLER_SETTINGS } from './controller-settings.ts';
@@ -52,7 +52,10 @@ function checkBroker(settings: Settings): void {
   checkPop(settings);
   checkAddresses(settings, 'controllerAddr');
   checkAddresses(settings, 'haMasterAddress');
-  checkAddresses(settings, 'namesrvAddr');
+  checkNameServers(settings);
+  if (settings.value('fetchNamesrvAddrByAddressServer') === true) {
+    checkAddressServer(settings, 'rmqAddressServerDomain', 'rmqAddressServerSubGroup');
+  }
 }
 
 /** Reads and checks the settings of a name server. @throws GantryError as the constructor of `Settings` does. */
@@ -63,7 +66,9 @@ export function readNamesrvSettings(input: Omit<SettingsInput, 'tables'>): Setti
 /** Reads and checks the settings of a proxy. @throws GantryError as the constructor of `Settings` does. */
 export function readProxySettings(input: Omit<SettingsInput, 'tables'>): Settings {
   const settings = new Settings({ ...input, tables: PROXY_TABLES });
-  checkAddresses(settings, 'namesrvAddr');
+  checkNameServers(settings);
+  if (settings.text('namesrvDomain') !== undefined)
+    checkAddressServer(settings, 'namesrvDomain', 'namesrvDomainSubgroup');
   if (settings.text('metricCollectorMode')?.toLowerCase() === 'on') {
     const key = 'metricCollectorAddress';
     const addresses = parseAddressList(settings.text(key) ?? '', `${key} (${settings.origin(key)})`);
@@ -148,4 +153,19 @@ export function parseAddressList(text: string, place: string): string[] {
 function checkAddresses(settings: Settings, key: string): void {
   const text = settings.text(key);
   if (text !== undefined) parseAddressList(text, `${key}=${text} (${settings.origin(key)})`);
+}
+
+/** Besides addresses, the list may hold DNS names and address servers. */
+function checkNameServers(settings: Settings): void {
+  const text = settings.text('namesrvAddr') ?? '';
+  const addresses = splitEntries(text).filter((entry) => lookupOf(entry) === undefined);
+  parseAddressList(addresses.join(';'), `namesrvAddr=${text} (${settings.origin('namesrvAddr')})`);
+}
+
+function checkAddressServer(settings: Settings, domainKey: string, groupKey: string): void {
+  const domain = settings.text(domainKey) ?? '';
+  if (domain.includes('/') || lookupOf(addressServerUrl(domain, '')) === undefined) {
+    refuse(settings, domainKey, 'is not allowed: use host or host:port');
+  }
+  if (/[\s;]/.test(settings.text(groupKey) ?? '')) refuse(settings, groupKey, 'must hold no space and no semicolon');
 }

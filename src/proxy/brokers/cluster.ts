@@ -6,6 +6,7 @@
 
 import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
+import type { NameServerSource } from '../../discovery/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -14,6 +15,8 @@ import type { Presence, Queue } from './brokers.ts';
 
 export interface ClusterReach extends SecurityOptions {
   readonly namesrvAddr: string;
+  /** If this list is given, it counts instead of `namesrvAddr`. Its owner stops it. */
+  readonly nameServers?: NameServerSource | undefined;
   /** The cluster whose groups and users are looked up. */
   readonly clusterName: string;
   /** Cached topics and groups are refreshed after this many ms. */
@@ -49,19 +52,23 @@ export class Cluster {
   /** The time of the last failure at each address. */
   readonly #failedAt = new Map<string, number>();
 
-  constructor({ clock, clusterName, credentials, logger, namesrvAddr, random, refreshMs, tls }: ClusterReach) {
+  constructor(reach: ClusterReach) {
+    const { clock, clusterName, credentials, logger, nameServers, namesrvAddr, random, refreshMs, tls } = reach;
     this.name = clusterName;
     this.#clock = clock;
-    this.client = new ClientInstance({
-      namesrvAddr,
-      // A key in the operator's shell must not become the key of every client.
-      credentials: credentials ?? null,
-      tls,
-      clock,
-      random,
-      logger,
-      pollNameServerIntervalMs: refreshMs,
-    });
+    this.client = new ClientInstance(
+      {
+        namesrvAddr,
+        // A key in the operator's shell must not become the key of every client.
+        credentials: credentials ?? null,
+        tls,
+        clock,
+        random,
+        logger,
+        pollNameServerIntervalMs: refreshMs,
+      },
+      { nameServers },
+    );
     this.client.acquire();
   }
 

@@ -69,7 +69,7 @@ export class ProxyBrokers implements Brokers {
     this.#openRelay = openRelay;
     const { clock, heartbeatMs, namesrvAddr, refreshMs } = options;
     const logger = withFindings(options.logger, clock);
-    const cluster = own !== undefined && namesrvAddr === '' ? undefined : new Cluster(options);
+    const cluster = own !== undefined && namesrvAddr === '' && !options.nameServers ? undefined : new Cluster(options);
     const others = cluster && { cluster, tables: new ClusterTables(cluster, own) };
     const accounts = (): RemoteAccounts =>
       new RemoteAccounts((code, ext) => others!.tables.askAnyBroker(code, ext), clock, logger);
