@@ -15,6 +15,7 @@ import {
   withHomeFolder,
 } from '../io/index.ts';
 import { NameServer } from '../namesrv/index.ts';
+import { zoneIn } from '../protocol/index.ts';
 import { GrpcProxy, localBrokers } from '../proxy/index.ts';
 import { checkStartOptions, type StartBrokerOptions } from './start-options.ts';
 import { TestBroker } from './test-broker.ts';
@@ -72,6 +73,8 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
       config: { ...options.config, brokerIP1: HOST, listenPort: port },
       storeConfig: { ...SMALL_FILES, ...options.storeConfig, storePathRootDir: `${dir}/store` },
       namesrvAddrs: namesrvAddress,
+      // Clients in this process read the same variable, and in zone mode see only the brokers of their zone.
+      zone: zoneIn(process.env).zone,
       host: HOST,
       vipPort: false,
       deps: { fs, clock, peerClock, random, logger },

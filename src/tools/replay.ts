@@ -19,6 +19,7 @@ export async function replay(group: string, options: ReplayCommandOptions): Prom
   const replayed = withHints(namesrvAddr, () =>
     replayDeadLetters({
       namesrvAddr,
+      zoneMode: false,
       group,
       logger: quietLogger,
       ...(options.to === undefined ? {} : { topic: options.to }),

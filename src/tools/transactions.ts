@@ -66,7 +66,7 @@ export async function transactions(
 }
 
 async function masters(namesrvAddr: string): Promise<string[]> {
-  const admin = new AdminClient({ namesrvAddr, logger: quietLogger });
+  const admin = new AdminClient({ namesrvAddr, zoneMode: false, logger: quietLogger });
   await admin.start();
   try {
     const { brokers } = await admin.clusterInfo();

@@ -133,10 +133,10 @@ test('settings of a group that contradict each other are named', () => {
 
 test('known settings without effect are named once, and only where they differ from the default', () => {
   const settings = read(
-    'maxSlaveResendLength=268435456\nsplitRegistrationSize=6000\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
+    'maxSlaveResendLength=268435456\nisolateLogEnable=true\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
   );
   assert.deepEqual(settings.warnings, [
-    'broker.conf: not supported yet, ignored: splitRegistrationSize (line 2)',
+    'broker.conf: not supported yet, ignored: isolateLogEnable (line 2)',
     'broker.conf: only RocketMQ needs them, ignored: sendMessageThreadPoolNums (line 4)',
   ]);
 });
