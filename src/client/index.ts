@@ -24,6 +24,7 @@ export {
 export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
 export type { MessageQueue } from './message/queues.ts';
 export { MessageSelector } from './message/subscription.ts';
+export { BrokerFaults } from './producer/broker-faults.ts';
 export {
   Producer,
   type ProducerOptions,

@@ -130,7 +130,7 @@ export async function clusterProxyOf(
   config: Partial<ProxyConfig> = {},
 ): Promise<GrpcProxy> {
   const options = { namesrvAddr: address, clusterName: 'DefaultCluster', refreshMs: 20_000, heartbeatMs: 20_000 };
-  const brokers = (): ReturnType<typeof clusterBrokers> => clusterBrokers({ ...options, ...SILENT });
+  const brokers = (): ReturnType<typeof clusterBrokers> => clusterBrokers({ ...options, config, ...SILENT });
   const proxy = await GrpcProxy.start({ config, host: HOST, port: 0, brokers, ...SILENT });
   t.after(() => proxy.close());
   return proxy;

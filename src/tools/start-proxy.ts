@@ -118,6 +118,7 @@ export async function openClusterProxy(
       tls,
       clusterName: String(settings.value('rocketMQClusterName')),
       refreshMs: settings.number('topicRouteServiceCacheRefreshSeconds') * 1000,
+      config: proxyConfigOf(settings),
       heartbeatMs: settings.number('transactionHeartbeatPeriodSecond') * 1000,
       ...deps,
     });

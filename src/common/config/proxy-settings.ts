@@ -255,14 +255,12 @@ const PROXY = {
   heartbeatSyncerTopicClusterName: {
     type: 'text',
     default: '',
-    text: 'Cluster of the topic by which proxies tell each other of consumers.',
-    missing: 'A proxy knows only the consumers that are connected to it.',
+    text: 'Cluster mode: cluster in which the proxy creates the topic by which it shares consumers with Java proxies. If it is empty, the proxy waits for a Java proxy to create it.',
   },
   heartbeatSyncerTopicName: {
     type: 'text',
     default: 'DefaultHeartBeatSyncerTopic',
     text: 'Name of that topic.',
-    missing: 'A proxy knows only the consumers that are connected to it.',
   },
   namesrvDomain: {
     type: 'text',
@@ -357,28 +355,26 @@ const PROXY = {
   sendLatencyEnable: {
     type: 'bool',
     default: false,
-    text: 'Cluster mode: keep away from slow brokers.',
-    missing: 'The proxy does not keep away from slow brokers.',
+    text: 'Cluster mode: send messages without a message group to other brokers for a while, when a broker was slow or has failed.',
   },
   startDetectorEnable: {
     type: 'bool',
     default: false,
-    text: 'Cluster mode: look whether slow brokers are back.',
-    missing: 'The proxy does not keep away from slow brokers.',
+    text: 'Cluster mode, with sendLatencyEnable: avoid a broker that has failed until it answers a probe.',
   },
   detectTimeout: {
     type: 'int',
     default: 200,
     unit: 'ms',
-    text: 'Cluster mode: how long such a look waits.',
-    missing: 'The proxy does not keep away from slow brokers.',
+    min: 1,
+    text: 'Cluster mode: how long such a probe waits.',
   },
   detectInterval: {
     type: 'int',
     default: 2000,
     unit: 'ms',
-    text: 'Cluster mode: time between two looks.',
-    missing: 'The proxy does not keep away from slow brokers.',
+    min: 1,
+    text: 'Cluster mode: time between two probes.',
   },
   localProxyConnectTimeoutMs: {
     type: 'int',

@@ -25,8 +25,11 @@ export interface Queue {
   readonly queueId: number;
 }
 
-/** The state of a broker name. It is `failing` if the last request to its master has just failed. */
-export type Presence = 'here' | 'failing' | 'masterless';
+/**
+ * The state of a broker name. It is `failing` if the last request to its master has just failed, and `slow` if a send
+ * has just taken long and sendLatencyEnable is on.
+ */
+export type Presence = 'here' | 'slow' | 'failing' | 'masterless';
 
 /** Holds what the proxy needs to know of a topic. */
 export interface TopicInfo {

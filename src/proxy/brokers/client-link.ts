@@ -6,6 +6,7 @@ import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts
 import { decodeMessages } from '../../message/index.ts';
 import {
   type AnswerListener,
+  MQ_VERSION,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
@@ -17,13 +18,19 @@ import type { BrokerLink, BrokerRequest, ClientIdentity, Membership } from './br
 import { ClientConnections } from './client-connections.ts';
 import type { Cluster } from './cluster.ts';
 import { heartbeatBody } from './heartbeat.ts';
+import type { Announcer, HeartbeatSyncer } from './heartbeat-syncer.ts';
 import { type OwnBroker, OwnLink } from './own-broker.ts';
+import type { SlowBrokers } from './slow-brokers.ts';
+import { settingsJson } from './syncer-records.ts';
 import type { Topics } from './topics.ts';
 
 /** The links of all clients share these. At least one of `own` and `cluster` is there. */
 export interface LinkDependencies {
   readonly own: OwnBroker | undefined;
   readonly cluster: Cluster | undefined;
+  /** Only a proxy without a broker of its own has these two, and the second only with sendLatencyEnable. */
+  readonly syncer: HeartbeatSyncer | undefined;
+  readonly slowBrokers: SlowBrokers | undefined;
   readonly topics: Topics;
   readonly clock: Clock;
   readonly warnings: SeldomWarning;
@@ -39,6 +46,7 @@ export class ClientLink implements BrokerLink {
   readonly #deps: LinkDependencies;
   readonly #client: ClientIdentity;
   readonly #own: OwnLink | undefined;
+  readonly #announcer: Announcer | undefined;
   #connections: ClientConnections | undefined;
   /**
    * The other brokers that the client has received from, each with one of the topics. After a restart of the proxy,
@@ -52,6 +60,9 @@ export class ClientLink implements BrokerLink {
     this.#deps = deps;
     this.#client = client;
     this.#own = deps.own && new OwnLink(deps.own, client, deps.cluster);
+    const { language, localAddress, remoteAddress } = client;
+    const peer = { language, localAddress, remoteAddress, version: MQ_VERSION };
+    this.#announcer = deps.syncer?.announcer({ ...peer, protocol: 'GRPC_V2' });
     deps.cluster?.client.liteUnsubscribes.set(client.clientId, (liteTopic) => {
       void client.asked(RequestCode.NOTIFY_UNSUBSCRIBE_LITE, { liteTopic }, undefined);
     });
@@ -70,6 +81,9 @@ export class ClientLink implements BrokerLink {
   async register(membership: Membership): Promise<void> {
     const { clock, cluster, own } = this.#deps;
     const body = heartbeatBody(this.#client.clientId, membership);
+    const { consumer } = membership;
+    // Without its subscriptions, a Java proxy would forget those that it has heard from the proxy that knows them.
+    if (consumer?.subscriptions !== undefined) this.#announcer?.heard(body, settingsJson(consumer));
     const others = cluster && briefly(clock, this.#registerElsewhere(cluster, membership, body));
     if (own !== undefined && this.#isHere(own.name))
       expectSuccess(await this.#own!.ask({ code: RequestCode.HEART_BEAT, ext: {}, body }));
@@ -78,6 +92,7 @@ export class ClientLink implements BrokerLink {
 
   leave(): void {
     this.#generation++;
+    this.#announcer?.left();
     this.#own?.close();
     void this.#connections?.close();
     this.#connections = undefined;
@@ -102,17 +117,20 @@ export class ClientLink implements BrokerLink {
 
   async #askCluster(request: BrokerRequest): Promise<RemotingResponse> {
     const { body, brokerName, code, timeoutMs, waitsFor } = request;
-    const { denied, own } = this.#deps;
+    const { denied, own, slowBrokers } = this.#deps;
     const cluster = this.#deps.cluster!;
     const ext = textsOf(request.ext);
     const topic = ext['topic'] ?? ext['b'] ?? '';
     let asked = '';
-    const response = await cluster.ask({ brokerName, topic }, (address) => {
+    const target = { brokerName, topic };
+    const asking = cluster.ask(target, (address) => {
       asked = address;
       // The broker of this process is a slave, and stands in for its master.
       if (address === own?.broker.address) return this.#own!.ask({ ...request, ext });
       return cluster.client.invokeBroker(address, code, ext, body ?? null, timeoutMs);
     });
+    const isWatched = slowBrokers !== undefined && code === RequestCode.SEND_MESSAGE_V2;
+    const response = await (isWatched ? slowBrokers.watch(target, asking) : asking);
     if (response.code === ResponseCode.NO_PERMISSION) denied(asked);
     else if (waitsFor !== undefined) this.#receivedFrom.set(brokerName, topic);
     return response;

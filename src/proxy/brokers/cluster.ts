@@ -37,7 +37,7 @@ const AVOID_MS = 10_000;
 /** After failures, a route is asked for at most at this interval. */
 const MIN_REFRESH_MS = 100;
 /** A broker answers with these codes when it is not the master any more, among other reasons. */
-const REFUSALS: ReadonlySet<number> = new Set([
+export const REFUSALS: ReadonlySet<number> = new Set([
   ResponseCode.SERVICE_NOT_AVAILABLE,
   ResponseCode.SLAVE_NOT_AVAILABLE,
   ResponseCode.SYSTEM_BUSY,

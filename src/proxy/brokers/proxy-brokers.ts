@@ -11,7 +11,7 @@ import {
   withFindings,
 } from '../../common/index.ts';
 import { MemoryBudget, RequestCode } from '../../remoting/index.ts';
-import type { ProxyConfig } from '../proxy-config.ts';
+import { defaultProxyConfig, type ProxyConfig } from '../proxy-config.ts';
 import { briefly } from './briefly.ts';
 import type {
   BrokerLink,
@@ -27,8 +27,10 @@ import { ClientLink, type LinkDependencies } from './client-link.ts';
 import { Cluster, type ClusterReach } from './cluster.ts';
 import { ClusterTables } from './cluster-tables.ts';
 import { heartbeatBody } from './heartbeat.ts';
+import { HeartbeatSyncer } from './heartbeat-syncer.ts';
 import type { OwnBroker } from './own-broker.ts';
 import { Remembered } from './remembered.ts';
+import { SlowBrokers } from './slow-brokers.ts';
 import { Topics } from './topics.ts';
 
 export interface ClusterOptions extends ClusterReach {
@@ -36,6 +38,8 @@ export interface ClusterOptions extends ClusterReach {
   readonly auth?: AuthConfig;
   /** A proxy without a broker of its own sends its findings to the brokers at this interval, in ms. */
   readonly heartbeatMs: number;
+  /** The proxy's settings. Those for shared consumers and for slow brokers are read here. */
+  readonly config?: Partial<ProxyConfig>;
 }
 
 export interface RelayDependencies extends LinkDependencies {
@@ -79,12 +83,18 @@ export class ProxyBrokers implements Brokers {
     this.#logger = logger;
     this.#hasCredentials = Boolean(options.credentials);
     this.#groups = others && new Remembered(clock, refreshMs, (name) => others.tables.group(name));
+    const warnings = new SeldomWarning(clock, logger);
+    const config = { ...defaultProxyConfig(), ...options.config };
+    // As in RocketMQ, a proxy beside a broker neither shares its consumers nor avoids slow brokers.
+    const alone = own === undefined && cluster !== undefined ? { clock, cluster, config, logger, warnings } : undefined;
     this.#deps = {
+      syncer: alone && new HeartbeatSyncer(alone),
+      slowBrokers: alone && config.sendLatencyEnable ? new SlowBrokers(alone) : undefined,
       own,
       cluster,
       clock,
       topics: new Topics({ own, others, refreshMs, clock, logger }),
-      warnings: new SeldomWarning(clock, logger),
+      warnings,
       denied: (address) => this.#denied(address),
     };
     this.#findingsTimer = own === undefined ? clock.every(heartbeatMs, () => this.#sendFindings()) : undefined;
@@ -116,8 +126,10 @@ export class ProxyBrokers implements Brokers {
   }
 
   presenceOf(brokerName: string): Presence {
-    const { cluster, own } = this.#deps;
-    return cluster === undefined || own?.isMasterOf(brokerName) ? 'here' : cluster.presenceOf(brokerName);
+    const { cluster, own, slowBrokers } = this.#deps;
+    if (cluster === undefined || own?.isMasterOf(brokerName)) return 'here';
+    const presence = cluster.presenceOf(brokerName);
+    return presence === 'here' ? (slowBrokers?.presenceOf(brokerName) ?? presence) : presence;
   }
 
   keptQueues(topic: string): readonly Queue[] | undefined {
@@ -154,6 +166,8 @@ export class ProxyBrokers implements Brokers {
 
   async close(): Promise<void> {
     this.#findingsTimer?.cancel();
+    this.#deps.slowBrokers?.close();
+    await this.#deps.syncer?.close();
     await this.#deps.cluster?.close();
   }
 

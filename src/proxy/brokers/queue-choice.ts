@@ -3,7 +3,7 @@
 
 import { javaStringHash, type Random } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
-import type { Brokers, Queue, TopicQueues } from './brokers.ts';
+import type { Brokers, Presence, Queue, TopicQueues } from './brokers.ts';
 
 export function readable({ perm }: TopicQueues): boolean {
   return (perm & Perm.READ) !== 0;
@@ -40,17 +40,21 @@ export function queueToWrite(
   return undefined;
 }
 
-/** Leaves out the brokers that would fail the send, unless all would. One failure is no reason to move a key. */
+/**
+ * Leaves out the brokers that would fail the send or are slow, unless there are no better ones. Neither one failure nor
+ * slowness is a reason to move a key.
+ */
 function preferred(
   brokers: Pick<Brokers, 'presenceOf'>,
   queues: readonly TopicQueues[],
   hasKey: boolean,
 ): readonly TopicQueues[] {
-  const good = queues.filter((data) => {
-    const presence = brokers.presenceOf(data.brokerName);
-    return writable(data) && data.writeQueueNums > 0 && (presence === 'here' || (hasKey && presence === 'failing'));
-  });
-  return good.length > 0 ? good : queues;
+  const where = (accepts: (presence: Presence) => boolean): TopicQueues[] =>
+    queues.filter((data) => writable(data) && data.writeQueueNums > 0 && accepts(brokers.presenceOf(data.brokerName)));
+  const good = where((presence) => (hasKey ? presence !== 'masterless' : presence === 'here'));
+  if (good.length > 0) return good;
+  const slow = where((presence) => presence === 'slow');
+  return slow.length > 0 ? slow : queues;
 }
 
 /** Returns a broker to receive from: the one that is named, if it can be read, else another one. */

@@ -9,6 +9,7 @@ import { storedRecords } from '../messages/stored-records.ts';
 import { msOf } from '../messages/times.ts';
 import { Code, FilterType, QueryOffsetPolicy } from '../protocol/codes.ts';
 import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-error.ts';
+import { SUSPEND, WITH_SUBSCRIPTION } from '../protocol/pull-flags.ts';
 import type {
   GetOffsetRequest,
   MessageQueue,
@@ -24,11 +25,6 @@ import { reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 
 const TIMEOUT_MS = 3_000;
-/**
- * These are bits of RocketMQ's PullSysFlag: the broker may hold the request, and the request carries the subscription.
- */
-const SUSPEND = 2;
-const WITH_SUBSCRIPTION = 4;
 
 export async function pullMessage(deps: ProxyDependencies, caller: Caller, request: PullMessageRequest): Promise<void> {
   let pulled: RemotingResponse | undefined;

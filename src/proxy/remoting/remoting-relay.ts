@@ -23,6 +23,7 @@ import {
 } from '../../remoting/index.ts';
 import { briefly } from '../brokers/briefly.ts';
 import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
+import type { Announcer } from '../brokers/heartbeat-syncer.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
 import type { RelayDependencies } from '../brokers/proxy-brokers.ts';
 import { expectType } from '../messages/message-type.ts';
@@ -35,6 +36,7 @@ interface Client {
   /** The client's latest heartbeat, which is sent first on each new connection to a broker. */
   heartbeat?: KeptRequest | undefined;
   connections?: ClientConnections;
+  announcer?: Announcer | undefined;
 }
 
 type Answer = Promise<RemotingResponse | undefined>;
@@ -88,7 +90,10 @@ export class RemotingRelay {
 
   accept(socket: Socket): void {
     const client: Client = { channel: this.#server.adopt(socket, (request) => this.#divert(client, request)) };
-    client.channel.onClose(() => void client.connections?.close());
+    client.channel.onClose(() => {
+      client.announcer?.left();
+      void client.connections?.close();
+    });
   }
 
   /** A broker ends its connections itself, in order. */
@@ -127,12 +132,15 @@ export class RemotingRelay {
       }
       case RequestCode.GET_CONSUMER_LIST_BY_GROUP:
       case RequestCode.GET_CONSUMER_CONNECTION_LIST:
-        return own?.isMaster && this.#otherBrokers().length === 0
-          ? undefined
+        if (own?.isMaster && this.#otherBrokers().length === 0) return undefined;
+        return code === RequestCode.GET_CONSUMER_LIST_BY_GROUP
+          ? this.#members(client, keptRequest(request))
           : this.#askAny(client, keptRequest(request));
       case RequestCode.HEART_BEAT:
       case RequestCode.UNREGISTER_CLIENT: {
-        const answer = this.#tellAll(client, keptRequest(request));
+        const kept = keptRequest(request);
+        this.#announce(client, kept);
+        const answer = this.#tellAll(client, kept);
         return own === undefined ? answer : undefined;
       }
       case RequestCode.CHECK_CLIENT_CONFIG:
@@ -207,6 +215,27 @@ export class RemotingRelay {
     if (brokerName === undefined) return answerOf(ResponseCode.SYSTEM_ERROR, 'MessageQueue set is empty');
     await this.#deps.cluster!.client.masterAddress({ topic: brokerName, brokerName, queueId: 0 });
     return await this.#ask(client, request, brokerName);
+  }
+
+  /** Tells Java's proxies that the client is in its groups, or has left one. */
+  #announce(client: Client, { body, code, ext }: KeptRequest): void {
+    const { language, localAddress, remoteAddress, version } = client.channel;
+    const peer = { language, localAddress, remoteAddress, version };
+    client.announcer ??= this.#deps.syncer?.announcer({ ...peer, protocol: 'REMOTING' });
+    if (code === RequestCode.HEART_BEAT) client.announcer?.heard(body);
+    else if (ext['consumerGroup']) client.announcer?.left(ext['consumerGroup']);
+  }
+
+  /** Lists the members that the brokers know, and those behind Java's proxies, which no broker knows. */
+  async #members(client: Client, request: KeptRequest): Answer {
+    const [answer, others = []] = await Promise.all([
+      this.#askAny(client, request),
+      this.#deps.syncer?.membersOf(request.ext['consumerGroup'] ?? ''),
+    ]);
+    // A member that took the others alone for the whole group would give up all of its queues.
+    if (others.length === 0 || answer?.code !== ResponseCode.SUCCESS) return answer;
+    const { consumerIdList } = parseJson(answer.body) as { consumerIdList: string[] };
+    return { ...answer, body: toJsonBytes({ consumerIdList: [...new Set([...consumerIdList, ...others])] }) };
   }
 
   /** Asks for the members of a group, at one broker after the other. */

@@ -40,6 +40,7 @@ import { roundTrip } from './round-trip.ts';
 import { security } from './security.ts';
 
 import { severalFolders } from './several-folders.ts';
+import { sharedConsumers } from './shared-consumers.ts';
 import { storeMigrate, storeMigrateLong } from './store-migrate.ts';
 import { storeDamage, storeTools } from './store-tools.ts';
 
@@ -70,6 +71,7 @@ export const suites: readonly Suite[] = [
   grpcNode,
   grpcGo,
   grpcCluster,
+  sharedConsumers,
   http2,
   go,
   python,

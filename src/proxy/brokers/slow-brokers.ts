@@ -1,0 +1,81 @@
+// Keeps sends away from brokers that were slow or have failed (`sendLatencyEnable`), by the same rules as our producer.
+// With `startDetectorEnable`, a broker that has failed gets no sends until it answers a probe, so no client's message
+// is used to find out whether it is back. In RocketMQ, see TopicRouteService and MQFaultStrategy.
+
+import { BrokerFaults } from '../../client/index.ts';
+import type { Clock, Logger, Timer } from '../../common/index.ts';
+import { type RemotingResponse, RequestCode } from '../../remoting/index.ts';
+import type { ProxyConfig } from '../proxy-config.ts';
+import type { Presence } from './brokers.ts';
+import { type Cluster, REFUSALS, type Target } from './cluster.ts';
+
+export interface SlowBrokersDependencies {
+  readonly config: Pick<ProxyConfig, 'detectInterval' | 'detectTimeout' | 'startDetectorEnable'>;
+  readonly cluster: Pick<Cluster, 'masterOf'> & { readonly client: Pick<Cluster['client'], 'invokeBroker'> };
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export class SlowBrokers {
+  readonly #deps: SlowBrokersDependencies;
+  readonly #faults: BrokerFaults;
+  /** The brokers that wait for a probe to succeed, each with a topic that it has. */
+  readonly #unreached = new Map<string, string>();
+  readonly #detector: Timer | undefined;
+
+  constructor(deps: SlowBrokersDependencies) {
+    const { clock, config } = deps;
+    this.#deps = deps;
+    this.#faults = new BrokerFaults(clock);
+    this.#detector = config.startDetectorEnable ? clock.every(config.detectInterval, () => this.#detect()) : undefined;
+  }
+
+  presenceOf(brokerName: string): Presence {
+    if (this.#unreached.has(brokerName)) return 'failing';
+    if (this.#faults.isAvailable(brokerName)) return 'here';
+    return this.#faults.isReachable(brokerName) ? 'slow' : 'failing';
+  }
+
+  /** Notes how a send that has just begun turns out, and returns its result. */
+  async watch({ brokerName, topic }: Target, send: Promise<RemotingResponse>): Promise<RemotingResponse> {
+    const { clock } = this.#deps;
+    const began = clock.monotonic();
+    let hasFailed = true;
+    try {
+      const response = await send;
+      // A refusal of the message itself, for its size perhaps, says nothing against the broker.
+      hasFailed = REFUSALS.has(response.code);
+      return response;
+    } finally {
+      if (hasFailed) {
+        this.#faults.failed(brokerName, true);
+        if (this.#detector !== undefined) this.#unreached.set(brokerName, topic);
+      } else this.#reached(brokerName, clock.monotonic() - began);
+    }
+  }
+
+  close(): void {
+    this.#detector?.cancel();
+  }
+
+  #reached(brokerName: string, tookMs: number): void {
+    this.#faults.succeeded(brokerName, tookMs);
+    if (this.#unreached.delete(brokerName)) this.#deps.logger.info(`${brokerName} answers the proxy again`);
+  }
+
+  /** As in RocketMQ, the probe asks for the end of a queue. */
+  #detect(): void {
+    const { cluster, config } = this.#deps;
+    for (const [brokerName, topic] of this.#unreached) {
+      const address = cluster.masterOf(brokerName);
+      if (address === undefined) continue;
+      cluster.client
+        .invokeBroker(address, RequestCode.GET_MAX_OFFSET, { topic, queueId: 0 }, null, config.detectTimeout)
+        .then(
+          () => this.#reached(brokerName, 0),
+          // The broker stays in the list, and is probed again.
+          () => {},
+        );
+    }
+  }
+}
