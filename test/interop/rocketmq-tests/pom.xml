@@ -37,5 +37,10 @@
       <artifactId>javassist</artifactId>
       <version>3.29.2-GA</version>
     </dependency>
+    <dependency>
+      <groupId>io.grpc</groupId>
+      <artifactId>grpc-testing</artifactId>
+      <version>1.53.0</version>
+    </dependency>
   </dependencies>
 </project>

@@ -40,14 +40,18 @@ async function receiveElsewhere(settingsAt: string, receiveAt: string, brokerNam
     const subscriptions = [{ topic: { name: topic }, expression: filterExpression }];
     await first.tell({ clientType: ClientType.SIMPLE_CONSUMER, subscription: { group: name, subscriptions } });
     await until('the other proxy serves the receive', async () => {
-      const { messages } = await second.call<ReceiveMessageResponse>('ReceiveMessage', {
-        group: name,
-        messageQueue: { topic: { name: topic }, id: -1, broker: { name: brokerName } },
-        filterExpression,
-        batchSize: 1,
-        invisibleDuration: { seconds: 60 },
-        longPollingTimeout: { seconds: 5 },
-      }, { 'grpc-timeout': '30S' });
+      const { messages } = await second.call<ReceiveMessageResponse>(
+        'ReceiveMessage',
+        {
+          group: name,
+          messageQueue: { topic: { name: topic }, id: -1, broker: { name: brokerName } },
+          filterExpression,
+          batchSize: 1,
+          invisibleDuration: { seconds: 60 },
+          longPollingTimeout: { seconds: 5 },
+        },
+        { 'grpc-timeout': '30S' },
+      );
       return messages[0]?.status?.code === Code.MESSAGE_NOT_FOUND;
     });
   } finally {
