@@ -160,6 +160,37 @@ test('a folder that retention has emptied is not missed, and files may be moved 
   assert.equal(small.fs.stat(NOTE), undefined);
 });
 
+test('the note is not believed after another broker has run, whose retention may have emptied a folder', async () => {
+  const small = await storeOf(3);
+  await small.stop();
+  small.fs.remove(`${A}/${nameOf(0)}`);
+  await assertRefused(small, /^\/a\/log has no log files, but held/);
+  const later = Buffer.alloc(16);
+  for (const at of [0, 8]) later.writeBigInt64BE(BigInt(small.world.clock.now() + 1000), at);
+  small.overwrite(`${ROOT}/checkpoint`, 0, later);
+  await small.start();
+  await small.expectQueue(1, 3);
+});
+
+test('an empty replica begins at a later file of its master, copies into all folders, and is cut across them', async () => {
+  const master = await storeOf(8);
+  const replica = await storeOf(0, { brokerRole: 'SLAVE' });
+  const { store, world } = replica;
+  await world.settle(store.replication.beginAt(4 * LOG_FILE_BYTES), 'the log begins later');
+  for (const { path, file } of [4, 5, 6].map((file) => ({ file, path: `${[A, B, C][file % 3]}/${nameOf(file)}` })))
+    assert.equal(store.appendRaw(file * LOG_FILE_BYTES, master.bytesOf(path)), undefined);
+  await world.until(() => store.maxOffsetInQueue('T', 0) === 7, 'the copies are dispatched');
+  await replica.expectQueue(4, 7);
+  assert.deepEqual(
+    places(replica).map((files) => files.filter((file) => file < 7)),
+    [[4, 6], [], [5]],
+  );
+  assert.ok(await world.settle(store.truncateTo(5 * LOG_FILE_BYTES), 'the log is cut'));
+  replica.powerCut();
+  await replica.start();
+  await replica.expectQueue(4, 5);
+});
+
 test('retention goes on if the note cannot be saved, and the next start is not refused', async () => {
   const small = await storeOf(3, { fileReservedTime: 0 });
   small.fs.fail({ operation: 'write', path: 'log-folders', times: Number.POSITIVE_INFINITY });

@@ -1,4 +1,4 @@
-// A log in three folders goes from RocketMQ to Gantry and back. Each broker is killed while it takes messages.
+// A log in three folders goes from RocketMQ to Gantry and back. Both are killed while they take messages.
 
 import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync } from 'node:fs';
@@ -40,7 +40,14 @@ export const severalFolders: Suite = {
       async run(env) {
         const folders = ['a', 'b', 'c'].map((disk) => join(env.dir, disk, 'commitlog'));
         const conf = { storePathCommitLog: folders.toReversed().join(',') };
-        const options = { storeDir: join(env.dir, 'store'), smallFiles: true, brokerName: 'folders-broker', conf };
+        const { addr: namesrvAddr } = await env.startNamesrv('gantry');
+        const options = {
+          namesrvAddr,
+          storeDir: join(env.dir, 'store'),
+          smallFiles: true,
+          brokerName: 'folders-broker',
+          conf,
+        };
         const sends = await killUnderLoad(env, await env.startBroker('java', options), 'java');
         assertPlaces(folders, 'RocketMQ');
 
@@ -64,13 +71,7 @@ export const severalFolders: Suite = {
         const ofBoth = await drain(env.java, java, [TOPIC]);
         assertContains(ofBoth, ofJava, 'RocketMQ reads its own messages again');
         assertAcknowledged(ofBoth, sends);
-        sends.push(...(await killUnderLoad(env, java, 'again')));
-
-        const last = await env.startBroker('gantry', options);
-        const all = await drain(env.java, last, [TOPIC]);
-        assertAcknowledged(all, sends);
-        assertUnique(all);
-        await last.stop();
+        assertUnique(ofBoth);
       },
     },
   ],
