@@ -22,6 +22,7 @@ import { received, sent } from '../rows.ts';
 import type { Env, Scenario, Suite } from '../runner.ts';
 import type { RunningBroker } from '../system.ts';
 import { until } from '../wait.ts';
+import { adminCommands } from './commands.ts';
 
 const WRONG: Credentials = { ...SHOP, secretKey: 'wrong' };
 const SIGNED = { user: SHOP.accessKey, password: SHOP.secretKey };
@@ -232,6 +233,7 @@ export const security: Suite = {
     client('Node gRPC', (env) => env.grpc('node'), /40100|Unauthorized/),
     scenario('Java and Gantry take turns on the same users and ACLs, and give the same answers', sameFiles),
     scenario('mqadmin manages users and ACLs', mqadmin),
+    adminCommands,
     scenario("mutual TLS from one tls.properties, with Java's client", mutualTls),
   ],
 };
