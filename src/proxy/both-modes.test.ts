@@ -155,18 +155,20 @@ for (const mode of ['local', 'cluster']) {
   });
 }
 
-test("a client's properties are logged, and refused beyond their limits", async (t) => {
+test("a client's properties are listed with its connection, and refused beyond their limits", async (t) => {
   const world = await openProxyWorld(t);
   const client = new RawClient(world.endpoints);
   world.clients.push(client);
+  const publishing = { topics: [{ name: topic }] };
   const codeOf = async (clientProperties: object) =>
-    (await client.tell({ clientType: ClientType.PRODUCER, publishing: {}, clientProperties })).status?.code;
+    (await client.tell({ clientType: ClientType.PRODUCER, publishing, clientProperties })).status?.code;
   const many = (count: number, value: string) =>
     Object.fromEntries(Array.from({ length: count }, (_, i) => [`key${i}`, value]));
   for (const good of [many(32, ''), { ['k'.repeat(64)]: '語'.repeat(256) }, { 'app.zone': 'north' }]) {
     assert.equal(await codeOf(good), Code.OK);
   }
-  assert.match(JSON.stringify(world.logger.lines), /describes itself.*north/);
+  const { body } = await world.order(RequestCode.GET_PRODUCER_CONNECTION_LIST, { producerGroup: topic });
+  assert.match(Buffer.from(body).toString(), /"gantryClientProperties":\{"app.zone":"north"\}/);
   const long = 'v'.repeat(256);
   for (const bad of [many(33, ''), many(16, long), { a: `${long}v` }, { '1a': '' }, { ['k'.repeat(65)]: '' }]) {
     assert.equal(await codeOf(bad), Code.INVALID_CLIENT_PROPERTIES);

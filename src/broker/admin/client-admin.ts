@@ -38,6 +38,7 @@ function connection(client: ClientChannelInfo): object {
   return {
     clientAddr: client.channel.remoteAddress,
     clientId: client.clientId,
+    gantryClientProperties: client.properties,
     language: client.language,
     version: client.version,
   };

@@ -46,6 +46,7 @@ class ClientManageProcessor {
       clientId: heartbeat.clientId,
       language: request.header.language,
       version: request.header.version,
+      properties: heartbeat.properties,
       lastUpdateMs: peerClock.monotonic(),
     };
     takeHeartbeatFindings(this.#context.logger, request);

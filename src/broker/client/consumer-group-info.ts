@@ -30,6 +30,8 @@ export interface ClientChannelInfo {
   /** Language and version come from the client's requests. */
   readonly language: string;
   readonly version: number;
+  /** How a gRPC client describes itself, for diagnosis only. */
+  properties?: ReadonlyMap<string, string> | undefined;
   /** The monotonic time of the last heartbeat. */
   lastUpdateMs: number;
 }
@@ -89,6 +91,7 @@ export class ConsumerGroupInfo {
       this.channels.set(client.channel, client);
     }
     known.lastUpdateMs = client.lastUpdateMs;
+    known.properties = client.properties;
     return false;
   }
 

@@ -4,7 +4,7 @@
 import { GantryError } from '../../common/index.ts';
 import { buildSubscription, isTagType, type SubscriptionData } from '../../filter/index.ts';
 import { type JsonObject, parseJson } from '../../remoting/index.ts';
-import { readBoolean, readInteger, readList, readObject, readText } from '../json-fields.ts';
+import { readBoolean, readInteger, readList, readObject, readStringMap, readText } from '../json-fields.ts';
 import type { ConsumeBehaviour, ConsumeFromWhere, ConsumeType, MessageModel } from './consumer-group-info.ts';
 
 export interface ConsumerData {
@@ -14,7 +14,12 @@ export interface ConsumerData {
   readonly subscriptions: readonly SubscriptionData[];
 }
 
+/** A client may describe itself with 4 KiB, so a proxy never sends more than this. */
+const MAX_PROPERTY_CHARS = 4096;
+
 export interface HeartbeatData {
+  /** Gantry's proxy passes on how a gRPC client describes itself. */
+  readonly properties?: ReadonlyMap<string, string>;
   readonly clientId: string;
   /** This is 0 in version 1 of the heartbeat. */
   readonly heartbeatFingerprint: number;
@@ -57,11 +62,20 @@ export function readHeartbeat(body: Uint8Array): HeartbeatData {
   const groups = objects(json, 'producerDataSet').map((producer) => readText(producer, 'groupName'));
   return {
     clientId: readText(json, 'clientID') ?? '',
+    ...readProperties(json),
     heartbeatFingerprint: readInteger(json, 'heartbeatFingerprint') ?? 0,
     withoutSub: readBoolean(json, 'withoutSub') ?? false,
     producerGroups: groups.filter((group) => group !== undefined),
     consumers: objects(json, 'consumerDataSet').map(readConsumer),
   };
+}
+
+function readProperties(json: JsonObject): Pick<HeartbeatData, 'properties'> {
+  const properties = readStringMap(json, 'gantryClientProperties');
+  if ([...properties].flat().join('').length <= MAX_PROPERTY_CHARS) return properties.size > 0 ? { properties } : {};
+  throw new GantryError('BODY', `gantryClientProperties may have ${MAX_PROPERTY_CHARS} characters`, {
+    responseCode: 1,
+  });
 }
 
 function readConsumer(json: JsonObject): ConsumerData {

@@ -73,6 +73,7 @@ export class ProducerManager {
     const known = channels.get(client.channel);
     if (known !== undefined) {
       known.lastUpdateMs = client.lastUpdateMs;
+      known.properties = client.properties;
       return;
     }
     channels.set(client.channel, client);

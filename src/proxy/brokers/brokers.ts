@@ -79,6 +79,8 @@ export interface Membership {
   /** The client gets transaction checks for these groups. They are the topics that it publishes. */
   readonly producers: readonly string[];
   readonly consumer: ConsumerMembership | undefined;
+  /** How the client describes itself. Gantry's brokers show it in their lists of connections. */
+  readonly properties?: Readonly<Record<string, string>> | undefined;
 }
 
 export interface ConsumerMembership {

@@ -6,11 +6,12 @@ import type { Membership } from './brokers.ts';
 /** Any number but 0 will do. The broker then keeps what it knows of subscriptions that are left out. */
 const FINGERPRINT = 1;
 
-export function heartbeatBody(clientId: string, { producers, consumer }: Membership): Uint8Array {
+export function heartbeatBody(clientId: string, { producers, consumer, properties = {} }: Membership): Uint8Array {
   const consumers = consumer === undefined ? [] : [consumer];
   return Buffer.from(
     JSON.stringify({
       clientID: clientId,
+      gantryClientProperties: Object.keys(properties).length > 0 ? properties : undefined,
       heartbeatFingerprint: FINGERPRINT,
       withoutSub: consumer !== undefined && consumer.subscriptions === undefined,
       producerDataSet: producers.map((groupName) => ({ groupName })),

@@ -80,12 +80,6 @@ export async function telemetry(
   const isFirst = session.command !== reply;
   checkClientProperties(command.settings);
   const settings = await accept(deps, session, command.settings);
-  const { clientProperties = {} } = command.settings;
-  if (isFirst && Object.keys(clientProperties).length > 0) {
-    deps.logger.info(
-      `client ${JSON.stringify(session.clientId)} describes itself: ${JSON.stringify(clientProperties)}`,
-    );
-  }
   checkNamespace(deps, caller, command.settings);
   session.command = reply;
   reply({ status: OK, settings });
@@ -120,7 +114,7 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
   const { publishing, subscription } = settings;
   if (publishing) {
     const producers = publishing.topics.map(topicName);
-    if (producers.length > 0) await session.register({ producers, consumer: undefined });
+    if (producers.length > 0) await session.register({ producers, consumer: undefined }, settings);
     session.settings = settings;
     return producerSettings(deps.config, settings);
   }
@@ -134,7 +128,7 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
   const group = groupName(subscription.group);
   // The client keeps what it is told now, so a group that was just changed, or deleted and made again, is looked up.
   const info = checkGroup(group, await deps.brokers.group(group, true), type, subscription);
-  await session.register({ producers: [], consumer: membership(group, type, subscription) });
+  await session.register({ producers: [], consumer: membership(group, type, subscription) }, settings);
   session.settings = settings;
   return consumerSettings(deps.config, settings, info);
 }

@@ -65,8 +65,8 @@ export class ClientSession implements AskedClient {
   }
 
   /** Tells the brokers which groups the client belongs to. */
-  register(membership: Membership): Promise<void> {
-    return this.link.register(membership);
+  register(membership: Membership, settings: Settings | undefined = this.settings): Promise<void> {
+    return this.link.register({ ...membership, properties: settings?.clientProperties });
   }
 
   close(): void {
