@@ -3,9 +3,9 @@
 
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { memory } from '../src/tools/bench/index.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 import { type DrivenFigures, drive } from './drive.ts';
-import { memory } from './process-figures.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic, startTimed } from './requests.ts';
 import type { Effort, Figures } from './workloads.ts';

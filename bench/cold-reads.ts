@@ -1,15 +1,15 @@
 // Measures the p99 of 5,000 sends a second (1 KiB each), with and without a consumer that reads old messages from disk.
-// Caches are dropped before each pass, which needs root. Otherwise reads may come from memory, and the table says so.
+// The log is dropped from the page cache before each pass.
 
-import { execFileSync } from 'node:child_process';
-import { rmSync, writeFileSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { memory } from '../src/tools/bench/index.ts';
 import type { System } from '../test/interop/system.ts';
 import { drive } from './drive.ts';
 import { CONNECTIONS, PACED_QUEUES, pace } from './paced.ts';
-import { memory } from './process-figures.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
+import { dropLogFromCache } from './store-cache.ts';
 import type { Effort, Figures } from './workloads.ts';
 
 const TOPIC = 'BenchCold';
@@ -50,9 +50,9 @@ export async function measureColdReads(
       );
       const sends = (): ReturnType<typeof pace> => pace(addr, TOPIC, (elapsedMs) => elapsedMs < seconds * 1000);
       for (let round = 1; round <= rounds; round++) {
-        dropCaches(say);
+        await dropLogFromCache(broker);
         const before = await sends();
-        dropCaches(say);
+        await dropLogFromCache(broker);
         const drain = {
           addr,
           pid,
@@ -64,7 +64,7 @@ export async function measureColdReads(
           seconds: seconds - 2,
         };
         const [beside, drained] = await Promise.all([sends(), drive('pull', drain, undefined)]);
-        dropCaches(say);
+        await dropLogFromCache(broker);
         const after = await sends();
         const alone = (before.p99Ms + after.p99Ms) / 2;
         const figures: Figures = {
@@ -85,13 +85,4 @@ export async function measureColdReads(
     results.push(result);
   }
   return results;
-}
-
-function dropCaches(say: Say): void {
-  try {
-    execFileSync('sync');
-    writeFileSync('/proc/sys/vm/drop_caches', '1');
-  } catch (error) {
-    say(`caches are not dropped (${(error as Error).message}): what is drained may be in memory`);
-  }
 }

@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
+import { cpuMicros } from '../src/tools/bench/index.ts';
 import { launchBrowser } from '../test/interop/browser.ts';
 import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import type { RunningBroker } from '../test/interop/system.ts';
 import { ROOT } from '../test/interop/toolchain.ts';
 import { drive } from './drive.ts';
-import { cpuMicros } from './process-figures.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '4' }, seconds: { type: 'string', default: '10' } },

@@ -4,9 +4,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Histogram } from '../src/common/index.ts';
 import { decodeMessages } from '../src/message/index.ts';
+import { RequestCode } from '../src/remoting/index.ts';
+import { cpuMicros } from '../src/tools/bench/index.ts';
 import { maxOffset, RawConnection } from '../test/interop/probe.ts';
-import { cpuMicros } from './process-figures.ts';
-import { Code } from './wire.ts';
 
 /** What is sent, and how. */
 export interface DelayOptions {
@@ -69,7 +69,7 @@ export async function delayLoad(options: DelayOptions): Promise<DelayFigures> {
       };
       const properties = `${name}\u0001${value}\u0002UNIQ_KEY\u0001${String(n).padStart(32, '0')}\u0002`;
       const fields = { ...place, h: '0', i: properties, j: '0', k: 'false', m: 'false' };
-      const answer = connections[n % conns]!.request(Code.SEND_MESSAGE_V2, fields, body);
+      const answer = connections[n % conns]!.request(RequestCode.SEND_MESSAGE_V2, fields, body);
       answers.push(answer.then(({ code }) => code === 0));
     }
     await delay(STEP_MS);
@@ -108,7 +108,7 @@ async function lateness(
       const place = { consumerGroup: 'GID_bench', topic, queueId: String(queueId), queueOffset: String(offset) };
       const how = { maxMsgNums: '1000', sysFlag: '4', commitOffset: '0', suspendTimeoutMillis: '0' };
       const what = { subscription: '*', subVersion: '0', expressionType: 'TAG' };
-      const answer = await connection.request(Code.PULL_MESSAGE, { ...place, ...how, ...what });
+      const answer = await connection.request(RequestCode.PULL_MESSAGE, { ...place, ...how, ...what });
       if (answer.code !== 0) throw new Error(`PULL_MESSAGE: code ${answer.code} ${answer.remark ?? ''}`);
       for (const { bornTimestamp, storeTimestamp } of decodeMessages(answer.body)) {
         const ms = storeTimestamp - bornTimestamp - delayMs;

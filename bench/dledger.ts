@@ -3,12 +3,12 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { RequestCode } from '../src/remoting/index.ts';
+import { cpuMicros } from '../src/tools/bench/index.ts';
 import { Ports } from '../test/interop/ports.ts';
 import { call, storedMessages } from '../test/interop/probe.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 import { until } from '../test/interop/wait.ts';
 import { drive } from './drive.ts';
-import { cpuMicros } from './process-figures.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
 import { type Effort, type Figures, sendOptions } from './workloads.ts';
@@ -20,7 +20,7 @@ const LIMIT_MS = 300_000;
 export async function measureDLedger(
   all: readonly System[],
   base: string,
-  effort: Effort & { jvmWarmSeconds: number },
+  effort: Effort,
   say: (line: string) => void,
 ): Promise<WorkloadResult> {
   const result: WorkloadResult = { name: 'dledger', title: 'a group of three, sends of 128 B', java: [], gantry: [] };

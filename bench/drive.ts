@@ -1,15 +1,33 @@
-// Runs a load generator against one broker: the one of this folder, or the binary of another given by --loadgen, whose figures
-// are brought into the same form. Both are processes of their own.
+// Runs a load against one broker: in this process, in a process of its own, or with another generator's binary, which
+// --loadgen names and whose figures are brought into the same form.
 
 import { spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import {
+  type Load,
+  type LoadDependencies,
+  type LoadFigures,
+  type LoadResult,
+  memory,
+  type ReadShape,
+  runLoad,
+  type SendShape,
+} from '../src/tools/bench/index.ts';
 import type { DelayFigures, DelayOptions } from './delay-load.ts';
-import type { LoadFigures } from './load-run.ts';
 import type { PopFigures, PopOptions } from './pop-load.ts';
-import { memory } from './process-figures.ts';
-import type { PullOptions } from './pull-load.ts';
-import type { SendOptions } from './send-load.ts';
 import type { TransactionFigures, TransactionOptions } from './transaction-load.ts';
+
+/** Says which broker is loaded, and for how long. */
+interface Run extends Pick<Load, 'pid' | 'seconds' | 'warmup'> {
+  addr: string;
+}
+
+/** Messages have either keys or a tag. */
+export interface SendOptions extends Run, Omit<SendShape, 'tags'> {}
+
+/** The queues are read from their start, again and again. */
+export interface PullOptions extends Run, Pick<ReadShape, 'topic' | 'queues' | 'conns' | 'batch'> {}
 
 /** A run's figures with the broker's peak memory while it lasted. */
 export interface DrivenFigures extends LoadFigures {
@@ -19,6 +37,21 @@ export interface DrivenFigures extends LoadFigures {
 
 const GENERATOR = join(import.meta.dirname, 'generator.js');
 const SAMPLE_MS = 200;
+
+/** An overloaded JVM can stand still for longer than the generator usually waits. */
+const TIMEOUT_MS = 60_000;
+
+/** Runs a load in this process. @throws if it breaks off. */
+export async function loadOn(
+  { addr, pid }: Pick<Run, 'addr' | 'pid'>,
+  load: Omit<Load, 'peers' | 'pid'>,
+  deps: LoadDependencies = {},
+): Promise<LoadResult> {
+  const peers = [{ address: addr, credentials: undefined, tls: undefined }];
+  const result = await runLoad({ ...load, peers, pid }, { timeoutMs: TIMEOUT_MS, ...deps });
+  if (result.failure !== undefined) throw result.failure;
+  return result;
+}
 
 /** Runs transactions; only this folder's generator can. */
 export async function driveTransactions(options: TransactionOptions): Promise<TransactionFigures> {
@@ -44,23 +77,31 @@ export async function drive(
   options: SendOptions | PullOptions,
   loadgen: string | undefined,
 ): Promise<DrivenFigures> {
-  let rssMb = 0;
-  let anonMb = 0;
-  const sample = () => {
-    const now = memory(options.pid);
-    rssMb = Math.max(rssMb, now.rssMb);
-    anonMb = Math.max(anonMb, now.anonMb);
+  return await withPeakMemory(options.pid, async () =>
+    loadgen === undefined
+      ? (JSON.parse(await runToEnd(process.execPath, [GENERATOR, command, JSON.stringify(options)])) as LoadFigures)
+      : loadgenFigures(JSON.parse(await runToEnd(loadgen, loadgenWords(command, options))) as LoadgenReport),
+  );
+}
+
+/** Adds to the result of `work` the most memory that a process had meanwhile. */
+export async function withPeakMemory<T extends object>(
+  pid: number,
+  work: () => Promise<T>,
+): Promise<T & { rssMb: number; anonMb: number }> {
+  const peak = { rssMb: 0, anonMb: 0 };
+  const sample = (): void => {
+    // If the process has ended, `work` fails and says more.
+    if (!existsSync(`/proc/${pid}`)) return;
+    const now = memory(pid);
+    peak.rssMb = Math.max(peak.rssMb, now.rssMb);
+    peak.anonMb = Math.max(peak.anonMb, now.anonMb);
   };
   const timer = setInterval(sample, SAMPLE_MS);
   try {
-    const output =
-      loadgen === undefined
-        ? await runToEnd(process.execPath, [GENERATOR, command, JSON.stringify(options)])
-        : await runToEnd(loadgen, loadgenWords(command, options));
+    const result = await work();
     sample();
-    const figures =
-      loadgen === undefined ? (JSON.parse(output) as LoadFigures) : loadgenFigures(JSON.parse(output) as LoadgenReport);
-    return { ...figures, rssMb, anonMb };
+    return { ...result, ...peak };
   } finally {
     clearInterval(timer);
   }

@@ -1,28 +1,30 @@
-// The load generator: `generator.js send|pull|pop|transactions|delays {options as JSON}`. It prints its figures as
-// JSON. It is a separate process, so its work neither slows the broker nor counts as the broker's.
+// Runs one load in a process of its own, and prints its figures as JSON:
+//
+//   generator.js send|pull|pop|transactions|delays OPTIONS_AS_JSON
 
-import { type DelayOptions, delayLoad } from './delay-load.ts';
-import { type PopOptions, popLoad } from './pop-load.ts';
-import { type PullOptions, pullLoad } from './pull-load.ts';
-import { type SendOptions, sendLoad } from './send-load.ts';
-import { type TransactionOptions, transactionLoad } from './transaction-load.ts';
+import { errorText } from '../src/common/index.ts';
+import { delayLoad } from './delay-load.ts';
+import { loadOn, type PullOptions, type SendOptions } from './drive.ts';
+import { popLoad } from './pop-load.ts';
+import { transactionLoad } from './transaction-load.ts';
 
-const [command, json] = process.argv.slice(2);
+const LOADS: Record<string, (options: never) => Promise<object>> = {
+  send: async (options: SendOptions) =>
+    (await loadOn(options, { ...options, send: { tags: !options.keys, ...options } })).sends.figures(),
+  pull: async (options: PullOptions) => {
+    const read = { ...options, topics: 1, group: 'GID_bench', mode: 'repeat', tags: false } as const;
+    return (await loadOn(options, { ...options, read })).reads.figures();
+  },
+  pop: popLoad,
+  transactions: transactionLoad,
+  delays: delayLoad,
+};
+
+const [command = '', json = ''] = process.argv.slice(2);
 try {
-  const options = JSON.parse(json ?? '') as unknown;
-  const figures =
-    command === 'pull'
-      ? await pullLoad(options as PullOptions)
-      : command === 'transactions'
-        ? await transactionLoad(options as TransactionOptions)
-        : command === 'delays'
-          ? await delayLoad(options as DelayOptions)
-          : command === 'pop'
-            ? await popLoad(options as PopOptions)
-            : await sendLoad(options as SendOptions);
-  process.stdout.write(`${JSON.stringify(figures)}\n`);
+  process.stdout.write(`${JSON.stringify(await LOADS[command]!(JSON.parse(json) as never))}\n`);
   process.exit(0);
 } catch (error) {
-  process.stderr.write(`generator: ${error instanceof Error ? error.message : String(error)}\n`);
+  process.stderr.write(`generator: ${errorText(error)}\n`);
   process.exit(1);
 }

@@ -3,8 +3,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { writeDigits } from '../src/common/index.ts';
 import type { WireReader } from '../src/proxy/protocol/wire-reader.ts';
+import { cpuMicros } from '../src/tools/bench/index.ts';
 import { encoded, GrpcWire, type Request } from './grpc-wire.ts';
-import { cpuMicros } from './process-figures.ts';
 import type { Figures } from './workloads.ts';
 
 export interface GrpcTarget {

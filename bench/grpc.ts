@@ -1,29 +1,18 @@
 // gRPC clients: sends, and receives with their acknowledgements, through the proxy of each system in turn.
 
-import { rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { RequestCode } from '../src/remoting/index.ts';
 import { call } from '../test/interop/probe.ts';
-import type { RunningBroker, System, SystemKind } from '../test/interop/system.ts';
-import {
-  BATCH,
-  GRPC_GROUP,
-  GRPC_TOPIC,
-  type GrpcEffort,
-  type GrpcTarget,
-  measureGrpcReceives,
-  measureGrpcSends,
-} from './grpc-load.ts';
+import { BATCH, GRPC_GROUP, GRPC_TOPIC, type GrpcTarget, measureGrpcReceives, measureGrpcSends } from './grpc-load.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
-import { alone } from './workloads.ts';
+import type { SharedBroker } from './shared-brokers.ts';
+import type { Effort } from './workloads.ts';
 
 const QUEUES = 8;
 
 export async function measureGrpc(
-  all: readonly System[],
-  base: string,
-  effort: GrpcEffort & { rounds: number; jvmWarmSeconds: number },
+  brokers: readonly SharedBroker[],
+  effort: Effort,
   say: (line: string) => void,
 ): Promise<WorkloadResult[]> {
   const resultOf = (name: string, title: string): WorkloadResult => ({ name, title, java: [], gantry: [] });
@@ -37,35 +26,25 @@ export async function measureGrpc(
     [sends, measureGrpcSends],
     [batches, (target, time) => measureGrpcReceives(target, time, BATCH)],
   ];
-  const brokers: RunningBroker[] = [];
-  const targets = new Map<SystemKind, GrpcTarget>();
-  try {
-    for (const system of all) {
-      const storeDir = join(base, `store-grpc-${system.kind}`);
-      const broker = await system.startBroker({ storeDir, plain: true, grpcPort: 0 });
-      brokers.push(broker);
-      await createTopic(broker.brokerAddr, GRPC_TOPIC, QUEUES);
+  const targets = new Map<SharedBroker, GrpcTarget>();
+  for (const broker of brokers) {
+    const target = { grpcAddr: broker.master.grpcAddr!, pid: broker.pid, backlog: 0 };
+    targets.set(broker, target);
+    const seconds = broker.warmSeconds(effort.jvmWarmSeconds, 0.2);
+    await broker.run(async () => {
+      await createTopic(broker.addr, GRPC_TOPIC, QUEUES);
       const group = Buffer.from(JSON.stringify({ groupName: GRPC_GROUP }));
-      await call(broker.brokerAddr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
-      const target = { grpcAddr: broker.grpcAddr!, pid: broker.pid, backlog: 0 };
-      targets.set(system.kind, target);
-      // V8 compiles for some seconds too.
-      const seconds = effort.jvmWarmSeconds / (system.kind === 'java' ? 1 : 3);
-      for (const [, measure] of steps) await alone(target, brokers, () => measure(target, { warmup: 0, seconds }));
-    }
-    for (let round = 1; round <= effort.rounds; round++) {
-      for (const [kind, target] of targets) {
-        for (const [result, measure] of steps) {
-          const figures = await alone(target, brokers, () => measure(target, effort));
-          result[kind].push(figures);
-          say(`${result.name} round ${round} ${kind}: ${JSON.stringify(figures)}`);
-        }
+      await call(broker.addr, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {}, group);
+      for (const [, measure] of steps) await measure(target, { warmup: 0, seconds });
+    });
+  }
+  for (let round = 1; round <= effort.rounds; round++) {
+    for (const [broker, target] of targets) {
+      for (const [result, measure] of steps) {
+        const figures = await broker.run(() => measure(target, effort));
+        result[broker.kind].push(figures);
+        say(`${result.name} round ${round} ${broker.kind}: ${JSON.stringify(figures)}`);
       }
-    }
-  } finally {
-    for (const broker of brokers) {
-      await broker.kill();
-      rmSync(broker.storeDir, { recursive: true, force: true });
     }
   }
   return [sends, receives, batches];

@@ -2,9 +2,15 @@
 // singly, like a Java consumer. When a group has popped everything, a new one starts over, so a run can have any
 // length.
 
-import { Connection } from './connection.ts';
-import { type LoadFigures, LoadRun } from './load-run.ts';
-import { Code, numberAt, OPAQUE_BASE, ResponseScanner } from './wire.ts';
+import { RequestCode } from '../src/remoting/index.ts';
+import {
+  Connection,
+  type LoadFigures,
+  LoadRun,
+  numberAt,
+  OPAQUE_BASE,
+  ResponseScanner,
+} from '../src/tools/bench/index.ts';
 
 /** What is popped, and how. */
 export interface PopOptions {
@@ -128,7 +134,7 @@ class Popper {
     this.#popping = true;
     this.#sentAt[0] = now;
     this.#request(
-      Code.POP_MESSAGE,
+      RequestCode.POP_MESSAGE,
       0,
       `"exp":"*","bornTime":"${Math.floor(performance.timeOrigin + now)}","initMode":"0","topic":"${topic}",\
 "queueId":"-1","consumerGroup":"${run.name}${this.#group}","maxMsgNums":"${batch}","invisibleTime":"${invisibleMs}","pollTime":"${POLL_MS}",\
@@ -140,7 +146,7 @@ class Popper {
     const slot = this.#free.pop()!;
     this.#sentAt[slot] = now;
     this.#request(
-      Code.ACK_MESSAGE,
+      RequestCode.ACK_MESSAGE,
       slot,
       `"extraInfo":"${handle}","offset":"${offset}","topic":"${topic}","queueId":"${queue}","consumerGroup":"${group}"`,
     );

@@ -5,14 +5,14 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Histogram, silentLogger, systemClock } from '../src/common/index.ts';
 import { RemotingClient, RequestCode } from '../src/remoting/index.ts';
+import { cpuMicros } from '../src/tools/bench/index.ts';
 import { haStatus } from '../test/interop/replicas.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 import { until } from '../test/interop/wait.ts';
+import type { SendOptions } from './drive.ts';
 import { type DrivenFigures, drive } from './drive.ts';
-import { cpuMicros } from './process-figures.ts';
 import type { WorkloadResult } from './report.ts';
 import { createTopic } from './requests.ts';
-import type { SendOptions } from './send-load.ts';
 import { type Effort, type Figures, sendFigures, sendOptions } from './workloads.ts';
 
 const LAG_TOPIC = 'BenchLag';
@@ -22,8 +22,6 @@ const LIMIT_MS = 300_000;
 export interface ReplicationEffort extends Effort {
   /** How far the slave falls behind before it catches up. */
   behindBytes: number;
-  /** Load that a JVM gets before it is measured. */
-  jvmWarmSeconds: number;
 }
 
 interface Pair {
@@ -33,15 +31,9 @@ interface Pair {
 }
 
 const PARTS = [
-  { name: 'replica-sync', title: 'sends of 128 B that wait for a slave', role: 'SYNC_MASTER', run: sends },
-  { name: 'replica-async', title: 'sends of 128 B beside a slave', role: 'ASYNC_MASTER', run: sends },
-  {
-    name: 'replica-lag',
-    title: `from a send until the slave shows it, at ${LAG_RATE} sends/s`,
-    role: 'ASYNC_MASTER',
-    run: lag,
-  },
-  { name: 'replica-catch-up', title: 'a slave that is far behind', role: 'ASYNC_MASTER', run: catchUp },
+  { name: 'replica-async', title: 'sends of 128 B beside a slave', run: sends },
+  { name: 'replica-lag', title: `from a send until the slave shows it, at ${LAG_RATE} sends/s`, run: lag },
+  { name: 'replica-catch-up', title: 'a slave that is far behind', run: catchUp },
 ];
 
 export async function measureReplication(
@@ -51,56 +43,57 @@ export async function measureReplication(
   say: (line: string) => void,
 ): Promise<WorkloadResult[]> {
   const results = PARTS.map(({ name, title }): WorkloadResult => ({ name, title, java: [], gantry: [] }));
-  for (const brokerRole of ['SYNC_MASTER', 'ASYNC_MASTER']) {
-    for (const system of all) {
-      await withPair(system, base, brokerRole, effort, async (pair) => {
-        for (const [i, { name, role, run }] of PARTS.entries()) {
-          // Each catch-up leaves gigabytes on the disk.
-          const rounds = run === catchUp ? 1 : effort.rounds;
-          for (let round = 1; round <= rounds && role === brokerRole; round++) {
-            await caughtUp(pair);
-            const figures = await run(pair);
-            results[i]![system.kind].push(figures);
-            say(`${name} round ${round} ${system.kind}: ${JSON.stringify(figures)}`);
-          }
+  for (const system of all) {
+    const { master, slave, stop } = await startPair(system, join(base, 'store-replication'), 'ASYNC_MASTER');
+    const pair = { master, slave, effort };
+    try {
+      await load(pair, { seconds: effort.jvmWarmSeconds / (system.kind === 'java' ? 1 : 10), warmup: 0 });
+      for (const [i, { name, run }] of PARTS.entries()) {
+        // Each catch-up leaves gigabytes on the disk.
+        const rounds = run === catchUp ? 1 : effort.rounds;
+        for (let round = 1; round <= rounds; round++) {
+          await caughtUp(pair);
+          const figures = await run(pair);
+          results[i]![system.kind].push(figures);
+          say(`${name} round ${round} ${system.kind}: ${JSON.stringify(figures)}`);
         }
-      });
+      }
+    } finally {
+      await stop();
     }
   }
   return results;
 }
 
-async function withPair(
+/** Starts a name server, a master and a slave that is connected to it. `stop` also removes `dir`. */
+export async function startPair(
   system: System,
-  base: string,
-  brokerRole: string,
-  effort: ReplicationEffort,
-  use: (pair: Pair) => Promise<void>,
-): Promise<void> {
+  dir: string,
+  masterRole: 'SYNC_MASTER' | 'ASYNC_MASTER',
+): Promise<{ master: RunningBroker; slave: RunningBroker; stop(): Promise<void> }> {
   const namesrv = await system.startNamesrv();
   const brokers: RunningBroker[] = [];
-  const start = async (brokerId: number, role: string): Promise<RunningBroker> => {
-    // The connection must outlast the time in which the slave is stopped.
-    const conf = { brokerId, brokerRole: role, totalReplicas: 2, inSyncReplicas: 2, haHousekeepingInterval: LIMIT_MS };
-    const storeDir = join(base, `store-replica-${brokerId}`);
-    brokers.push(
-      await system.startBroker({ storeDir, plain: true, namesrvAddr: namesrv.addr, brokerName: 'pair', conf }),
-    );
+  const start = async (brokerId: number, brokerRole: string): Promise<RunningBroker> => {
+    // The connection must outlast the time in which a broker is paused.
+    const conf = { brokerId, brokerRole, totalReplicas: 2, inSyncReplicas: 2, haHousekeepingInterval: LIMIT_MS };
+    const place = { storeDir: join(dir, String(brokerId)), namesrvAddr: namesrv.addr, brokerName: 'pair' };
+    brokers.push(await system.startBroker({ ...place, plain: true, conf }));
     return brokers.at(-1)!;
   };
-  try {
-    const master = await start(0, brokerRole);
-    for (const topic of ['BenchSend', LAG_TOPIC]) await createTopic(master.brokerAddr, topic, 8);
-    const pair = { master, slave: await start(1, 'SLAVE'), effort };
-    await caughtUp(pair);
-    if (system.kind === 'java') await load(pair, { seconds: effort.jvmWarmSeconds, warmup: 0 });
-    await use(pair);
-  } finally {
-    for (const broker of brokers) {
-      await broker.kill();
-      rmSync(broker.storeDir, { recursive: true, force: true });
-    }
+  const stop = async (): Promise<void> => {
+    for (const broker of brokers) await broker.kill();
+    rmSync(dir, { recursive: true, force: true });
     await namesrv.stop();
+  };
+  try {
+    const master = await start(0, masterRole);
+    for (const topic of ['BenchSend', LAG_TOPIC]) await createTopic(master.brokerAddr, topic, 8);
+    const slave = await start(1, 'SLAVE');
+    await caughtUp({ master });
+    return { master, slave, stop };
+  } catch (error) {
+    await stop();
+    throw error;
   }
 }
 
@@ -109,12 +102,12 @@ function load({ master, effort }: Pair, changes: Partial<SendOptions> = {}): Pro
 }
 
 /** Bytes that the slave lacks; Infinity while it is not connected. */
-async function behind({ master }: Pair): Promise<number> {
+async function behind({ master }: Pick<Pair, 'master'>): Promise<number> {
   const { masterCommitLogMaxOffset, haConnectionInfo } = await haStatus(master.brokerAddr);
   return masterCommitLogMaxOffset - (haConnectionInfo[0]?.slaveAckOffset ?? Number.NEGATIVE_INFINITY);
 }
 
-function caughtUp(pair: Pair): Promise<boolean> {
+function caughtUp(pair: Pick<Pair, 'master'>): Promise<boolean> {
   return until('the slave catches up', async () => (await behind(pair)) <= 0, LIMIT_MS);
 }
 

@@ -9,6 +9,10 @@ export interface WorkloadResult {
   /** Rounds against the Java broker; empty if there is none. */
   java: Figures[];
   gantry: Figures[];
+  /** Holds the rounds of a limit or of a peer, under its name. */
+  others?: Record<string, Figures[]>;
+  /** Holds the figures at each rate that was tried. */
+  steps?: { java: Figures[]; gantry: Figures[] };
 }
 
 /** One line of the table. */
@@ -57,6 +61,11 @@ export function table(results: readonly WorkloadResult[]): string {
     for (const line of linesOf(result)) {
       const ratio = line.ratio === undefined ? '-' : line.ratio.toPrecision(3);
       rows.push([`  ${line.figure}`, cell(line.java), cell(line.gantry), ratio]);
+    }
+    for (const [name, rounds] of Object.entries(result.others ?? {})) {
+      for (const line of linesOf({ ...result, java: [], gantry: rounds })) {
+        rows.push([`  ${name}, ${line.figure}: ${cell(line.gantry)}`]);
+      }
     }
   }
   const widths = [0, 1, 2, 3].map((column) =>

@@ -2,9 +2,10 @@
 // accepted; topics; how much a topic holds, and when.
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { RequestCode } from '../src/remoting/index.ts';
+import { type Topics, topicNames } from '../src/tools/bench/index.ts';
 import { call, storedMessages } from '../test/interop/probe.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
-import { Code } from './wire.ts';
 
 const LIMIT_MS = 60_000;
 
@@ -14,7 +15,7 @@ export async function firstAcceptedSend(addr: string): Promise<number> {
   for (;;) {
     const accepted = await call(
       addr,
-      Code.SEND_MESSAGE_V2,
+      RequestCode.SEND_MESSAGE_V2,
       {
         a: 'PID_bench',
         b: 'FirstSend',
@@ -57,10 +58,10 @@ export async function startTimed(
 }
 
 /** Creates a topic with so many queues, and waits until the broker has it. */
-export async function createTopic(addr: string, topic: string, queues: number): Promise<void> {
+export async function createTopic(addr: string, topic: string, queues: number, attributes = ''): Promise<void> {
   const answer = await call(
     addr,
-    Code.UPDATE_AND_CREATE_TOPIC,
+    RequestCode.UPDATE_AND_CREATE_TOPIC,
     {
       topic,
       defaultTopic: 'TBW102',
@@ -70,13 +71,17 @@ export async function createTopic(addr: string, topic: string, queues: number): 
       topicFilterType: 'SINGLE_TAG',
       topicSysFlag: '0',
       order: 'false',
-      attributes: '',
+      attributes,
       force: 'false',
     },
     undefined,
     30_000,
   );
   if (answer.code !== 0) throw new Error(`topic ${topic} was not created: code ${answer.code} ${answer.remark ?? ''}`);
+}
+
+export async function createAll(addr: string, topics: Topics): Promise<void> {
+  for (const topic of topicNames(topics)) await createTopic(addr, topic, topics.queues);
 }
 
 /** Waits until a topic holds `expected` messages; the ms that took. @throws if it holds more, or less for a minute. */

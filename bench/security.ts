@@ -10,14 +10,13 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { RequestCode, signedFields } from '../src/remoting/index.ts';
 import { requestFrame } from '../src/remoting/raw-peer.test.support.ts';
+import { Connection, cpuMicros } from '../src/tools/bench/index.ts';
 import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { JavaSystem } from '../test/interop/java-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import type { RunningBroker, System } from '../test/interop/system.ts';
 import { prepareJava, withJavaProxy } from '../test/interop/toolchain.ts';
 import { ACL_CONF, ADMIN, createShop, createTopic, SHOP, STATEFUL, sendFields, World } from '../test/security/world.ts';
-import { Connection } from './connection.ts';
-import { cpuMicros } from './process-figures.ts';
 
 const { values } = parseArgs({
   options: {
@@ -70,12 +69,12 @@ async function measure({ broker, name }: Case, seconds: number): Promise<{ rate:
       free++;
       if (bytes[header + CODE_AT] === 0x30) accepted++;
     };
-    const address = name.includes('TLS') ? `tls://${broker.brokerAddr}` : broker.brokerAddr;
     const connection: Connection = new Connection(
-      address,
+      broker.brokerAddr,
       { chunk, frame, closed: (error) => (failure = error) },
       WINDOW / 4,
       chunk,
+      name.includes('TLS') ? { clientOptions: () => ({ rejectUnauthorized: false }) } : undefined,
     );
     return connection;
   });

@@ -13,16 +13,15 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { Histogram } from '../src/common/index.ts';
+import { RequestCode } from '../src/remoting/index.ts';
+import { Connection, encodeTemplate, fillDecimal, memory, OPAQUE_BASE } from '../src/tools/bench/index.ts';
 import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import { call } from '../test/interop/probe.ts';
 import type { RunningBroker } from '../test/interop/system.ts';
-import { Connection } from './connection.ts';
 import { drive } from './drive.ts';
 import { CONNECTIONS, pace, PACED_QUEUES as QUEUES, WARMUP_MS } from './paced.ts';
-import { memory } from './process-figures.ts';
 import { createTopic } from './requests.ts';
-import { Code, encodeTemplate, fillDecimal, OPAQUE_BASE } from './wire.ts';
 
 const { values } = parseArgs({
   options: { seconds: { type: 'string', default: '60' }, consumers: { type: 'string', default: '1000' } },
@@ -112,13 +111,18 @@ async function paced(broker: RunningBroker): Promise<object> {
   const waiting = { commitOffset: '0', suspendTimeoutMillis: '15000', subscription: '*', subVersion: '0' };
   const idle = Array.from({ length: consumers }, (_, i) => {
     const fields = { ...pull, ...waiting, queueId: String(i % QUEUES), expressionType: 'TAG' };
-    return new Asking(addr, Code.PULL_MESSAGE, fields, 0);
+    return new Asking(addr, RequestCode.PULL_MESSAGE, fields, 0);
   });
   const samples = new MemorySamples(pid);
   const pacing = pace(addr, 'Soak', (elapsedMs) => elapsedMs < seconds * 1000);
   // A thousand connections at once are no part of it.
   await new Promise((resolve) => setTimeout(resolve, WARMUP_MS));
-  const ping = new Asking(addr, Code.GET_MAX_OFFSET, { topic: 'SoakIdle', queueId: '0', committed: 'true' }, PING_MS);
+  const ping = new Asking(
+    addr,
+    RequestCode.GET_MAX_OFFSET,
+    { topic: 'SoakIdle', queueId: '0', committed: 'true' },
+    PING_MS,
+  );
   const figures = await pacing;
   for (const one of [...idle, ping]) one.end();
   return {
@@ -147,7 +151,7 @@ async function cleanUp(system: GantrySystem, base: string): Promise<object> {
   }
   const before = await pace(addr, 'Soak', (elapsedMs) => elapsedMs < 20_000);
   const all = files();
-  const update = await call(addr, Code.UPDATE_BROKER_CONFIG, {}, Buffer.from('fileReservedTime=0'));
+  const update = await call(addr, RequestCode.UPDATE_BROKER_CONFIG, {}, Buffer.from('fileReservedTime=0'));
   if (update.code !== 0) throw new Error(`UPDATE_BROKER_CONFIG: code ${update.code} ${update.remark ?? ''}`);
   const during = await pace(addr, 'Soak', () => files() > FEW_FILES);
   await broker.stop();
@@ -200,7 +204,7 @@ try {
   phase = 'overload';
   const overloadFigures = told(await overload(broker));
   // Old files went: the queues begin here.
-  const minimum = await call(broker.brokerAddr, Code.GET_MIN_OFFSET, { topic: 'Soak', queueId: '0' });
+  const minimum = await call(broker.brokerAddr, RequestCode.GET_MIN_OFFSET, { topic: 'Soak', queueId: '0' });
   await broker.stop();
   rmSync(join(base, 'store'), { recursive: true, force: true });
   phase = 'clean-up';

@@ -1,9 +1,18 @@
 // Transaction load over several connections. Each half message is followed by its own commit request, so only finished
 // transactions count. Some stay open; the connections are producers of the group, and commit those when checked.
 
-import { Connection } from './connection.ts';
-import { type LoadFigures, LoadRun } from './load-run.ts';
-import { Code, encodeTemplate, fillDecimal, numberAt, OPAQUE_BASE, ResponseScanner, type Template } from './wire.ts';
+import { RequestCode } from '../src/remoting/index.ts';
+import {
+  Connection,
+  encodeTemplate,
+  fillDecimal,
+  type LoadFigures,
+  LoadRun,
+  numberAt,
+  OPAQUE_BASE,
+  ResponseScanner,
+  type Template,
+} from '../src/tools/bench/index.ts';
 
 /** What is sent, and how. */
 export interface TransactionOptions {
@@ -226,7 +235,7 @@ function halfTemplate({ topic, size }: TransactionOptions, prefix: string): Temp
   };
   const text = Object.entries(properties).map(([name, value]) => `${name}\u0001${value}\u0002`);
   return encodeTemplate(
-    Code.SEND_MESSAGE_V2,
+    RequestCode.SEND_MESSAGE_V2,
     {
       a: GROUP,
       b: topic,

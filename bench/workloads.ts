@@ -1,14 +1,14 @@
-// What is measured, and in which unit. A workload runs against one broker and answers its figures; the order of a run is: every
-// workload, every round, one broker after the other.
+// Defines the workloads that run in rounds against a shared broker, and the figures that each gives.
 
 import { setTimeout as delay } from 'node:timers/promises';
+import type { LoadFigures } from '../src/tools/bench/index.ts';
+import { memory } from '../src/tools/bench/index.ts';
 import { maxOffset, storedMessages } from '../test/interop/probe.ts';
+import type { SendOptions } from './drive.ts';
 import { type DrivenFigures, drive, driveDelays, drivePops, driveTransactions } from './drive.ts';
-import type { LoadFigures } from './load-run.ts';
-import { memory } from './process-figures.ts';
-import type { PullOptions } from './pull-load.ts';
+import type { Limit } from './limits.ts';
 import { createTopic, untilDispatched } from './requests.ts';
-import type { SendOptions } from './send-load.ts';
+import type { Setup } from './shared-brokers.ts';
 
 /** A broker that is measured. */
 export interface Target {
@@ -22,6 +22,8 @@ export interface Effort {
   seconds: number;
   warmup: number;
   rounds: number;
+  /** A JVM goes on compiling for half a minute of load, and gets up to twice as fast. */
+  jvmWarmSeconds: number;
   /** Topics of the workload with many topics. */
   manyTopics: number;
   loadgen: string | undefined;
@@ -35,8 +37,11 @@ export interface Workload {
   name: string;
   /** What a person reads. */
   title: string;
-  /** Needs the broker that was started with SYNC_FLUSH. */
-  syncFlush: boolean;
+  setup: Setup;
+  /** A JVM that is warm from other work gets this share of a whole warm-up. */
+  warmShare: number;
+  /** This is measured beside the brokers, with the same load. */
+  limit?: { kind: Limit; shape: Partial<SendOptions> };
   prepare?(target: Target, effort: Effort): Promise<void>;
   run(target: Target, effort: Effort): Promise<Figures>;
 }
@@ -58,11 +63,6 @@ export function sendOptions(target: Target, effort: Effort, changes: Partial<Sen
   return { ...SEND, addr: target.addr, pid: target.pid, seconds: effort.seconds, warmup: effort.warmup, ...changes };
 }
 
-function pullOptions(target: Target, effort: Effort): PullOptions {
-  const shape = { topic: 'BenchPull', queues: 8, conns: 4, batch: 32 };
-  return { ...shape, addr: target.addr, pid: target.pid, seconds: effort.seconds, warmup: effort.warmup };
-}
-
 export function sendFigures(driven: DrivenFigures): Figures {
   return {
     'sends/s': driven.perSecond,
@@ -76,21 +76,6 @@ export function sendFigures(driven: DrivenFigures): Figures {
   };
 }
 
-/** Runs `work` while the other brokers are paused. An idle broker goes on with work that its last turn has left. */
-export async function alone<T>(
-  one: { pid: number },
-  all: Iterable<{ pid: number }>,
-  work: () => Promise<T>,
-): Promise<T> {
-  const others = [...all].filter(({ pid }) => pid !== one.pid);
-  for (const { pid } of others) process.kill(pid, 'SIGSTOP');
-  try {
-    return await work();
-  } finally {
-    for (const { pid } of others) process.kill(pid, 'SIGCONT');
-  }
-}
-
 /** The figure of requests that a broker refused because it was busy (code 2), warm-up included. */
 export const REFUSED = 'refused as busy';
 
@@ -102,11 +87,12 @@ export function refused({ errors, messages }: LoadFigures): number {
   return busy;
 }
 
-function sending(name: string, title: string, changes: Partial<SendOptions>, syncFlush = false): Workload {
+function sending(name: string, title: string, changes: Partial<SendOptions>, setup: Setup = 'async'): Workload {
   return {
     name,
     title,
-    syncFlush,
+    setup,
+    warmShare: 0.12,
     prepare: async (target) => await createTopic(target.addr, changes.topic ?? SEND.topic, SEND.queues),
     async run(target, effort) {
       const { addr } = target;
@@ -124,12 +110,13 @@ function sending(name: string, title: string, changes: Partial<SendOptions>, syn
 }
 
 /** Delays of 5 s, sent at 20,000 a second: `property` asks for them. */
-function delaying(name: string, title: string, property: [string, string], syncFlush = false): Workload {
+function delaying(name: string, title: string, property: [string, string], setup: Setup = 'async'): Workload {
   const topic = `BenchDelay${property[0]}`;
   return {
     name,
     title,
-    syncFlush,
+    setup,
+    warmShare: 0.4,
     prepare: async (target) => await createTopic(target.addr, topic, 4),
     async run({ addr, pid }, { seconds }) {
       const shape = { topic, queues: 4, conns: 8, size: 128, rate: 20_000, property, delayMs: 5000 };
@@ -147,10 +134,56 @@ function delaying(name: string, title: string, property: [string, string], syncF
   };
 }
 
+/** Sends with keys to all queues in turn, as applications do, beside the limit for such a load. */
+function limited(name: string, conns: number, window: number, size: number, kind: Limit): Workload {
+  const shape = { topic: `Bench${name}`, conns, window, size, keys: true, mixQueues: true };
+  return { ...sending(name, `${conns} × ${window} in flight, ${size} B, keys`, shape), limit: { kind, shape } };
+}
+
+/**
+ * Pulls `count` messages again and again. If the topic were filled for a time instead, the broker that sends slower
+ * would get a log that fits into the CPU's cache.
+ */
+function pulling(name: string, size: number, count: number): Workload {
+  const topic = `BenchPull${size}`;
+  return {
+    name,
+    title: `pulls of 32 × ${size} B, 8 queues over 4 connections`,
+    setup: 'async',
+    warmShare: 0.25,
+    async prepare(target, effort) {
+      await createTopic(target.addr, topic, 8);
+      const fill = { topic, size, count, mixQueues: true, warmup: 0, seconds: 300 };
+      const { accepted } = await drive('send', sendOptions(target, effort, fill), undefined);
+      await untilDispatched(target.addr, topic, 8, accepted);
+    },
+    async run({ addr, pid }, { seconds, warmup, loadgen }) {
+      const driven = await drive(
+        'pull',
+        { topic, queues: 8, conns: 4, batch: 32, addr, pid, seconds, warmup },
+        loadgen,
+      );
+      return {
+        'pulled msg/s': driven.perSecond,
+        'p99 ms': driven.p99Ms,
+        'broker CPU µs/msg': driven.serverCpuMicros / driven.messages,
+        'generator CPU µs/msg': driven.clientCpuMicros / driven.messages,
+        [REFUSED]: refused(driven),
+      };
+    },
+  };
+}
+
 const MILLION = 1_000_000;
 
-/** All workloads, in the order in which they run. */
 export const workloads: readonly Workload[] = [
+  limited('64x1', 64, 1, 1024, 'echo'),
+  limited('1000x1', 1000, 1, 1024, 'echo'),
+  limited('1x1', 1, 1, 1024, 'echo'),
+  limited('4k', 8, 64, 4096, 'write'),
+  limited('64k', 8, 8, 65_536, 'write'),
+  pulling('pull-4k', 4096, 50_000),
+  sending('replica-sync', 'sends that wait for a slave, 8 × 64 in flight, 128 B', {}, 'replica'),
   sending('send', 'async flush, 8 × 64 in flight, 128 B', {}),
   sending('send-keys', 'the same with keys, all queues in turn', { topic: 'BenchKeys', keys: true, mixQueues: true }),
   sending('paced', '300,000/s, 8 × 256 in flight at most', { topic: 'BenchPaced', rate: 300_000, window: 256 }),
@@ -162,32 +195,12 @@ export const workloads: readonly Workload[] = [
     mixQueues: true,
   }),
   sending('batch', 'async flush, batches of 32, 8 × 8 in flight', { topic: 'BenchBatch', batch: 32, window: 8 }),
-  {
-    name: 'pull',
-    title: 'pull of 32 × 128 B, 8 queues over 4 connections',
-    syncFlush: false,
-    async prepare(target, effort) {
-      await createTopic(target.addr, 'BenchPull', 8);
-      // By count, not by time: the broker that sends slower would get a log that fits into the CPU's cache.
-      const fill = { topic: 'BenchPull', mixQueues: true, warmup: 0, seconds: 30 * effort.seconds, count: 500_000 };
-      const { accepted } = await drive('send', sendOptions(target, effort, fill), undefined);
-      await untilDispatched(target.addr, fill.topic, 8, accepted);
-    },
-    async run(target, effort) {
-      const driven = await drive('pull', pullOptions(target, effort), effort.loadgen);
-      return {
-        'pulled msg/s': driven.perSecond,
-        'p99 ms': driven.p99Ms,
-        'broker CPU µs/msg': driven.serverCpuMicros / driven.messages,
-        'generator CPU µs/msg': driven.clientCpuMicros / driven.messages,
-        [REFUSED]: refused(driven),
-      };
-    },
-  },
+  pulling('pull', 128, 500_000),
   {
     name: 'pop',
     title: 'pop of 32 × 128 B, 8 queues, each message acknowledged by itself; 4 × 64 in flight',
-    syncFlush: false,
+    setup: 'async',
+    warmShare: 0.4,
     async prepare(target, effort) {
       await createTopic(target.addr, 'BenchPop', 8);
       const fill = { topic: 'BenchPop', mixQueues: true, warmup: 0, seconds: Math.min(effort.seconds, 3) };
@@ -210,7 +223,8 @@ export const workloads: readonly Workload[] = [
   {
     name: 'pop-memory',
     title: 'a million messages of 128 B popped by one group, none acknowledged',
-    syncFlush: false,
+    setup: 'async',
+    warmShare: 0.4,
     async prepare(target, effort) {
       await createTopic(target.addr, 'BenchInFlight', 8);
       const fill = { topic: 'BenchInFlight', mixQueues: true, warmup: 0, seconds: Math.min(effort.seconds, 3) };
@@ -245,7 +259,8 @@ export const workloads: readonly Workload[] = [
   {
     name: 'transactions',
     title: 'half message and commit, each answered; 1 of 100 left open',
-    syncFlush: false,
+    setup: 'async',
+    warmShare: 0.4,
     prepare: async (target) => await createTopic(target.addr, 'BenchTx', 8),
     async run({ addr, pid }, { seconds, warmup }) {
       const ops = (): Promise<number> => maxOffset(addr, 'RMQ_SYS_TRANS_OP_HALF_TOPIC', 0);
@@ -267,7 +282,8 @@ export const workloads: readonly Workload[] = [
   {
     name: 'many-topics',
     title: 'cost of a send over many topics, by that over one',
-    syncFlush: false,
+    setup: 'async',
+    warmShare: 0.4,
     async prepare(target, effort) {
       for (let i = 0; i < effort.manyTopics; i++) {
         await createTopic(target.addr, `BenchMany${String(i).padStart(4, '0')}`, 1);
@@ -294,8 +310,8 @@ export const workloads: readonly Workload[] = [
   },
   delaying('delay', 'delay level 2 at 20,000/s, async flush: how late', ['DELAY', '2']),
   delaying('timer', 'TIMER_DELAY_MS=5000 at 20,000/s, async flush: how late', ['TIMER_DELAY_MS', '5000']),
-  delaying('sync-delay', 'delay level 2 at 20,000/s, sync flush: how late', ['DELAY', '2'], true),
-  sending('sync-8x64', 'sync flush, 8 × 64 in flight', { topic: 'BenchSync' }, true),
-  sending('sync-8x1', 'sync flush, 8 × 1 in flight', { topic: 'BenchSync', window: 1 }, true),
-  sending('sync-1x1', 'sync flush, 1 × 1 in flight', { topic: 'BenchSync', conns: 1, window: 1 }, true),
+  delaying('sync-delay', 'delay level 2 at 20,000/s, sync flush: how late', ['DELAY', '2'], 'sync'),
+  sending('sync-8x64', 'sync flush, 8 × 64 in flight', { topic: 'BenchSync' }, 'sync'),
+  sending('sync-8x1', 'sync flush, 8 × 1 in flight', { topic: 'BenchSync', window: 1 }, 'sync'),
+  sending('sync-1x1', 'sync flush, 1 × 1 in flight', { topic: 'BenchSync', conns: 1, window: 1 }, 'sync'),
 ];

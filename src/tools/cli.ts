@@ -3,6 +3,7 @@
 
 import { Command, CommanderError } from 'commander';
 import { addAcl } from './commands/acl.ts';
+import { addBench } from './commands/bench.ts';
 import { addBroker } from './commands/broker.ts';
 import { addCapacity } from './commands/capacity.ts';
 import { addCompletion } from './commands/completion.ts';
@@ -47,7 +48,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Topics and groups:': [addTopics, addGroups, addLag, addReset],
   'Access:': [addUsers, addAcl],
   'Cluster:': [addReplicas, addControllers, addWrites, addKv],
-  'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity],
+  'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity, addBench],
   'Files and settings:': [addStore, addMaintain, addMigrate, addConfig],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };

@@ -179,13 +179,29 @@ export function withJavaProxy(tools: JavaTools, log: (line: string) => void): Ja
   return { ...tools, proxyClassPath: `${prepareJars(log, 'grpc/proxy')}/*:${tools.classPath}` };
 }
 
+/** Returns the class path of Kafka's broker and tools, which the benchmarks measure beside Gantry. */
+export function prepareKafka(log: (line: string) => void): string {
+  return `${prepareJars(log, 'peers/kafka')}/*`;
+}
+
+/** Returns the folder with the programs `nats-server` and `nats`, which the benchmarks measure beside Gantry. */
+export function prepareNats(log: (line: string) => void): string {
+  const source = join(ROOT, 'test/interop/peers/nats');
+  const folder = join(cacheDir(), `nats-${hashOf([join(source, 'go.mod'), join(source, 'go.sum')])}`);
+  once(folder, (part) => {
+    log('building NATS');
+    run('go', ['build', '-o', `${part}/`, 'tool'], source);
+  });
+  return folder;
+}
+
 /** The folder with what a pom.xml names. */
 function prepareJars(log: (line: string) => void, folder: string): string {
   const source = join(ROOT, 'test/interop', folder);
   const pom = join(source, 'pom.xml');
   const lib = join(cacheDir(), `${folder.replace('/', '-')}-lib-${hashOf([pom])}`);
   once(lib, (part) => {
-    log(`downloading RocketMQ's artifacts by Maven into ${lib}`);
+    log(`downloading artifacts by Maven into ${lib}`);
     run('mvn', ['-q', '-B', '-f', pom, MAVEN_GOAL, `-DoutputDirectory=${part}`, '-DincludeScope=runtime'], source);
   });
   return lib;
@@ -197,7 +213,10 @@ function tooOldGo(): string | undefined {
 }
 
 /** The Go program of a folder, built unless the cache has it. */
-export function prepareGo(log: (line: string) => void, program: 'go' | 'grpc/go' | 'h2spec' = 'go'): string {
+export function prepareGo(
+  log: (line: string) => void,
+  program: 'go' | 'grpc/go' | 'h2spec' | 'peers/echo' = 'go',
+): string {
   const source = join(ROOT, 'test/interop', program);
   const files = ['go.mod', 'go.sum', 'main.go'].map((name) => join(source, name));
   const folder = join(cacheDir(), `go-${hashOf(files)}`);

@@ -36,6 +36,9 @@ public final class Main {
             case "load":
                 Load.run(args);
                 break;
+            case "throughput":
+                Throughput.run(args);
+                break;
             case "consume":
                 Consume.run(args);
                 break;

@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicLong;
 import org.apache.rocketmq.client.apis.ClientConfiguration;
 import org.apache.rocketmq.client.apis.ClientServiceProvider;
 import org.apache.rocketmq.client.apis.StaticSessionCredentialsProvider;
@@ -52,6 +53,9 @@ public final class Main {
                     break;
                 case "push":
                     push(config);
+                    break;
+                case "throughput":
+                    throughput(config);
                     break;
                 default:
                     throw new IllegalArgumentException(args[0]);
@@ -161,7 +165,10 @@ public final class Main {
                     case "rollback":
                         transaction.rollback();
                         break;
-                    default:
+                    case "throughput":
+                    throughput(config);
+                    break;
+                default:
                         break;
                 }
             } else {
@@ -214,6 +221,52 @@ public final class Main {
         reader.start();
         line("ready", true);
         awaitEndOfInput();
+    }
+
+    /** Sends from 64 threads beside a push consumer, and prints the counts until it is killed. The benchmarks use it. */
+    private static void throughput(ClientConfiguration config) throws Exception {
+        String topic = option("topic", "");
+        AtomicLong sent = new AtomicLong();
+        AtomicLong consumed = new AtomicLong();
+        AtomicLong failed = new AtomicLong();
+        PROVIDER.newPushConsumerBuilder()
+            .setClientConfiguration(config)
+            .setConsumerGroup(option("group", "readers"))
+            .setSubscriptionExpressions(subscription())
+            .setMessageListener(m -> {
+                consumed.incrementAndGet();
+                return ConsumeResult.SUCCESS;
+            })
+            .build();
+        Producer producer = PROVIDER.newProducerBuilder().setClientConfiguration(config).setTopics(topic).build();
+        AtomicLong keys = new AtomicLong();
+        byte[] body = new byte[1024];
+        // A new group may begin behind the first messages. They must not count as what the consumer lacks.
+        while (consumed.get() == 0) {
+            producer.send(PROVIDER.newMessageBuilder().setTopic(topic).setBody(body).build());
+            Thread.sleep(100);
+        }
+        for (int i = 0; i < 64; i++) {
+            new Thread(() -> {
+                while (true) {
+                    try {
+                        // Senders wait for the consumer, so that both handle the same number of messages.
+                        while (sent.get() - consumed.get() > 1000) {
+                            Thread.sleep(20);
+                        }
+                        MessageBuilder builder = PROVIDER.newMessageBuilder().setTopic(topic).setBody(body);
+                        producer.send(builder.setTag("TagA").setKeys("K" + keys.incrementAndGet()).build());
+                        sent.incrementAndGet();
+                    } catch (Exception e) {
+                        failed.incrementAndGet();
+                    }
+                }
+            }).start();
+        }
+        while (true) {
+            line("sent", sent.get(), "consumed", consumed.get(), "failed", failed.get());
+            Thread.sleep(50);
+        }
     }
 
     private static void push(ClientConfiguration config) throws Exception {

@@ -1,11 +1,11 @@
-// What the kernel says of a process: CPU time and memory, from /proc. Linux only.
+// Reads the CPU time and memory of a process from /proc, so it works on Linux only.
 
 import { readFileSync } from 'node:fs';
 
-/** USER_HZ, which every Linux of today has as 100. */
+/** Linux calls this USER_HZ. */
 const TICKS_PER_SECOND = 100;
 
-/** CPU time of a process so far, user and system, in µs. */
+/** Returns the CPU time of a process so far, user and system, in µs. */
 export function cpuMicros(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, 'latin1');
   // The name in parentheses may hold blanks; utime and stime are fields 14 and 15.
@@ -13,7 +13,7 @@ export function cpuMicros(pid: number): number {
   return ((Number(fields[11]) + Number(fields[12])) * 1_000_000) / TICKS_PER_SECOND;
 }
 
-/** Resident memory of a process in MB (10⁶ bytes): all of it, and what is its own (heap, stacks, buffers). */
+/** Resident memory is given in MB (10⁶ bytes): all of it, and what is the process's own (heap, stacks, buffers). */
 export interface Memory {
   rssMb: number;
   anonMb: number;

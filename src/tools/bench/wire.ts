@@ -1,27 +1,16 @@
-// Frames of the load generator. A request is encoded once, with holes of fixed width for what differs from one to the next, and
-// sending it copies its bytes and fills the holes; of a response only code and opaque are read, where they were the last time,
-// before anything is searched. That keeps the generator's own cost at a fraction of a broker's.
+// Encodes and reads the frames of the load generator. A request is encoded once, with holes of fixed width for what
+// differs from one to the next. Of a response only code and opaque are read, and they are first looked for where they
+// were the last time. That keeps the generator's own cost at a fraction of a broker's.
 //
 //   frame      length i32 | header length i32 (top byte: 0 = JSON) | header | body
 //   opaque     1,000,000,000 + slot, so that it has ten digits; a slot is one place in a connection's window
 
-/** The lowest opaque: adding a slot below a billion keeps ten digits. */
+import { type Credentials, MQ_VERSION, signedFields } from '../../remoting/index.ts';
+
+/** This is the lowest opaque. Adding a slot below a billion keeps ten digits. */
 export const OPAQUE_BASE = 1_000_000_000;
 
-/** Request codes that the generator sends. */
-export const Code = {
-  PULL_MESSAGE: 11,
-  UPDATE_AND_CREATE_TOPIC: 17,
-  UPDATE_BROKER_CONFIG: 25,
-  GET_MAX_OFFSET: 30,
-  GET_MIN_OFFSET: 31,
-  SEND_MESSAGE_V2: 310,
-  SEND_BATCH_MESSAGE: 320,
-  POP_MESSAGE: 200050,
-  ACK_MESSAGE: 200051,
-} as const;
-
-/** A hole of a template: where it begins in the frame, and how many bytes it has. */
+/** Says where a hole begins in its frame, and how many bytes it has. */
 export interface Hole {
   at: number;
   width: number;
@@ -37,7 +26,7 @@ export interface Template {
 export function encodeTemplate(code: number, fields: Record<string, string>, body: Buffer = Buffer.alloc(0)): Template {
   const header =
     `{"code":${code},"extFields":${JSON.stringify(fields)},"flag":0,"language":"JAVA",` +
-    `"opaque":{opaque:10},"serializeTypeCurrentRPC":"JSON","version":513}`;
+    `"opaque":{opaque:10},"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`;
   const holes = new Map<string, Hole>();
   let text = '';
   let rest = header;
@@ -64,6 +53,25 @@ export function fillDecimal(bytes: Uint8Array, hole: Hole, value: number): void 
   }
 }
 
+/** Returns the fields that a template needs, so that `signFrame` can sign its requests. */
+export function signatureFields(credentials: Credentials | undefined): Record<string, string> {
+  if (credentials === undefined) return {};
+  const { accessKey, securityToken } = credentials;
+  return { AccessKey: accessKey, ...(securityToken && { SecurityToken: securityToken }), Signature: '{signature:28}' };
+}
+
+/** Signs a frame whose other holes are filled. */
+export function signFrame(frame: Buffer, signature: Hole, credentials: Credentials): void {
+  const headerEnd = 8 + frame.readInt32BE(4);
+  const { extFields } = JSON.parse(frame.toString('utf8', 8, headerEnd));
+  frame.write(String(signedFields(credentials, extFields, frame.subarray(headerEnd))['Signature']), signature.at);
+}
+
+/** Returns the remark of a response's header, or an empty text. */
+export function remarkOf(bytes: Buffer, start: number, end: number): string {
+  return String(JSON.parse(bytes.toString('utf8', start, end)).remark ?? '');
+}
+
 const OPAQUE_KEY = Buffer.from('"opaque":');
 const CODE_KEY = Buffer.from('"code":');
 
@@ -71,7 +79,7 @@ const CODE_KEY = Buffer.from('"code":');
 export class ResponseScanner {
   code = 0;
   slot = 0;
-  /** Distance of the opaque's digits from the end of the header, and of the code's from its start. */
+  /** These say where the digits were in the last header. */
   #opaqueFromEnd = 0;
   #codeFromStart = 0;
 
@@ -96,6 +104,26 @@ export class ResponseScanner {
   }
 }
 
+/** Reads a field of response headers that holds a number, guessing that it lies where it lay before. */
+export class NumberField {
+  readonly #key: Buffer;
+  #fromStart = 0;
+
+  constructor(name: string) {
+    this.#key = Buffer.from(`"${name}":"`);
+  }
+
+  /** @throws on a header without the field. */
+  read(bytes: Buffer, start: number, end: number): number {
+    if (start + this.#fromStart >= end || !endsWith(bytes, start + this.#fromStart, this.#key)) {
+      const at = bytes.indexOf(this.#key, start);
+      if (at < 0 || at >= end) throw new Error(`a response without ${this.#key.toString().slice(0, -2)}`);
+      this.#fromStart = at + this.#key.length - start;
+    }
+    return numberAt(bytes, start + this.#fromStart);
+  }
+}
+
 function endsWith(bytes: Buffer, at: number, key: Buffer): boolean {
   const from = at - key.length;
   if (from < 0) return false;
@@ -103,12 +131,12 @@ function endsWith(bytes: Buffer, at: number, key: Buffer): boolean {
   return true;
 }
 
-/** The decimal digits at a position, as a number. */
+/** Reads the decimal digits at a position. */
 export function numberAt(bytes: Buffer, at: number): number {
   let value = 0;
   for (let i = at; ; i++) {
     const digit = bytes[i]! - 48;
-    if (digit < 0 || digit > 9) return value;
+    if (!(digit >= 0 && digit <= 9)) return value;
     value = value * 10 + digit;
   }
 }

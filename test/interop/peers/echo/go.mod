@@ -1,0 +1,3 @@
+module gantry/peers/echo
+
+go 1.21
