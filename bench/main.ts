@@ -112,10 +112,10 @@ async function measureAll(): Promise<RowRecord[]> {
   return records;
 }
 
-function effortOf({ tableRounds = 1 }: Row): Effort {
+function effortOf({ tableRounds = 1, tableWarmSeconds = 25 }: Row): Effort {
   const usual = { rounds: 3, seconds: 10, warmup: 5, jvmWarmSeconds: 30, manyTopics: 2000 };
   const quick = { rounds: 1, seconds: 2, warmup: 1, jvmWarmSeconds: 1, manyTopics: 100 };
-  const forTable = { ...usual, rounds: tableRounds, seconds: 2.5, warmup: 0.5, jvmWarmSeconds: 25 };
+  const forTable = { ...usual, rounds: tableRounds, seconds: 2.5, warmup: 0.5, jvmWarmSeconds: tableWarmSeconds };
   const preset = values.quick ? quick : values.table ? forTable : usual;
   return {
     rounds: number(values.rounds, preset.rounds),

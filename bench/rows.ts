@@ -49,6 +49,8 @@ export interface Row {
   setup?: Setup;
   /** The row is part of the table in docs/performance.md, with this many rounds. */
   tableRounds?: number;
+  /** In the table's run, the row's JVM gets this many seconds of load if it is new, rather than the usual. */
+  tableWarmSeconds?: number;
   run(deps: RowDependencies): Promise<WorkloadResult | WorkloadResult[]> | WorkloadResult;
 }
 
@@ -77,7 +79,8 @@ function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
 
 /** Rows with the same setup follow each other where they can, so that few stores are on the disk at once. */
 const TABLE: readonly Row[] = [
-  ...tableRows(3, '64x1', '1000x1', '1x1'),
+  { ...tableRows(3, '64x1')[0]!, tableWarmSeconds: 50 },
+  ...tableRows(3, '1000x1', '1x1'),
   mixedRow('mixed', 'async', 'async flush'),
   clientRow('remoting', 'async'),
   {

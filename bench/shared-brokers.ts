@@ -43,7 +43,7 @@ export class SharedBroker implements Target {
   warmSeconds(jvmWarmSeconds: number, share: number): number {
     const seconds = jvmWarmSeconds * (this.#isWarm ? share : 1);
     this.#isWarm = true;
-    return this.kind === 'java' ? seconds : seconds / 6;
+    return Math.max(1, this.kind === 'java' ? seconds : seconds / 6);
   }
 
   /** Lets the broker run for `work`. Its files are then synced, so that their writing slows no other measurement. */

@@ -1,6 +1,6 @@
 // Sends messages over one connection, with a window of requests in flight.
 
-import { BATCH_MEMBER_BYTES, PropertyName, propertiesText } from '../../message/index.ts';
+import { encodeBatch, PropertyName, propertiesText } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import { type Credentials, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { Connection, type FrameHandler } from './connection.ts';
@@ -22,6 +22,7 @@ const MIN_WINDOW_TO_PAUSE = 32;
 const MIN_IN_FLIGHT_TO_PAUSE = 256;
 /** A member of a batch has its size, magic, CRC, flag and the length of its body before the body. */
 const MEMBER_BODY_AT = 20;
+const TIME_ORIGIN = performance.timeOrigin;
 
 /** Makes the requests of all senders of a load, so that keys are unique and the queues take turns. */
 export class SendRequests {
@@ -46,7 +47,8 @@ export class SendRequests {
     if (light) properties.set(PropertyName.INNER_MULTI_DISPATCH, `${LIGHT_QUEUE_PREFIX}bench{light:6}`);
     const text = propertiesText(properties);
     const one = Buffer.alloc(shape.size, 'The quick brown fox jumps over the lazy dog. ');
-    const body = isBatch ? Buffer.concat(Array(batch).fill(batchMember(one, text))) : one;
+    const member = { flag: 0, body: one, properties: Buffer.from(text) };
+    const body = isBatch ? Buffer.from(encodeBatch(Array(batch).fill(member))) : one;
     const fields = {
       a: 'PID_bench',
       b: topics > 1 ? `${topic}{topic:${TOPIC_DIGITS}}` : topic,
@@ -87,17 +89,6 @@ export class SendRequests {
     frame.writeDoubleBE(sentAt, this.#stampAt);
     if (signature !== undefined) signFrame(frame, signature, this.#credentials!);
   }
-}
-
-const TIME_ORIGIN = performance.timeOrigin;
-
-function batchMember(body: Buffer, properties: string): Buffer {
-  const member = Buffer.alloc(BATCH_MEMBER_BYTES + body.length + properties.length);
-  member.writeInt32BE(member.length, 0);
-  member.writeInt32BE(body.length, MEMBER_BODY_AT - 4);
-  member.set(body, MEMBER_BODY_AT);
-  member.write(properties, member.writeInt16BE(properties.length, MEMBER_BODY_AT + body.length));
-  return member;
 }
 
 export interface SenderDependencies {
