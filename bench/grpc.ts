@@ -30,7 +30,7 @@ export async function measureGrpc(
   for (const broker of brokers) {
     const target = { grpcAddr: broker.master.grpcAddr!, pid: broker.pid, backlog: 0 };
     targets.set(broker, target);
-    const seconds = broker.warmSeconds(effort.jvmWarmSeconds, 0.2);
+    const seconds = broker.warmSeconds(effort.jvmWarmSeconds, 0.3);
     await broker.run(async () => {
       await createTopic(broker.addr, GRPC_TOPIC, QUEUES);
       const group = Buffer.from(JSON.stringify({ groupName: GRPC_GROUP }));
