@@ -15,6 +15,8 @@ const READ = { ...TOPICS, conns: 4, group: 'GID_bench_mixed', batch: 32, mode: '
 const FIRST_RATE = 2500;
 /** Rates up to this one are tried even after a failure, so that the plot has a line. */
 const MIN_LAST_RATE = 10_000;
+/** If no rate is met, lower ones are tried down to this one. */
+const MIN_RATE = 625;
 const BISECTIONS = 2;
 const MIN_SHARE_OF_RATE = 0.95;
 
@@ -57,6 +59,7 @@ export async function climb(step: (rate: number) => Promise<Figures>): Promise<F
   };
   let met = 0;
   for (let rate = FIRST_RATE; rate <= Math.max(2 * met, MIN_LAST_RATE); rate *= 2) if (await meets(rate)) met = rate;
+  for (let rate = FIRST_RATE / 2; met === 0 && rate >= MIN_RATE; rate /= 2) if (await meets(rate)) met = rate;
   for (let i = 1; i <= BISECTIONS && met > 0; i++) {
     const rate = 100 * Math.round((met * 2 ** (1 / 2 ** i)) / 100);
     if (await meets(rate)) met = rate;

@@ -2,10 +2,10 @@
 
 import { bytesText, countOf, countText, durationText, type Histogram, rateText } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import type { BenchOptions } from '../commands/bench.ts';
 import { facts, table } from '../output/index.ts';
 import type { LoadResult } from './load.ts';
 import type { LoadRun } from './load-run.ts';
+import type { BenchOptions } from './options.ts';
 
 interface Bucket {
   /** The bucket holds the latencies between the bound before it and this one. */

@@ -1,21 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { countText } from '../../common/index.ts';
-import type { ClusterOptions } from '../cluster.ts';
+import type { BenchOptions } from '../bench/options.ts';
 import { command, type Ends, helpText } from './frame.ts';
-
-export interface BenchOptions extends ClusterOptions {
-  size: number;
-  connections: number;
-  window: number;
-  rate: number | undefined;
-  consumers: number;
-  topics: number;
-  queues: number;
-  keys: boolean;
-  tags: boolean;
-  duration: number;
-  warmup: number;
-}
 
 const HELP = helpText({
   notes: `Without -n, -b or --cluster it starts a broker in another process, with a store in the temporary folder.
