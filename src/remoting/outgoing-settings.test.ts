@@ -2,11 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readdirSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { readBrokerSettings } from '../common/config/index.ts';
 import { FakeClock, silentLogger } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
+import { loadKoffi } from '../io/index.ts';
 import { ResponseCode } from './codes.ts';
 import { RemotingClient } from './remoting-client.ts';
 import { RemotingServer } from './server.ts';
@@ -121,4 +123,32 @@ for (const closes of [true, false]) {
 test('enableReconnectForGoAway decides whether a request is sent once more', async (t) => {
   assert.equal((await (await open(t, '')).ask(LEAVE)).code, 0);
   await assert.rejects((await open(t, 'enableReconnectForGoAway=false')).ask(LEAVE), /is shutting down/);
+});
+
+test('both ends of a connection get the buffer sizes that are set', {
+  skip: process.platform !== 'linux',
+}, async (t) => {
+  const sizes = {
+    serverSocketSndBufSize: 20_000,
+    serverSocketRcvBufSize: 21_000,
+    clientSocketSndBufSize: 22_000,
+    clientSocketRcvBufSize: 23_000,
+  };
+  const { ask } = await open(
+    t,
+    Object.entries(sizes)
+      .map((pair) => pair.join('='))
+      .join('\n'),
+  );
+  await ask(ECHO);
+  const koffi = loadKoffi() as { load(path: null): { func(prototype: string): (...args: unknown[]) => number } };
+  const getsockopt = koffi.load(null).func('int getsockopt(int fd, int level, int name, void *value, void *bytes)');
+  const size = (fd: number, name: number): number => {
+    const value = Int32Array.of(0);
+    getsockopt(fd, 1, name, value, Int32Array.of(4));
+    // Linux doubles what it is given.
+    return value[0]! / 2;
+  };
+  const found = readdirSync('/proc/self/fd').map((fd) => `${size(Number(fd), 7)} ${size(Number(fd), 8)}`);
+  assert.ok(found.includes('20000 21000') && found.includes('22000 23000'), found.join());
 });

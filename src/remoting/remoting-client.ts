@@ -10,6 +10,7 @@ import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
 import { dial } from './dial.ts';
 import { FrameDispatcher } from './dispatcher.ts';
 import type { Credentials } from './signing.ts';
+import type { SocketTuner } from './socket-buffers.ts';
 import { dialSocks, type SocksProxy } from './socks.ts';
 import type { TlsDialer } from './tls.ts';
 import { failureText } from './tls-failures.ts';
@@ -32,6 +33,8 @@ export interface RemotingClientOptions {
   reconnectsForGoAway?: boolean;
   /** A connection goes through the first of these that serves its host. */
   socksProxies?: readonly SocksProxy[];
+  /** Gets each socket once it is connected. */
+  tune?: SocketTuner;
 }
 
 /**
@@ -52,6 +55,7 @@ export class RemotingClient {
   readonly #credentials: Credentials | undefined;
   readonly #reconnectsForGoAway: boolean;
   readonly #socksProxies: readonly SocksProxy[];
+  readonly #tune: SocketTuner | undefined;
   readonly #channels = new Map<string, SocketChannel>();
   readonly #connecting = new Map<string, Promise<SocketChannel>>();
   readonly #connectListeners: Array<(address: string, channel: Channel) => void> = [];
@@ -61,6 +65,7 @@ export class RemotingClient {
   constructor(options: RemotingClientOptions) {
     this.#clock = options.clock;
     this.#tls = options.tls;
+    this.#tune = options.tune;
     this.#reconnectsForGoAway = options.reconnectsForGoAway ?? true;
     this.#socksProxies = options.socksProxies ?? [];
     this.#credentials = options.credentials;
@@ -201,6 +206,7 @@ export class RemotingClient {
   }
 
   #open(address: string, socket: Socket): SocketChannel {
+    this.#tune?.(socket, this.#hub.logger);
     const channel = new SocketChannel({
       hub: this.#hub,
       socket,

@@ -14,6 +14,7 @@ import { type Diversion, FrameDispatcher, type FrameHandler } from './dispatcher
 import { LoopbackChannel, type LoopbackPeer } from './loopback-channel.ts';
 import { MemoryBudget } from './memory-budget.ts';
 import { Preamble } from './preamble.ts';
+import type { SocketTuner } from './socket-buffers.ts';
 import { Tls } from './tls.ts';
 import type { Channel, RequestGate, RequestGuard, RequestHandler } from './types.ts';
 import { UnsupportedCodes } from './unsupported-codes.ts';
@@ -28,6 +29,8 @@ export interface RemotingServerOptions {
   limits?: Partial<ConnectionLimits>;
   /** This many new connections may wait until they are accepted. The default is 1024. */
   backlog?: number;
+  /** Gets each accepted socket that is admitted. */
+  tune?: SocketTuner;
   /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
   budget?: MemoryBudget | undefined;
   /** By default, clients may use TLS, and get a self-signed certificate. */
@@ -72,6 +75,7 @@ export class RemotingServer {
   readonly #reading: 'onread' | 'data';
   readonly #admit: RemotingServerOptions['admit'];
   readonly #backlog: number;
+  readonly #tune: SocketTuner | undefined;
   readonly #servers: Server[] = [];
   readonly #channels = new Set<SocketChannel>();
   readonly #loopbacks = new Set<LoopbackChannel>();
@@ -84,6 +88,7 @@ export class RemotingServer {
     this.tls = options.tls ?? new Tls({}, options);
     this.#clock = options.clock;
     this.#admit = options.admit;
+    this.#tune = options.tune;
     this.#backlog = options.backlog ?? 1024;
     this.#logger = options.logger;
     this.budget = options.budget ?? new MemoryBudget(options.clock);
@@ -232,6 +237,7 @@ export class RemotingServer {
 
   #accept(accepted: Socket): void {
     if (this.#admit?.(accepted) === false) return;
+    this.#tune?.(accepted, this.#logger);
     if (this.#reading === 'data') {
       this.#readByData(accepted);
       return;

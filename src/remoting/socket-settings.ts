@@ -5,6 +5,7 @@ import type { Settings } from '../common/config/index.ts';
 import type { ConnectionLimits } from './connection-hub.ts';
 import type { RemotingClientOptions } from './remoting-client.ts';
 import type { RemotingServerOptions } from './server.ts';
+import { bufferSizes, type SocketTuner } from './socket-buffers.ts';
 import { parseSocksProxies } from './socks.ts';
 
 /** Returns what the settings say about accepted connections. */
@@ -15,7 +16,11 @@ export function serverOptionsOf(settings: Settings | undefined): Partial<Remotin
     ...callLimit(given(settings, 'serverAsyncSemaphoreValue')),
   };
   const backlog = given(settings, 'serverSocketBacklog') ?? 0;
-  return backlog > 0 ? { limits, backlog } : { limits };
+  return {
+    limits,
+    ...(backlog > 0 && { backlog }),
+    ...buffers(settings, 'serverSocketSndBufSize', 'serverSocketRcvBufSize'),
+  };
 }
 
 /** Returns what the settings say about connections to other servers. `limits` are the caller's own. */
@@ -35,6 +40,7 @@ export function clientOptionsOf(
     ...(settings?.isGiven('socksProxyConfig') && {
       socksProxies: parseSocksProxies(settings.text('socksProxyConfig') ?? '{}'),
     }),
+    ...buffers(settings, 'clientSocketSndBufSize', 'clientSocketRcvBufSize'),
     ...(connectTimeoutMs > 0 ? { connectTimeoutMs } : {}),
   };
 }
@@ -45,6 +51,11 @@ function given(settings: Settings | undefined, key: string): number | undefined 
 
 function isGivenAs(settings: Settings | undefined, key: string, value: boolean): boolean {
   return settings?.isGiven(key) === true && settings.value(key) === value;
+}
+
+function buffers(settings: Settings | undefined, sendKey: string, receiveKey: string): { tune?: SocketTuner } {
+  const [send, receive] = [given(settings, sendKey) ?? 0, given(settings, receiveKey) ?? 0];
+  return send > 0 || receive > 0 ? { tune: bufferSizes(send, receive) } : {};
 }
 
 function callLimit(maxCalls = 0): Partial<ConnectionLimits> {
