@@ -85,8 +85,6 @@ const OTHERWISE: ReadonlyArray<[request: RegExp, ours: number, java: number]> = 
   [/^PEEK_MESSAGE without queueId$/, ResponseCode.SUCCESS, ResponseCode.PULL_NOT_FOUND],
   // A broker without replicas ignores these notices. Java reads them first, and runs into an exception.
   [/^NOTIFY_(MIN_BROKER_ID_CHANGE|BROKER_ROLE_CHANGED) /, ResponseCode.SUCCESS, ResponseCode.SYSTEM_ERROR],
-  // A setting that is read at the start only.
-  [/^UPDATE_NAMESRV_CONFIG without fields$/, ResponseCode.NO_PERMISSION, ResponseCode.SUCCESS],
 ];
 const EXCEPTION = /^(java|com|org)\.|^Cannot invoke /;
 
