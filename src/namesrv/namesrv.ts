@@ -18,6 +18,7 @@ import {
 import { KvConfig } from './kv-config.ts';
 import { type NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
 import { NamesrvProcessor } from './processor.ts';
+import { ProductRoutes } from './product-routes.ts';
 import { RouteInfo } from './route-info.ts';
 
 /** A name server is given its disk, its clock and its logger. */
@@ -83,16 +84,19 @@ export class NameServer {
     const kvConfigPath = settings.path('kvConfigPath') ?? options.kvConfigPath;
     const kvConfig = KvConfig.open(kvConfigPath, { fs, logger });
     const tls = tlsOf(options.tlsSettings ?? options.settings, options.deps);
-    const notifier = new MinBrokerNotifier({
+    const outgoing = {
       clock,
       logger,
       tls,
       credentials: innerCredentials(given),
       ...clientOptionsOf(given),
-    });
+    };
+    const notifier = new MinBrokerNotifier(outgoing);
+    const productRoutes = settings.config.clusterTest ? new ProductRoutes(settings.config, outgoing) : undefined;
     const processor = new NamesrvProcessor({
       routes: new RouteInfo(settings.config),
       kvConfig,
+      productRoutes,
       settings,
       clock,
       logger,
@@ -142,8 +146,7 @@ export class NameServer {
 
   async #stop(): Promise<void> {
     for (const timer of this.#timers) timer.cancel();
-    this.#processor.stop();
-    await Promise.all([this.#server.close(STOP_GRACE_MS), this.#notifier.close()]);
+    await Promise.all([this.#processor.stop(), this.#server.close(STOP_GRACE_MS), this.#notifier.close()]);
   }
 }
 

@@ -22,6 +22,7 @@ import type { MinBrokerChange } from './broker-group.ts';
 import { type KvConfig, ORDER_TOPIC_CONFIG } from './kv-config.ts';
 import { LostBrokers } from './lost-brokers.ts';
 import type { NamesrvConfig, NamesrvSettings } from './namesrv-config.ts';
+import { PASSED_ON, type ProductRoutes } from './product-routes.ts';
 import { RegisterBodies, readDataVersion, readQueueDatas } from './register-body.ts';
 import { sameDataVersion } from './route-data.ts';
 import type { BrokerIdentity, ExpiredBroker, Registration, RouteInfo } from './route-info.ts';
@@ -42,6 +43,8 @@ const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(
 export interface ProcessorDependencies {
   readonly routes: RouteInfo;
   readonly kvConfig: KvConfig;
+  /** It is there with clusterTest, and is closed with the processor. */
+  readonly productRoutes?: ProductRoutes | undefined;
   readonly settings: NamesrvSettings;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -116,8 +119,9 @@ export class NamesrvProcessor {
   }
 
   /** From now on the end of a connection no longer removes its brokers. */
-  stop(): void {
+  async stop(): Promise<void> {
     this.#stopping = true;
+    await this.#deps.productRoutes?.close();
   }
 
   #getRoute(request: Request): void {
@@ -130,7 +134,15 @@ export class NamesrvProcessor {
     let route = topic === undefined ? undefined : this.#routes.pickupTopicRoute(topic);
     if (route === undefined) {
       const remark = `No topic route info in name server for the topic: ${topic ?? null}${FAQ_HINT}`;
-      return request.respond(ResponseCode.TOPIC_NOT_EXIST, remark);
+      const { productRoutes } = this.#deps;
+      if (productRoutes === undefined || topic === undefined || header.bool(PASSED_ON, false)) {
+        return request.respond(ResponseCode.TOPIC_NOT_EXIST, remark);
+      }
+      const responder = request.defer();
+      return void productRoutes.find(topic).then((body) => {
+        if (body === undefined) responder.respond(ResponseCode.TOPIC_NOT_EXIST, remark);
+        else responder.respond(ResponseCode.SUCCESS, null, null, body);
+      });
     }
     if (this.#config.orderMessageEnable) {
       const orderTopicConf = this.#deps.kvConfig.get(ORDER_TOPIC_CONFIG, topic);

@@ -91,14 +91,17 @@ const NAME_SERVER = {
   clusterTest: {
     type: 'bool',
     default: false,
-    text: 'Whether missing routes are fetched from another environment (productEnvName).',
-    missing: 'A name server answers only with its own routes.',
+    text: 'Ask the name servers of another environment for the routes of topics that no broker has registered here.',
   },
   productEnvName: {
     type: 'text',
     default: 'center',
-    text: 'Name of the environment from which clusterTest fetches routes.',
-    missing: 'A name server answers only with its own routes.',
+    text: "Name of the environment that clusterTest asks. Without gantryProductNamesrvAddr, RocketMQ's default address server is asked for its name servers.",
+  },
+  gantryProductNamesrvAddr: {
+    type: 'text',
+    default: '',
+    text: "Name servers that clusterTest asks, written as in a broker's namesrvAddr.",
   },
   configStorePath: {
     type: 'text',

@@ -60,7 +60,11 @@ function checkBroker(settings: Settings): void {
 
 /** Reads and checks the settings of a name server. @throws GantryError as the constructor of `Settings` does. */
 export function readNamesrvSettings(input: Omit<SettingsInput, 'tables'>): Settings {
-  return new Settings({ ...input, tables: NAMESRV_TABLES });
+  return new Settings({
+    ...input,
+    tables: NAMESRV_TABLES,
+    check: (settings) => checkNameServers(settings, 'gantryProductNamesrvAddr'),
+  });
 }
 
 /** Reads and checks the settings of a proxy. @throws GantryError as the constructor of `Settings` does. */
@@ -156,10 +160,10 @@ function checkAddresses(settings: Settings, key: string): void {
 }
 
 /** Besides addresses, the list may hold DNS names and address servers. */
-function checkNameServers(settings: Settings): void {
-  const text = settings.text('namesrvAddr') ?? '';
+function checkNameServers(settings: Settings, key = 'namesrvAddr'): void {
+  const text = settings.text(key) ?? '';
   const addresses = splitEntries(text).filter((entry) => lookupOf(entry) === undefined);
-  parseAddressList(addresses.join(';'), `namesrvAddr=${text} (${settings.origin('namesrvAddr')})`);
+  parseAddressList(addresses.join(';'), `${key}=${text} (${settings.origin(key)})`);
 }
 
 function checkAddressServer(settings: Settings, domainKey: string, groupKey: string): void {
