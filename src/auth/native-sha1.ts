@@ -8,8 +8,7 @@
 //   memory   [ SHA_CTX ][ one block: a padded key, or the inner digest ][ text ... room for its padding ]
 
 import { getFips } from 'node:crypto';
-import { assert, viewOf } from '../common/index.ts';
-import { loadKoffi } from '../io/index.ts';
+import { assert, loadKoffi, viewOf } from '../common/index.ts';
 
 /** These are the sizes of a SHA-1 block and of its digest, in bytes. */
 export const BLOCK = 64;

@@ -1,8 +1,7 @@
 // Reads from a file only what the system has in memory, so that the event loop never waits for a disk. That is Linux's
 // preadv2 with RWF_NOWAIT, called by FFI (koffi, optional).
 
-import { assert } from '../common/index.ts';
-import { loadKoffi } from './koffi.ts';
+import { assert, loadKoffi } from '../common/index.ts';
 
 const RWF_NOWAIT = 8;
 /** On these, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */

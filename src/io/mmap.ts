@@ -11,10 +11,9 @@
 //   MAP_SHARED 1  MAP_PRIVATE 2  MAP_FIXED 0x10  MAP_ANONYMOUS 0x20  MAP_NORESERVE 0x4000
 //   MADV_POPULATE_READ 22  MADV_POPULATE_WRITE 23 (Linux 5.14; before that, pages are fetched when they are touched)
 
-import { GantryError } from '../common/index.ts';
+import { GantryError, loadKoffi } from '../common/index.ts';
 import type { DoneMapping, FileMapper, MapOptions, Mapping } from './file-mapper.ts';
 import type { FileHandle } from './file-system.ts';
-import { loadKoffi } from './koffi.ts';
 
 const READ_WRITE = 3;
 const SHARED_FIXED = 0x11;

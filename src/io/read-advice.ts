@@ -2,7 +2,7 @@
 //
 //   POSIX_FADV_RANDOM 1
 
-import { loadKoffi } from './koffi.ts';
+import { loadKoffi } from '../common/index.ts';
 
 const RANDOM = 1;
 

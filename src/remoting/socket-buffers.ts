@@ -2,8 +2,7 @@
 // the optional package koffi.
 
 import type { Socket } from 'node:net';
-import { errorText, type Logger } from '../common/index.ts';
-import { loadKoffi } from '../io/index.ts';
+import { errorText, type Logger, loadKoffi } from '../common/index.ts';
 
 /** Changes a socket that has just been connected. */
 export type SocketTuner = (socket: Socket, logger: Logger) => void;

@@ -180,7 +180,7 @@ describe('settings on the command line', () => {
         rocketmqDefault: 5000,
         allowed: 'a whole number from 1 to 2147483647 (ms)',
         honoured: 'yes',
-        changeable: 'at a start',
+        changeable: 'while running',
         meaning: '',
       },
     );

@@ -13,7 +13,7 @@
 
 import * as fs from 'node:fs';
 import { resolve, toNamespacedPath } from 'node:path';
-import { loadKoffi } from '../io/index.ts';
+import { loadKoffi } from '../common/index.ts';
 
 /** Locks byte 0 of files for this process. */
 export interface RecordLocks {

@@ -1,7 +1,7 @@
 // Finds and loads the system's librocksdb, at the first use. docs/design/store.md says why it is no binding from npm.
 
-import { errorText, GantryError } from '../../common/index.ts';
-import { loadKoffi, nodeFileSystem } from '../../io/index.ts';
+import { errorText, GantryError, loadKoffi } from '../../common/index.ts';
+import { nodeFileSystem } from '../../io/index.ts';
 import { CApi, type Koffi, type Pointer, type SharedObject } from './c-api.ts';
 import { bindFlushAll, type FlushAll } from './flush-all.ts';
 import { createBaseOptions, databaseSettings, familySettings, type Settings } from './options.ts';
