@@ -13,19 +13,21 @@ import { prepareJava } from '../toolchain.ts';
 import { until } from '../wait.ts';
 
 const READS_ORDER_LOCKS = "It reads the broker's locks of ordered pops from memory, and no request shows them.";
+const NEEDS_HOOK = 'It changes requests, or makes them fail, with a hook inside the broker.';
 
 /** These tests can't run against servers outside their JVM, whoever wrote the servers. */
 const CANNOT_RUN: Record<string, string> = {
   'DLedgerProduceAndConsumeIT.testProduceAndConsume': "It waits for the broker to change the test's own settings.",
   'LagCalculationIT.testEstimateLag': "It calls the store's estimate with filters that are Java objects.",
-  'OffsetNotFoundIT.testOffsetNotFoundException': 'It makes requests fail with a hook inside the broker.',
+  'OffsetNotFoundIT.testConsumeStopAndResume': NEEDS_HOOK,
+  'OffsetNotFoundIT.testOffsetNotFoundException': NEEDS_HOOK,
   'OffsetResetForPopIT.testResetOffsetThenAckOldForPopOrderly': READS_ORDER_LOCKS,
   'OffsetResetForPopIT.testRestOffsetToSkipMsgForPopOrderly': READS_ORDER_LOCKS,
   'StaticTopicIT.testRemappingAndClear': 'It wakes a thread of the broker, and hands the store a list of its own.',
 };
 
-/** This many tests pass in a whole run. Fewer would mean that some were not found. */
-const MIN_PASSED = 1;
+/** A whole run has more tests than this. Fewer would mean that whole packages were not found. */
+const MIN_PASSED = 200;
 
 /** The slowest test takes a few minutes. */
 const MAX_SILENCE_MS = 900_000;

@@ -60,8 +60,6 @@ final class OutsideBroker implements Answer<Object> {
             case "getConsumerOffsetManager" -> StandIns.of(ConsumerOffsetManager.class, this::offsets);
             // The tests only make it fetch the list of brokers early, which a broker also does by itself.
             case "getBrokerOuterAPI" -> StandIns.of(BrokerOuterAPI.class, ignored -> null);
-            // The tests that need their hook to be called are left out.
-            case "registerServerRPCHook" -> null;
             // A broker registers whenever this setting is updated, even to the value that it has.
             case "registerBrokerAll" -> set("brokerPermission", String.valueOf(brokerConfig.getBrokerPermission()));
             case "shutdown" -> Harness.ask("stopBroker", Map.of("brokerName", name));
@@ -98,7 +96,7 @@ final class OutsideBroker implements Answer<Object> {
     private Object groups(InvocationOnMock call) throws Exception {
         switch (call.getMethod().getName()) {
             case "findSubscriptionGroupConfig":
-                return admin.examineSubscriptionGroupConfig(address, call.getArgument(0));
+                return api.getSubscriptionGroupConfig(address, call.getArgument(0), TIMEOUT_MS);
             case "updateSubscriptionGroupConfig":
                 admin.createAndUpdateSubscriptionGroupConfig(address, call.getArgument(0));
                 return null;
