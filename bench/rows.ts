@@ -91,7 +91,7 @@ const TABLE: readonly Row[] = [
   },
   ...tableRows(3, 'pull-4k', '4k', '64k'),
   { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
-  { name: 'kafka', tableRounds: 2, run: (d) => measurePeer(KAFKA, d) },
+  { name: 'kafka', tableRounds: 2, tableWarmSeconds: 50, run: (d) => measurePeer(KAFKA, d) },
   mixedRow('mixed-sync', 'sync', 'sync flush'),
   ...tableRows(2, 'sync-8x64', 'sync-1x1'),
   mixedRow('mixed-replica', 'replica', 'a synchronous slave'),
