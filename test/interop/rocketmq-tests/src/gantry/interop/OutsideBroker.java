@@ -62,13 +62,20 @@ final class OutsideBroker implements Answer<Object> {
             case "getBrokerOuterAPI" -> StandIns.of(BrokerOuterAPI.class, ignored -> null);
             // A broker registers whenever this setting is updated, even to the value that it has.
             case "registerBrokerAll" -> set("brokerPermission", String.valueOf(brokerConfig.getBrokerPermission()));
-            case "shutdown" -> Harness.ask("stopBroker", Map.of("brokerName", name));
+            case "shutdown" -> stop();
             default -> StandIns.unsupported(call);
         };
     }
 
+    /** This and the next method return null, which stands for the result of a void method. */
     private Object set(String setting, String value) {
-        return Harness.ask("setInBroker", Map.of("brokerName", name, "name", setting, "value", value));
+        Harness.ask("setInBroker", Map.of("brokerName", name, "name", setting, "value", value));
+        return null;
+    }
+
+    private Object stop() {
+        Harness.ask("stopBroker", Map.of("brokerName", name));
+        return null;
     }
 
     private Object store(InvocationOnMock call) throws Exception {

@@ -3,6 +3,7 @@ package gantry.interop;
 import java.util.Map;
 import org.apache.rocketmq.broker.BrokerController;
 import org.apache.rocketmq.common.BrokerConfig;
+import org.apache.rocketmq.common.MixAll;
 import org.apache.rocketmq.common.namesrv.NamesrvConfig;
 import org.apache.rocketmq.namesrv.NamesrvController;
 import org.apache.rocketmq.remoting.netty.NettyServerConfig;
@@ -13,10 +14,13 @@ import org.mockito.stubbing.Answer;
 
 /** What the tests get in place of servers in their own JVM: objects of the same classes that speak for outside ones. */
 public final class StandIns {
+    private static String namesrvAddress;
+
     private StandIns() {}
 
     public static NamesrvController namesrv() {
         String address = Harness.ask("startNamesrv", Map.of());
+        namesrvAddress = address;
         NettyServerConfig server = new NettyServerConfig();
         server.setListenPort(portOf(address));
         NamesrvConfig config = StandInSettings.watched(new NamesrvConfig(),
@@ -34,6 +38,8 @@ public final class StandIns {
 
     /** Returns the port of the first broker's own proxy ("local"), or of one in front of all brokers ("cluster"). */
     public static int proxyPort(String mode) {
+        // Java's proxy sets this property when it starts, and a consumer in the gRPC tests has no other address.
+        System.setProperty(MixAll.NAMESRV_ADDR_PROPERTY, namesrvAddress);
         return portOf(Harness.ask("findProxy", Map.of("mode", mode)));
     }
 
