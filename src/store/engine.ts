@@ -164,6 +164,7 @@ export class Engine {
     return new CommitLog({
       ...deps,
       fileSize: config.mappedFileSizeCommitLog,
+      usesDrafts: config.enableDLegerCommitLog,
       end: deps.report.end,
       cache: deps.logCache,
       memory: segmentMemory(segments, { ...deps, onDiskFull, onShortened: (error) => this.log.fileShortened(error) }),

@@ -16,6 +16,7 @@ async function openLog(
 ): Promise<CommitLog> {
   const reads = new ReadLane({ clock: new FakeClock(), maxBytes: MIB, bytesPerSecond: 0 });
   const log = new CommitLog({
+    usesDrafts: false,
     fs,
     clock,
     logger: silentLogger,

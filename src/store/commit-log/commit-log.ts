@@ -43,8 +43,8 @@ export interface CommitLogDependencies {
   clock: Clock;
   logger: Logger;
   folders: LogFolders;
-  /** A new file gets its length at this path, before it is moved into the folder. new-files.ts explains why. */
-  draftPath?: string | undefined;
+  /** Whether new files get their length outside their folder; see `NewFilesDependencies`. */
+  usesDrafts: boolean;
   /** Each file has this many bytes. */
   fileSize: number;
   files: SegmentFile[];

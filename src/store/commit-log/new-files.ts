@@ -21,10 +21,10 @@ export interface NewFilesDependencies {
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
   warm?: WarmFiles | undefined;
   /**
-   * A new file gets its length at this path outside the folder, and is then moved in. Java's DLedger refuses to start
-   * on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
+   * Whether a new file gets its length as a draft outside its folder, and is then moved in. Java's DLedger refuses to
+   * start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
    */
-  draftPath?: string | undefined;
+  usesDrafts: boolean;
 }
 
 export class NewFiles {
@@ -123,10 +123,11 @@ export class NewFiles {
   }
 
   #createSized(file: SegmentFile, done: Done): void {
-    const { fs, draftPath } = this.#deps;
+    const { fs, usesDrafts } = this.#deps;
+    const draftPath = `${file.folder}.next`;
     const inPlace = (): void => fs.createSized(file.path, file.size, done);
     // A draft that a crash has left is never used again: on some disks it could be a second name of a file of the log.
-    if (draftPath === undefined || !succeeds(() => fs.remove(draftPath))) return inPlace();
+    if (!usesDrafts || !succeeds(() => fs.remove(draftPath))) return inPlace();
     fs.createSized(draftPath, file.size, (error) => {
       const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(draftPath, file.path));
       if (isMoved) return fs.syncDirectoryLater(file.folder, done);
