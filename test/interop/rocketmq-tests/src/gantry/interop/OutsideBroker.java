@@ -26,6 +26,7 @@ final class OutsideBroker implements Answer<Object> {
     private final BrokerConfig brokerConfig;
     private final MessageStoreConfig storeConfig;
     private final MQClientAPIImpl api;
+    private boolean isStopped;
 
     OutsideBroker(MessageStoreConfig store, BrokerConfig broker) throws Exception {
         Map<String, String> settings = StandInSettings.given(store);
@@ -69,11 +70,13 @@ final class OutsideBroker implements Answer<Object> {
 
     /** This and the next method return null, which stands for the result of a void method. */
     private Object set(String setting, String value) {
-        Harness.ask("setInBroker", Map.of("brokerName", name, "name", setting, "value", value));
+        // A stopped broker gets its settings when the tests start it again.
+        if (!isStopped) Harness.ask("setInBroker", Map.of("brokerName", name, "name", setting, "value", value));
         return null;
     }
 
     private Object stop() {
+        isStopped = true;
         Harness.ask("stopBroker", Map.of("brokerName", name));
         return null;
     }
