@@ -8,6 +8,16 @@ import type { MessageStore } from '../store/index.ts';
 import { startBroker } from '../testing/index.ts';
 import { sendHeader } from './send/sender.test.support.ts';
 
+const PULL = {
+  consumerGroup: 'G',
+  topic: 'T',
+  queueId: 0,
+  queueOffset: 0,
+  maxMsgNums: 1,
+  sysFlag: 4,
+  subscription: '*',
+};
+
 async function start(t: TestContext) {
   const server = await startBroker({ topics: ['T'] });
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
@@ -44,18 +54,25 @@ test('a pull that would leave its consumer where it was stops the broker', async
     result.nextBeginOffset = result.minOffset;
     return isDone;
   });
-  const pull = {
-    consumerGroup: 'G',
-    topic: 'T',
-    queueId: 0,
-    queueOffset: 0,
-    maxMsgNums: 1,
-    sysFlag: 4,
-    subscription: '*',
-  };
-  ask(RequestCode.PULL_MESSAGE, pull).catch(() => {});
+  assert.match((await ask(RequestCode.PULL_MESSAGE, PULL)).remark!, /moves its consumer forward/);
   assert.match((await broker.failed).message, /moves its consumer forward/);
 });
+
+for (const isAfterRead of [false, true]) {
+  test(`a pull whose copy breaks an invariant ${isAfterRead ? 'after a read' : 'at once'} is answered`, async (t) => {
+    const { broker, store, ask } = await start(t);
+    await store.whenDispatched(store.watermarks.wrote);
+    let waits = isAfterRead;
+    t.mock.method(store, 'copyRecords', (...[, , , ready]: Parameters<MessageStore['copyRecords']>) => {
+      assertInvariant(waits, 'two and two are five');
+      waits = false;
+      setImmediate(ready);
+      return false;
+    });
+    assert.match((await ask(RequestCode.PULL_MESSAGE, PULL)).remark!, /two and two/);
+    assert.equal((await broker.failed).code, 'INVARIANT');
+  });
+}
 
 test('a broken invariant in a request that is answered later stops the broker', async (t) => {
   const { broker, store, ask } = await start(t);

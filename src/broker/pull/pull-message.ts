@@ -6,7 +6,7 @@
 //
 // A pull allocates a few objects, and none for each message.
 
-import { assert, type GantryError, guarded } from '../../common/index.ts';
+import { assert, type GantryError, reportBroken } from '../../common/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';
 import {
   type Channel,
@@ -276,7 +276,7 @@ export class PullMessageProcessor {
     isYoungQueue(store, askedTopic, queueId).then(
       (isYoung) => {
         pull.youngQueue = isYoung;
-        this.#stepAfterRead(pull, true);
+        this.step(pull, true);
       },
       (error: Error) => pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`),
     );
@@ -285,11 +285,19 @@ export class PullMessageProcessor {
 
   /** Runs one step of a pull: answers it, holds it, or retries after a disk read. */
   step(pull: Pull, mayHold: boolean): void {
+    try {
+      this.#step(pull, mayHold);
+    } catch (error) {
+      this.#answerBroken(pull, error);
+    }
+  }
+
+  #step(pull: Pull, mayHold: boolean): void {
     const { wants } = pull;
     const { config, logger, store, offsets, stats } = this.#context;
     const result = this.#result;
     const again = (error?: GantryError): void => {
-      if (error === undefined) this.#stepAfterRead(pull, mayHold);
+      if (error === undefined) this.step(pull, mayHold);
       else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
     };
     if (!pull.isWanted) {
@@ -333,9 +341,12 @@ export class PullMessageProcessor {
     this.#answer(pull, code, result);
   }
 
-  /** Runs a step from a callback of the disk, where no request handler is there to catch a broken invariant. */
-  #stepAfterRead(pull: Pull, mayHold: boolean): void {
-    guarded(this.#context.logger, () => this.step(pull, mayHold))();
+  /** Answers a pull that has met a broken invariant, since no request handler does that. Other errors are thrown on. */
+  #answerBroken(pull: Pull, error: unknown): void {
+    const { logger } = this.#context;
+    if (!reportBroken(logger, error)) throw error;
+    pull.channel.output?.abandon();
+    pull.answer(ResponseCode.SYSTEM_ERROR, logger.failStop!.failure!.message);
   }
 
   /** Records the requested offset as the client's progress. RocketMQ calls this updateBroadcastPulledOffset. */
@@ -398,7 +409,7 @@ export class PullMessageProcessor {
       if (reserved > 0) channel.reserveOutput?.(-reserved);
       if (error !== undefined) {
         this.#endEarly(pull, result, error);
-      } else if (this.#context.store.copyRecords(result, writer.bytes, at, copy)) {
+      } else if (this.#context.store.copyRecords(result, writer.bytes, at, copyAfterRead)) {
         this.#keepResult(result);
         if (result.count === 0) {
           // All records are damaged. The client continues after them.
@@ -430,6 +441,13 @@ export class PullMessageProcessor {
         if (this.#result === result) this.#result = this.#spareResults.pop() ?? new GetResult();
       }
     };
+    const copyAfterRead = (error?: GantryError): void => {
+      try {
+        copy(error);
+      } catch (thrown) {
+        this.#answerBroken(pull, thrown);
+      }
+    };
     copy();
   }
 
@@ -446,11 +464,11 @@ export class PullMessageProcessor {
     this.#keepResult(result);
     if (error.code === 'REMOVED') {
       // Retention removed the records meanwhile. The response gives the queue's new start.
-      this.#stepAfterRead(pull, false);
+      this.step(pull, false);
     } else if (copied > 0) {
       // Respond with the records before the error. The next pull starts at the failed one.
       pull.wants.maxMessages = copied;
-      this.#stepAfterRead(pull, false);
+      this.step(pull, false);
     } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
   }
 
