@@ -443,9 +443,15 @@ export class SocketChannel implements ServedChannel {
   /** Writes the turn's output in one piece. */
   flush(): void {
     this.#outputQueued = false;
-    if (this.#output.flush(!this.#gone && !this.#socket.destroyed)) {
-      this.#activeAt = this.#hub.now;
-      if (this.#output.isBackedUp) this.#throttle();
+    try {
+      if (this.#output.flush(!this.#gone && !this.#socket.destroyed)) {
+        this.#activeAt = this.#hub.now;
+        if (this.#output.isBackedUp) this.#throttle();
+      }
+    } catch (error) {
+      // An early answer is written from a socket's callback, and other connections wait for their turn behind this one.
+      if (!reportBroken(this.#hub.logger, error)) throw error;
+      this.destroy();
     }
     const isQuiet = this.inFlight === 0 && this.#backlog.bytes === undefined && !this.#held;
     if (this.#open && (this.#endAfterFlush || (this.#endWhenQuiet && isQuiet))) this.#endSocket();

@@ -1,7 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CollectingLogger, FakeClock, InvariantError, type Logger, withFailStop } from '../common/index.ts';
+import {
+  CollectingLogger,
+  FakeClock,
+  InvariantError,
+  type Logger,
+  silentLogger,
+  systemClock,
+  withFailStop,
+} from '../common/index.ts';
 import { ConnectionHub } from './connection-hub.ts';
+import { RemotingClient } from './remoting-client.ts';
+import { RemotingServer } from './server.ts';
 
 /** Runs three turns whose first callback throws `error`, and checks that each of them ends. */
 function runFailingTurns(logger: Logger, error: Error): void {
@@ -52,4 +62,15 @@ test('a turn with many reads answers after each 64 of them, and a shorter turn o
   assert.deepEqual(turnWith(130), ['early, 0 flushed before', 'early, 64 flushed before', 'end, 128 flushed before']);
   assert.deepEqual(turnWith(64), ['end, 0 flushed before']);
   assert.equal(hub.turn, 2, 'an early answer gives no connection a new share');
+});
+
+test('a frame that is left open fails the owner and closes its connection, and nothing is thrown', async (t) => {
+  const logger = withFailStop(new CollectingLogger());
+  const server = new RemotingServer({ clock: systemClock, logger });
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => Promise.all([client.close(), server.close(0)]));
+  server.setDefault((request) => void request.begin(0));
+  const port = await server.listen('127.0.0.1', 0);
+  await assert.rejects(client.invoke(`127.0.0.1:${port}`, 1, null, null, 30_000), { code: 'REMOTING_CLOSED' });
+  assert.match(logger.failStop.failure!.message, /a frame is left unfinished/);
 });
