@@ -214,13 +214,13 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
 }
 
 /** Makes the caches through which log and queues are read. */
-function makeCaches({ clock, config }: StartDependencies): {
+function makeCaches({ clock, config, logger }: StartDependencies): {
   reads: ReadLane;
   logCache: ReadCache;
   queueCache: ReadCache;
 } {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
-  const reads = new ReadLane({ clock, maxBytes, bytesPerSecond });
+  const reads = new ReadLane({ clock, logger, maxBytes, bytesPerSecond });
   const cacheBytes = config.gantryReadCacheBytes;
   const logCache = new ReadCache(reads, LOG_BLOCK_BYTES, cacheBytes * 0.75, () => config.dataReadAheadEnable);
   return { reads, logCache, queueCache: new ReadCache(reads, QUEUE_BLOCK_BYTES, cacheBytes * 0.25) };

@@ -129,3 +129,19 @@ test('verify finds every bit of every unit that somebody reads, and nothing in a
     }
   }
 });
+
+test('a unit that is a copy of an earlier one does not send the reader back', async () => {
+  const b = await closed();
+  const file = b.fs.open(`${FOLDER}/${'0'.repeat(20)}`, 'write');
+  const unit = new Uint8Array(UNIT_BYTES);
+  file.readSync(unit, 0, UNIT_BYTES, 2 * UNIT_BYTES);
+  file.writeSync(unit, 0, UNIT_BYTES, 6 * UNIT_BYTES);
+  file.close();
+  await b.open();
+  const result = new GetResult();
+  const filter = { all: true, codes: new Set<number>() };
+  const request = { topic: 'B', queueId: 0, offset: BASES[5]!, maxMessages: 1, maxBytes: 1 << 20, filter };
+  await settle((ready) => b.store.select(request, result, ready));
+  assert.deepEqual([result.count, result.nextBeginOffset], [1, BASES[6]]);
+  await b.store.close();
+});

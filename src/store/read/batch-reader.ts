@@ -60,6 +60,7 @@ export class BatchReader {
     let status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;
     let next = offset;
     let lastTaken = -1;
+    let lastBase = -1;
     let skipBelow = 0;
     let newest = 0;
     let index = first;
@@ -106,6 +107,7 @@ export class BatchReader {
       if (!begun) end = Math.min(end, (Math.floor(index / perFile) + 1) * perFile);
       next = base + count;
       lastTaken = index;
+      lastBase = base;
       newest = physicalOffset;
       if (physicalOffset < skipBelow) continue;
       if (!passes) continue;
@@ -126,7 +128,7 @@ export class BatchReader {
       skipBelow = 0;
     }
     if (next > offset) {
-      next = this.#endOfUnit(queue, lastTaken, next, ready);
+      next = this.#endOfUnit(queue, lastTaken, lastBase, next, ready);
       if (next < 0) return false;
     }
     // Nothing from the offset on can be read.
@@ -139,13 +141,14 @@ export class BatchReader {
    * Returns the queue offset after unit `index`: the next unit's start if its record confirms it, otherwise `end`.
    * Returns -1 if a disk read is needed first.
    */
-  #endOfUnit(queue: BatchQueue, index: number, end: number, ready: Ready): number {
+  #endOfUnit(queue: BatchQueue, index: number, start: number, end: number, ready: Ready): number {
     const unit = this.#unit;
     if (index + 1 >= queue.endUnit || !this.#queues.read(queue, index + 1, unit, NOBODY_WAITS)) {
       return Math.min(end, queue.maxOffset);
     }
     const { isSound, base, physicalOffset, size } = unit;
-    if (!isSound || base >= end) return end;
+    // A copy of an earlier unit is confirmed by its record too, but would send the consumer back.
+    if (!isSound || base <= start || base >= end) return end;
     const look = this.#recordLook.queueOffsetAt(physicalOffset, size, base, ready);
     if (look === Look.WAIT) return -1;
     return look === Look.PASSES ? base : end;

@@ -116,6 +116,8 @@ export class MessageReader {
     if (offset < min) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
     if (offset === max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
     if (offset > max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_BADLY, max);
+    // A program may pass a number that is no queue offset. The scan would take it for a bug of the store.
+    if (!Number.isInteger(offset)) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
     const isPlain = !queue.isBatch;
     result.topic = isPlain ? topic : undefined;
     result.queueId = queueId;

@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { assert as assertInvariant } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
@@ -13,6 +14,7 @@ import { settled } from './select-rules.ts';
 
 const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 100 : 3000 + i, '.'));
 const ALL = { all: true, codes: new Set<number>() };
+const REQUEST = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
 
 /** `limit` stands for the system: it says how many bytes of a read are in the page cache. */
 async function open(t: TestContext, limit: (length: number) => number) {
@@ -48,8 +50,7 @@ async function open(t: TestContext, limit: (length: number) => number) {
 
 async function pull(store: MessageStore): Promise<string[]> {
   const result = new GetResult();
-  const request = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
-  while (!(await settled((ready) => store.select(request, result, ready))));
+  while (!(await settled((ready) => store.select(REQUEST, result, ready))));
   const bytes = new Uint8Array(7 + result.totalBytes);
   while (!(await settled((ready) => store.copyRecords(result, bytes, 7, ready))));
   return decodeMessages(bytes.subarray(7, 7 + result.totalBytes)).map(({ body }) => Buffer.from(body).toString());
@@ -78,4 +79,35 @@ test('a damaged record is left out, and its neighbours arrive', async (t) => {
     await pull(store),
     BODIES.filter((_, i) => i !== 4),
   );
+});
+
+test('records that are cut after a pull has chosen them are reported as removed', async (t) => {
+  const { store, places } = await open(t, (length) => length);
+  const result = new GetResult();
+  while (!(await settled((ready) => store.select(REQUEST, result, ready))));
+  assert.equal(await store.truncateTo(places[0]!), true);
+  const bytes = new Uint8Array(result.totalBytes);
+  await assert.rejects(
+    settled((ready) => store.copyRecords(result, bytes, 0, ready)),
+    { code: 'REMOVED' },
+  );
+});
+
+test('an offset that is no whole number leads to the start of the queue, and the store goes on', async (t) => {
+  const { store } = await open(t, (length) => length);
+  const result = new GetResult();
+  for (const offset of [Number.NaN, BODIES.length - 0.5]) {
+    while (!(await settled((ready) => store.select({ ...REQUEST, offset }, result, ready))));
+    assert.deepEqual([result.count, result.nextBeginOffset], [0, 0]);
+  }
+  assert.deepEqual(await pull(store), BODIES);
+});
+
+test('an invariant that breaks when bytes arrive from the disk fails the store, and nothing is thrown', async (t) => {
+  const { store } = await open(t, () => 0);
+  const result = new GetResult();
+  while (!(await settled((ready) => store.select(REQUEST, result, ready))));
+  const ready = (): void => assertInvariant(false, 'two and two are five');
+  assert.equal(store.copyRecords(result, new Uint8Array(result.totalBytes), 0, ready), false);
+  assert.match((await store.failed).message, /two and two/);
 });

@@ -161,7 +161,8 @@ export class RecordCopy {
   #fetch(result: GetResult, index: number, target: Uint8Array, to: number, ready: Ready): Look {
     const position = result.positions[index]!;
     const size = result.sizes[index]!;
-    if (position < this.#log.minimum) {
+    // While the pull waited for the disk, retention or a cut of the log may have removed the record.
+    if (position < this.#log.minimum || position + size > this.#log.committed) {
       removed(position, ready);
       return Look.WAIT;
     }

@@ -79,12 +79,9 @@ export class RecordLook {
     return peekI64(this.#headView, QUEUE_OFFSET_AT) === queueOffset ? look : Look.FAILS;
   }
 
-  /**
-   * Returns whether the record at `position` has this size. `ready` works as in ReadCache.copy. The log must be that
-   * long.
-   */
+  /** Returns whether the record at `position` has this size. `ready` works as in ReadCache.copy. */
   sizeAt(position: number, size: number, ready: Ready): Look {
-    if (!this.#log.isInOneFile(position, size)) return Look.FAILS;
+    if (position + size > this.#log.committed || !this.#log.isInOneFile(position, size)) return Look.FAILS;
     const chunk = this.#log.chunkAt(position);
     const at = chunk === undefined ? 0 : position - chunk.start;
     if (chunk !== undefined && at + size > chunk.used) return Look.FAILS;

@@ -5,7 +5,7 @@
 //
 // A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/load.md).
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, guarded, type Logger } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 
@@ -18,6 +18,8 @@ const SLOW_MS = 1;
 
 export interface ReadLaneDependencies {
   clock: Clock;
+  /** If a reader breaks an invariant when its bytes arrive, that fails the owner of this logger. */
+  logger?: Logger;
   /** At most this many bytes are read at the same time. */
   maxBytes: number;
   /** Limits the rate while messages are being written. With 0 there is no limit. */
@@ -34,6 +36,7 @@ interface WaitingRead {
 
 export class ReadLane {
   readonly #clock: Clock;
+  readonly #logger: Logger | undefined;
   readonly #maxBytes: number;
   readonly #bytesPerMs: number;
   /** This many bytes may be read now. It is negative after a read that was longer. */
@@ -56,6 +59,7 @@ export class ReadLane {
 
   constructor(deps: ReadLaneDependencies) {
     this.#clock = deps.clock;
+    this.#logger = deps.logger;
     this.#maxBytes = deps.maxBytes;
     this.#bytesPerMs = deps.bytesPerSecond / 1000;
   }
@@ -78,7 +82,8 @@ export class ReadLane {
   /** Reads bytes of a file; it is kept open until `done`, which never runs before this returns. */
   read(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes): void {
     file.pin();
-    this.#waiting.push({ file, target, length, position, done });
+    const logger = this.#logger;
+    this.#waiting.push({ file, target, length, position, done: logger === undefined ? done : guarded(logger, done) });
     this.#pump();
   }
 
