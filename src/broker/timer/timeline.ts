@@ -16,13 +16,13 @@ import type { TimerState } from './timer-state.ts';
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const TIMER_DEL_UNIQKEY = nameBytes(PropertyName.TIMER_DEL_UNIQKEY);
 const TIMER_ROLL_LABEL = nameBytes(PropertyName.TIMER_ROLL_LABEL);
-/** With so many unwritten rows, the reader of the queue waits for the database. */
+/** With this many unwritten rows, the reader of the queue waits for the database. */
 const MAX_UNWRITTEN = 8192;
 
 export class Timeline {
   readonly rows: MessageRows;
   readonly slots: RowSlots = new RowSlots();
-  /** Says whether a delivery waits for the database. */
+  /** Whether a delivery waits for the database. */
   isReading = false;
   readonly #state: TimerState;
   readonly #wheel: TimerSlots;
@@ -33,35 +33,22 @@ export class Timeline {
   readonly #inWheel: number[] = [];
 
   /** Returns undefined if no message can wait in RocksDB. `isCut` says that the log was cut while the timer ran. */
-  static async open(
-    state: TimerState,
-    wheel: TimerSlots,
-    recovered: RecoveredTimer,
-    isCut: boolean,
-  ): Promise<Timeline | undefined> {
+  static open(state: TimerState, recovered: RecoveredTimer, isCut: boolean): Timeline | undefined {
     const { rows, config } = state.store;
     if (rows === undefined || !(config.timerRocksDBEnable || rows.timer.isUsed || rows.wasLost)) return undefined;
-    const timeline = new Timeline(state, wheel, rows, recovered, isCut);
+    const timeline = new Timeline(state, rows, recovered, isCut);
     if (state.config.timerStopEnqueue && !timeline.isChosen) {
       state.logger.warn('no engine takes new timer messages, so they wait: set timerStopEnqueue=false');
     }
-    // A full disk does not prevent the start. The failure is logged, and the next save tries again.
-    await timeline.save(timeline.doneMs, state.queueOffset).catch(() => {});
     return timeline;
   }
 
   /** Sets the reader back to where rows or wheel may lack something. */
-  private constructor(
-    state: TimerState,
-    wheel: TimerSlots,
-    rows: MessageRows,
-    recovered: RecoveredTimer,
-    isCut: boolean,
-  ) {
+  private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
     const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
     this.rows = rows;
     this.#state = state;
-    this.#wheel = wheel;
+    this.#wheel = state.slots;
     for (const [timeMs, count] of counts) this.slots.at(state.tick(timeMs)).count += count;
     counts.clear();
     this.#fromMs = doneMs ?? Math.min(this.slots.next(0), state.readMs);

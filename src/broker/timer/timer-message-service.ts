@@ -28,7 +28,6 @@ import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
 import { RowRolling } from './row-rolling.ts';
 import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
-import { Timeline } from './timeline.ts';
 import { TimerDelivery } from './timer-delivery.ts';
 import { TimerFigures } from './timer-figures.ts';
 import { TimerMetrics } from './timer-metrics.ts';
@@ -36,7 +35,6 @@ import { timerPrecision } from './timer-put.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
 import { TimerSaving } from './timer-saving.ts';
-import { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerDependencies, TimerState } from './timer-state.ts';
 
 /** This many ticks are searched for the next slot with messages. */
@@ -50,7 +48,7 @@ interface Work extends SlotDependencies {
   readonly rolling: RowRolling;
 }
 
-/** Says where the CommitLog and the timer's queue ended right after a cut. */
+/** Where the CommitLog and the timer's queue ended right after a cut. */
 interface Cut {
   readonly logEnd: number;
   readonly queueMax: number;
@@ -205,11 +203,15 @@ export class TimerMessageService implements RetentionFloor {
     });
     const recovered = { ...files, knownOffset: Math.max(files.knownOffset, rows?.timer.knownOffset ?? 0) };
     const queueMax = store.maxOffsetInQueue(TIMER_TOPIC, 0);
-    const state = new TimerState(this.#configDeps, this.#deps, this, recovered, queueMax);
-    const slots = new TimerSlots(state, (timeMs) => {
-      if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
+    const state: TimerState = new TimerState(this.#configDeps, this.#deps, this, recovered, queueMax, {
+      isCut: cut !== undefined,
+      wakeBy: (timeMs) => {
+        if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
+      },
     });
-    state.timeline = await Timeline.open(state, slots, recovered, cut !== undefined);
+    const { slots, timeline } = state;
+    // A full disk does not prevent the start. The failure is logged, and the next save tries again.
+    await timeline?.save(timeline.doneMs, state.queueOffset).catch(() => {});
     const delivery = new TimerDelivery(state);
     const queue = new TimerQueue(state, slots, delivery, recovered, () => this.#wake());
     const fetch = new RecordFetch(store);

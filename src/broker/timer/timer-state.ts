@@ -6,11 +6,12 @@ import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../s
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import type { OwnLog } from '../own-log.ts';
-import type { Timeline } from './timeline.ts';
+import { Timeline } from './timeline.ts';
 import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
+import { TimerSlots } from './timer-slots.ts';
 
-/** This many ms pass until a failed step is repeated. */
+/** The time in ms until a failed step is repeated. */
 export const RETRY_MS = 500;
 
 export interface TimerDependencies {
@@ -29,22 +30,23 @@ export class TimerState {
   readonly metrics: TimerMetrics;
   readonly figures: TimerFigures;
   readonly wheel: TimerWheel;
+  readonly slots: TimerSlots;
   readonly log: TimerLog;
   readonly checkpoint: RecoveredTimer['checkpoint'];
-  /** Says where due messages are stored. */
+  /** Where due messages are stored. */
   readonly sink: OwnLog;
-  /** This is undefined unless messages can wait in RocksDB. */
-  timeline: Timeline | undefined;
-  /** This is true on a slave: it fills the wheel as far as its master has, and delivers nothing. */
+  /** Undefined unless messages can wait in RocksDB. */
+  readonly timeline: Timeline | undefined;
+  /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
   /** Maps each slot that has got messages of earlier slots to the earliest of those slots. */
   readonly #moves = new Map<number, number>();
   readonly #startMs: number;
-  /** Says where the last delivery ends in `sink`. */
+  /** Where the last delivery ends in `sink`. */
   deliveredEnd = 0;
-  /** Says whether messages are read and delivered. */
+  /** Whether messages are read and delivered. */
   running = false;
-  /** Says whether there is something to save. */
+  /** Whether there is something to save. */
   changed = false;
   /** The next message of the queue to read. */
   queueOffset: number;
@@ -54,7 +56,7 @@ export class TimerState {
   readMs: number;
   /** The slot that is being delivered, or -1. */
   slotMs = -1;
-  /** This is the start of the current tick. It never goes back, even if the clock does. */
+  /** The start of the current tick. It never goes back, even if the clock does. */
   writeMs: number;
 
   constructor(
@@ -63,6 +65,7 @@ export class TimerState {
     { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
     queueMax: number,
+    { isCut, wakeBy }: { isCut: boolean; wakeBy: (timeMs: number) => void },
   ) {
     this.config = config;
     this.store = store;
@@ -81,6 +84,9 @@ export class TimerState {
     this.readMs = recovered.readMs;
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
+    // These two come last, because they get this object. The timeline may set `queueOffset` back.
+    this.slots = new TimerSlots(this, wakeBy);
+    this.timeline = Timeline.open(this, recovered, isCut);
   }
 
   get precisionMs(): number {
