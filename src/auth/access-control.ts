@@ -34,7 +34,7 @@ export class AccessControl {
   readonly audit: AuditLog;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Says whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
+  /** Whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
   readonly trustsProxy: (ip: string) => boolean;
 
   constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {

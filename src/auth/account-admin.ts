@@ -20,7 +20,7 @@ import {
 interface Call {
   readonly request: Request;
   readonly store: AccountStore;
-  /** Says whether the caller is a super user. Without access control everybody is. */
+  /** Whether the caller is a super user. Without access control everybody is. */
   readonly isSuper: boolean;
   changed(what: string): void;
 }

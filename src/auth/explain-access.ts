@@ -8,7 +8,7 @@ import type { Need, PolicyEntry, User } from './model.ts';
 
 export interface AccessQuestion {
   readonly username: string;
-  /** It is undefined if the broker has no such user. The password plays no part. */
+  /** Undefined if the broker has no such user. The password plays no part. */
   readonly user: Omit<User, 'password'> | undefined;
   readonly entries: readonly PolicyEntry[];
   readonly need: Need;
@@ -18,7 +18,7 @@ export interface AccessQuestion {
 export interface AccessExplanation {
   /** The words in which a broker refuses the request. It is undefined if the request is allowed. */
   readonly refusal: string | undefined;
-  /** It is undefined if no entry matches, or if the user's type or state decides. */
+  /** Undefined if no entry matches, or if the user's type or state decides. */
   readonly entry: PolicyEntry | undefined;
 }
 

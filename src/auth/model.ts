@@ -21,7 +21,7 @@ export interface User {
 export interface Resource {
   readonly type: (typeof RESOURCE_TYPES)[number];
   readonly pattern: (typeof PATTERNS)[number];
-  /** It is empty for the pattern ANY. */
+  /** Empty for the pattern ANY. */
   readonly name: string;
 }
 

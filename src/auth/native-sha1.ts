@@ -10,7 +10,7 @@
 import { getFips } from 'node:crypto';
 import { assert, loadKoffi, viewOf } from '../common/index.ts';
 
-/** These are the sizes of a SHA-1 block and of its digest, in bytes. */
+/** The sizes of a SHA-1 block and of its digest, in bytes. */
 export const BLOCK = 64;
 export const DIGEST = 20;
 /** For a longer text, the set-up of node:crypto doesn't matter. */

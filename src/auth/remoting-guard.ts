@@ -66,7 +66,7 @@ export class RemotingGuard implements RequestGuard {
   readonly #topicAt: TopicAt | undefined;
   readonly #signatures: SignatureCheck;
   readonly #connections = new WeakMap<Channel, Connection>();
-  /** It is set while a held request is handled again, so that it isn't held twice. */
+  /** Set while a held request is handled again, so that it isn't held twice. */
   #resumed = false;
 
   constructor(access: AccessControl, cluster: string, topicAt?: TopicAt) {

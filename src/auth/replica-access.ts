@@ -26,13 +26,13 @@ export class ReplicaAccess implements RequestGuard {
   readonly tls: Tls | undefined;
   /** With these, this broker proves to others that it is a replica. */
   readonly credentials: Credentials | undefined;
-  /** Says whether all but replicas are kept out, by address, certificate or login. */
+  /** Whether all but replicas are kept out, by address, certificate or login. */
   readonly isRestricted: boolean;
   readonly #serverTls: Tls;
   readonly #clock: Clock;
   readonly #warnings: SeldomWarning;
   readonly #isAllowed: (ip: string) => boolean;
-  /** It is undefined if peers need not prove that they are replicas. */
+  /** Undefined if peers need not prove that they are replicas. */
   readonly #trust: ReplicaTrust | undefined;
 
   /** `serverTls` is that of the broker's main port. @throws GantryError CONFIG_VALUE or CONFIG_FILE */

@@ -49,7 +49,7 @@ export class ReplicaLogin {
   readonly #credentials: Credentials | undefined;
   /** The bytes of a challenge that have arrived. It is undefined once the usual protocol has begun. */
   #challenge: Buffer | undefined = Buffer.alloc(0);
-  /** Says why the connection has ended, if it ends now. It is set only while the master has yet to accept a login. */
+  /** Why the connection has ended, if it ends now. It is set only while the master has yet to accept a login. */
   failure: string | undefined;
 
   constructor(credentials: Credentials | undefined) {

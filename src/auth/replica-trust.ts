@@ -12,7 +12,7 @@ const AUTHORITY = 'gantryHaTrustCertPath';
 
 export class ReplicaTrust {
   readonly credentials: Credentials | undefined;
-  /** Says whether the settings say which certificates replicas have. */
+  /** Whether the settings say which certificates replicas have. */
   readonly namesCertificates: boolean;
   readonly #tls: Tls;
   /** Each subject is a list of attributes such as `CN=broker-0`, all of which a certificate must have. */

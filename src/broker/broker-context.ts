@@ -110,11 +110,11 @@ export interface BrokerContextOptions {
   readonly filters?: ConsumerFilterManager;
   /** The broker was started with these settings. RocketMQ's defaults apply without them. */
   readonly settings?: Settings;
-  /** This is called with new and changed topics, to register them with the name servers. */
+  /** Called with new and changed topics, to register them with the name servers. */
   readonly registerTopics: TopicsChanged;
   /** Requests to name servers and other brokers. Default: every request fails. */
   readonly reach?: NameServers;
-  /** This is called with each topic that a send has created, so that other brokers of the cluster create it too. */
+  /** Called with each topic that a send has created, so that other brokers of the cluster create it too. */
   readonly spreadTopic?: TopicCreated;
   /** Registers the broker with the name servers after its role has changed. Default: does nothing. */
   readonly announce?: () => Promise<void>;

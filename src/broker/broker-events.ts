@@ -5,7 +5,7 @@ import type { PutMessageStatus, PutResult } from '../store/index.ts';
 type OfPop = { readonly topic: string; readonly group: string };
 
 export interface BrokerEvents {
-  /** This is called for each send. `topic` is where it was stored. */
+  /** Called for each send. `topic` is where it was stored. */
   stored(topic: string, type: 'normal' | 'fifo' | 'delay', result: PutResult): void;
   deadLettered(topic: string, group: string): void;
   committed(topic: string, bornMs: number): void;

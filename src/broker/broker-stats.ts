@@ -7,7 +7,7 @@ import type { BrokerEvents } from './broker-events.ts';
 import type { TrafficCount } from './traffic-stats.ts';
 
 const SAMPLE_MS = 10_000;
-/** So many samples cover ten minutes. */
+/** This many samples cover ten minutes. */
 const SAMPLES = 61;
 const SAMPLES_OF_A_MINUTE = 6;
 
@@ -48,7 +48,7 @@ export class BrokerStats {
    * This counts the sends that were refused because they had waited too long for the store. `putFailed` includes them.
    */
   putTooLate = 0;
-  /** This counts the repeated sends that were recognised and not stored again. */
+  /** Counts the repeated sends that were recognised and not stored again. */
   putDuplicates = 0;
   /** These count pulls with and without messages, and delivered messages. */
   getFound = 0;

@@ -97,7 +97,7 @@ export interface BrokerOptions {
   vipPort?: boolean;
   /** Slaves copy the log from this port, and 0 means any free one. Without it, the broker is alone in its group. */
   haPort?: number;
-  /** This is called before the broker serves clients and before its services start. */
+  /** Called before the broker serves clients and before its services start. */
   beforeServing?: (broker: Broker) => Promise<void>;
   deps?: BrokerDependencies;
 }
@@ -167,7 +167,7 @@ export class Broker {
   readonly #timers: Timer[] = [];
   #stopping: Promise<void> | undefined;
   #halting: Promise<void> | undefined;
-  /** This counts the steps of the stop that are done. */
+  /** Counts the steps of the stop that are done. */
   #stopSteps = 0;
 
   private constructor(port: number, running: RunningParts) {
@@ -387,7 +387,7 @@ export class Broker {
     };
   }
 
-  /** Says why no name server knows this broker at present. It is undefined if one does. */
+  /** Why no name server knows this broker at present. It is undefined if one does. */
   get whyUnregistered(): string | undefined {
     const states = this.registration.states();
     if (states.some(({ registered }) => registered)) return undefined;

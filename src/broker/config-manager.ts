@@ -70,7 +70,7 @@ export abstract class ConfigManager {
   #changes = 0;
   #saved = 0;
   #sliced: SlicedSave | SlicedRowSave | undefined;
-  /** These are called when the current sliced save has ended. */
+  /** Called when the current sliced save has ended. */
   readonly #waiting: Array<(failure: GantryError | undefined) => void> = [];
   /** The fields of the file that the table doesn't know. */
   #kept: Kept | undefined;
@@ -109,7 +109,7 @@ export abstract class ConfigManager {
     return this.#changes;
   }
 
-  /** This is called when all changes up to that number are on disk. */
+  /** Called when all changes up to that number are on disk. */
   protected savedTo(_change: number): void {}
 
   protected get isInRocksDb(): boolean {

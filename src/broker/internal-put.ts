@@ -107,7 +107,7 @@ export function parseJavaInt(text: string): number | undefined {
 }
 
 /**
- * This is called once with the result of a put: immediately if the append was refused, otherwise when the message is
+ * Called once with the result of a put: immediately if the append was refused, otherwise when the message is
  * durable.
  */
 export type PutDone = (status: PutMessageStatus, result: PutResult, reason: string) => void;

@@ -75,7 +75,7 @@ export class LedgerRole {
     this.#endRouteWatch?.();
   }
 
-  /** This is called when nothing is appended any more, before the store closes. */
+  /** Called when nothing is appended any more, before the store closes. */
   async close(): Promise<void> {
     const { peerClock, store } = this.#deps;
     const isWaiting = () => this.#server.member.isMaster && store.ledger!.committedIndex < store.ledger!.endIndex;

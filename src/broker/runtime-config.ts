@@ -1,5 +1,6 @@
 // Shows and changes settings while the broker runs. A change is written into the file that the broker was started with,
-// and counts at once if the setting is live. Only the line of that setting is changed or added; comments and order stay.
+// and counts at once if the setting is live. Only the line of that setting is changed or added; comments and order
+// stay.
 //
 // Unlike RocketMQ, it doesn't overwrite the file with all settings, and it refuses unknown names and invalid values.
 // RocketMQ calls this Configuration.
@@ -67,7 +68,9 @@ export class RuntimeConfig {
       .join('');
   }
 
-  /** Calls `listener` after each request that has changed one of the settings. The config objects have the new values. */
+  /**
+   * Calls `listener` after each request that has changed one of the settings. The config objects have the new values.
+   */
   onChange(keys: readonly string[], listener: () => void): void {
     this.#options.settings.onChange(keys, listener);
   }

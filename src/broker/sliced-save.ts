@@ -13,7 +13,7 @@ interface Dependencies {
 /** A sliced save lets other work run after this many ms, or after this many characters. */
 const SLICE_MS = 2;
 const SLICE_CHARS = 64 * 1024;
-/** This many entries are compared between two looks at the clock. */
+/** This many entries are compared between two readings of the clock. */
 const LOOK_ENTRIES = 64;
 
 export function asIoError(error: unknown): GantryError {

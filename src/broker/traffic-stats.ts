@@ -224,7 +224,7 @@ export interface TrafficSource {
 }
 
 export class TrafficStats {
-  /** This counts sends by topic. */
+  /** Counts sends by topic. */
   readonly puts: TrafficSet = new TrafficSet();
   /** Pulls, and messages sent back after failures, by `topic@group`. */
   readonly gets: TrafficSet = new TrafficSet();
@@ -237,7 +237,7 @@ export class TrafficStats {
   /** This adds up the ms that registering clients took, by cluster. */
   readonly consumerRegistrations: TrafficSet = new TrafficSet();
   readonly producerRegistrations: TrafficSet = new TrafficSet();
-  /** This counts opened (CONNECT) and closed (CLOSE) connections. */
+  /** Counts opened (CONNECT) and closed (CLOSE) connections. */
   readonly channels: TrafficSet = new TrafficSet();
   /**
    * These count the queues of delay levels, by `topic@queueId` and `topic@queueId@group`. As in RocketMQ, no other

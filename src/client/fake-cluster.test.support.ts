@@ -1,5 +1,6 @@
-// A name server and brokers of one process, as small as the client's tests need them: routes, heartbeats, members, offsets,
-// sends and long-polled pulls over real sockets. Every request is noted, and a test can answer any of them itself.
+// A name server and brokers of one process, as small as the client's tests need them: routes, heartbeats, members,
+// offsets, sends and long-polled pulls over real sockets. Every request is noted, and a test can answer any of them
+// itself.
 
 import { CollectingLogger, FakeClock, systemClock, viewOf } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
@@ -304,7 +305,10 @@ export class FakeCluster {
   readonly brokers: FakeBroker[];
   /** Topic to queues per broker. */
   readonly topics: Map<string, number> = new Map();
-  /** The addresses by broker id that the name server tells for a broker name. Default: the broker of that name as master. */
+  /**
+   * The addresses by broker id that the name server tells for a broker name. Default: the broker of that name as
+   * master.
+   */
   readonly addresses: Map<string, Record<string, string>> = new Map();
   readonly routeRequests: string[] = [];
   readonly logger: CollectingLogger = new CollectingLogger();

@@ -29,7 +29,7 @@ export function wallTimeOf(clock: Clock, monotonic: number): number {
   return Math.round(clock.now() - (clock.monotonic() - monotonic));
 }
 
-/** This is Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
+/** Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
 const MAX_MS = 2 ** 31 - 1;
 
 /** Returns a clock with the timers of `timers` and the wall time of `wall`. */

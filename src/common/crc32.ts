@@ -33,7 +33,7 @@ function buildTables(): Int32Array {
 
 /** Chooses between zlib and the optional package. Both give the same results. */
 export class LongCrc32 {
-  /** Says why the package could not be loaded, once that has been tried. */
+  /** Why the package could not be loaded, once that has been tried. */
   loadFailure: string | undefined;
   readonly #load: () => Crc32;
   #loaded: Crc32 | undefined;

@@ -14,7 +14,7 @@ export interface StandingFinding {
   readonly subject?: string;
   /** An error stops messages now, and a warning delays or endangers them. With only notes a server is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
-  /** Says what is wrong and why, in whole sentences. */
+  /** What is wrong and why, in whole sentences. */
   readonly text: string;
   /** Names the command or setting that helps, in whole sentences. */
   readonly advice: string;

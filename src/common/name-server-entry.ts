@@ -1,5 +1,5 @@
-// A list of name servers, such as namesrvAddr, has semicolons between its entries. Most entries are addresses. Two kinds
-// stand for addresses that must be looked up:
+// A list of name servers, such as namesrvAddr, has semicolons between its entries. Most entries are addresses. Two
+// kinds stand for addresses that must be looked up:
 //
 //   dns://namesrv.example:9876                   every IP address of that name, with that port
 //   http://example:8080/rocketmq/nsaddr          the list that this address server answers with

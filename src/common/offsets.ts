@@ -1,7 +1,7 @@
 // Positions in the store are branded numbers, so that a physical offset and a queue offset never mix by accident.
 // Numbers are exact to 2^53 - 1, which is 8 PiB of log in one broker; `bytes.ts` checks that on decode.
 
-/** This is a byte position in the CommitLog's whole address space (not in one file). */
+/** A byte position in the CommitLog's whole address space (not in one file). */
 export type PhysicalOffset = number & { readonly __brand: 'PhysicalOffset' };
 
 /** The number of a message in its queue. A `maxOffset` is one more than that of the last message. */

@@ -8,9 +8,9 @@ export interface UntilOptions {
   what?: string | (() => string);
   /** Real time after which the wait fails. It is generous, since it only ends a test that has failed already. */
   limitMs?: number | undefined;
-  /** Real time between two looks. The default is one turn of the event loop. */
+  /** Real time between two checks. The default is one turn of the event loop. */
   everyMs?: number;
-  /** Runs between two looks, for example to move a fake clock. */
+  /** Runs between two checks, for example to move a fake clock. */
   step?: () => unknown;
 }
 

@@ -46,7 +46,7 @@ export interface ControllerOptions {
   /** These come from `readNamesrvSettings`, because a controller has the same file as a name server. */
   readonly settings: Settings;
   readonly storePath: string;
-  /** This is the address to listen on. The default is the controller's own address in the list of peers. */
+  /** The address to listen on. The default is the controller's own address in the list of peers. */
   readonly host?: string | undefined;
   /** Is told of requests, appends and elections. */
   readonly events?: ControllerEvents | undefined;

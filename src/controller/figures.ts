@@ -1,6 +1,6 @@
 // Defines what a controller tells its metrics.
 
-/** These are the names that RocketMQ's metrics use. */
+/** The names that RocketMQ's metrics use. */
 export type ElectionResult = 'new_master_elected' | 'keep_current_master' | 'no_master_elected';
 
 export interface ControllerEvents {

@@ -9,7 +9,7 @@ export type GetNextBrokerIdRequest = { clusterName: string; brokerName: string }
 export type ApplyBrokerIdRequest = GetNextBrokerIdRequest & { appliedBrokerId: number; registerCheckCode: string };
 
 /**
- * This is the header of CONTROLLER_REGISTER_BROKER, which is sent once after each start. The answer has a MasterHeader
+ * The header of CONTROLLER_REGISTER_BROKER, which is sent once after each start. The answer has a MasterHeader
  * and a SyncStateSet.
  */
 export type RegisterBrokerRequest = GetNextBrokerIdRequest & { brokerId: number; brokerAddress: string };

@@ -30,7 +30,7 @@ export interface Session {
   /** Whether people log in as users of the broker's ACL. Otherwise there is one password. */
   acl: boolean;
   user?: Maybe<string>;
-  /** This is absent while the visitor may read nothing. */
+  /** Absent while the visitor may read nothing. */
   broker?: Maybe<{ name: string; cluster: string; address: string }>;
 }
 
@@ -103,7 +103,7 @@ export interface GroupRow {
 }
 
 export interface GroupQueue {
-  /** This is absent for a queue of this broker. */
+  /** Absent for a queue of this broker. */
   broker?: Maybe<string>;
   topic: string;
   queue: number;

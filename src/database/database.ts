@@ -33,10 +33,10 @@ export interface Family {
   readonly id: number;
 }
 
-/** Says when a write is durable: at the next `flush`, at the next `syncWal` or `flush`, or when it returns. */
+/** When a write is durable: at the next `flush`, at the next `syncWal` or `flush`, or when it returns. */
 export type Durability = 'no-wal' | 'wal' | 'synced';
 
-/** These are the keys in [from, to). An absent bound is open. */
+/** The keys in [from, to). An absent bound is open. */
 export interface KeyRange {
   from?: Uint8Array;
   to?: Uint8Array;

@@ -30,7 +30,7 @@ export interface NameServerListDependencies {
   readonly isQuietWhileEmpty?: boolean;
 }
 
-/** This is what a client needs of a list, which may be its own or that of the server around it. */
+/** What a client needs of a list, which may be its own or that of the server around it. */
 export interface NameServerSource {
   readonly addresses: readonly string[];
   /** Returns the addresses, after a look-up if there is none yet. @throws GantryError REMOTING_CONNECT */

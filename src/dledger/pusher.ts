@@ -4,7 +4,7 @@ import { errorText, GantryError } from '../common/index.ts';
 import type { Entries, Ledger } from '../store/index.ts';
 import { LedgerCode, LedgerRequest, type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';
 
-/** While so many pushes wait for answers, new entries gather into one. */
+/** While this many pushes wait for answers, new entries gather into one. */
 const PUSHES_IN_FLIGHT = 4;
 const HEARTBEAT_TICKS = 4;
 
@@ -30,7 +30,7 @@ interface Stream {
 export class Pusher {
   /** The last entry that the follower has acknowledged. */
   matched = -1;
-  /** Says whether the follower has answered the last heartbeat, and reported no trouble with its disk. */
+  /** Whether the follower has answered the last heartbeat, and reported no trouble with its disk. */
   isFit = false;
   readonly #host: PusherHost;
   #stream: Stream | undefined;

@@ -5,7 +5,7 @@ import type { StartBrokerOptions, TestBroker } from './testing.ts';
 export * from './client.ts';
 export type { StartBrokerOptions, TestBroker };
 
-/** As `startBroker` of `gantry/testing`. */
+/** Loads `gantry/testing`, and calls its `startBroker`. */
 export async function startBroker(options: StartBrokerOptions = {}): Promise<TestBroker> {
   const testing = await import('./testing.ts');
   return testing.startBroker(options);

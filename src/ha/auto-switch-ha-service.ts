@@ -18,9 +18,9 @@ export interface AutoSwitchOptions extends HAOptions {
 export class AutoSwitchHAService extends HAService {
   readonly #options: AutoSwitchOptions;
   readonly #epochs: EpochFile;
-  /** This is set while this broker is the master. */
+  /** Set while this broker is the master. */
   #state: SyncState | undefined;
-  /** This is the broker's own id while it is a slave. */
+  /** The broker's own id while it is a slave. */
   #slaveId: number | undefined;
   /** The newest epoch that the controller has named. */
   #masterEpoch = -1;

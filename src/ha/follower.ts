@@ -18,7 +18,7 @@ const FIRST_PAUSE_MS = 25;
 const MAX_PAUSE_MS = 1000;
 
 export interface Objection {
-  /** Says what the master lacks. */
+  /** What the master lacks. */
   readonly lacks: string;
   readonly advice: string;
 }
@@ -34,9 +34,9 @@ export interface FollowerOptions {
   election: { epochs: EpochFile; brokerId: number } | undefined;
 }
 
-/** Says what one connection tells the next about the search for the place where both logs agree. */
+/** What one connection tells the next about the search for the place where both logs agree. */
 interface Search {
-  /** This says where to compare. The default is our last record. */
+  /** Where to compare. The default is our last record. */
   from?: number | 'where the master likes';
   /** The lowest record that is known to differ. */
   differsAt?: number;
@@ -45,7 +45,7 @@ interface Search {
 export class Follower {
   readonly address: string;
   link: MasterLink | undefined;
-  /** Says why this slave does not follow; undefined while it does. */
+  /** Why this slave does not follow; undefined while it does. */
   problem: string | undefined;
   readonly #options: FollowerOptions;
   readonly #store: MessageStore;

@@ -3,7 +3,7 @@
 import { GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
 import type { Epoch } from './epochs.ts';
 
-/** These are the states of a connection. RocketMQ calls them HAConnectionState. */
+/** The states of a connection. RocketMQ calls them HAConnectionState. */
 const HANDSHAKE = 1;
 const TRANSFER = 2;
 const EPOCH_BYTES = 12;
@@ -21,7 +21,7 @@ export interface Hello {
   asyncLearner: boolean;
 }
 
-/** Says what stands before each piece of the log. A size of 0 makes a heartbeat. */
+/** What stands before each piece of the log. A size of 0 makes a heartbeat. */
 export interface Header {
   offset: number;
   size: number;
@@ -33,7 +33,7 @@ export interface Header {
 /** Collects a given number of bytes from reads that may end anywhere. */
 export class Gatherer {
   readonly view: DataView;
-  /** Says whether the last `take` has completed them. The next one begins again. */
+  /** Whether the last `take` has completed them. The next one begins again. */
   isWhole = false;
   readonly #bytes: Uint8Array;
   #length = 0;

@@ -1,4 +1,4 @@
-/** Says what `mqadmin haStatus` shows. RocketMQ calls this HARuntimeInfo. */
+/** What `mqadmin haStatus` shows. RocketMQ calls this HARuntimeInfo. */
 export type HARuntimeInfo = {
   master: boolean;
   masterCommitLogMaxOffset: number;

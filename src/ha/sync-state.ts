@@ -40,7 +40,7 @@ export interface SyncStateOptions {
   alterSyncStateSet: AlterSyncStateSet;
   masterEpoch: number;
   brokerId: number;
-  /** This is called when the controller has answered, or failed to. */
+  /** Called when the controller has answered, or failed to. */
   onAnswer: () => void;
 }
 

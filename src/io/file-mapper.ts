@@ -12,7 +12,7 @@ export interface Mapping {
   readonly bytes: Uint8Array;
   /** Unmaps the range, so `bytes` no longer shows the file. Call it once, when the bytes are no longer in use. */
   end(): void;
-  /** Says why the pages are not locked, although that was asked for. */
+  /** Why the pages are not locked, although that was asked for. */
   readonly lockRefusal?: string;
 }
 

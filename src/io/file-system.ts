@@ -12,7 +12,7 @@ import type { DatabaseOptions, Engine } from '../database/index.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { NameRules } from './name-rules.ts';
 
-/** This is called exactly once. On success, `error` is undefined. */
+/** Called exactly once. On success, `error` is undefined. */
 export type Done = (error: GantryError | undefined) => void;
 /** Works like `Done`, and also gets the number of bytes that were read or written. */
 export type DoneBytes = (error: GantryError | undefined, bytes: number) => void;
@@ -62,7 +62,7 @@ export interface FileStat {
   /** Identifies a file for as long as it exists. A copy has a different id. */
   id: number;
   /**
-   * This is the time at which the file was made, if the system tells. Unlike `id`, it is not used again after the file
+   * The time at which the file was made, if the system tells. Unlike `id`, it is not used again after the file
    * is removed.
    */
   bornMs?: number;

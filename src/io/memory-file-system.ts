@@ -39,7 +39,7 @@ export class MemoryFileSystem implements FileSystem {
   syncLies = false;
   /** If true, a write interrupted by a kill or power cut may be partly applied. Otherwise it is lost completely. */
   tearsInterrupted = false;
-  /** This is called before each operation that is attempted, for tests that count. */
+  /** Called before each operation that is attempted, for tests that count. */
   onOperation: ((operation: Operation, path: string) => void) | undefined;
   /** Maps files of this disk. */
   readonly mapper: FileMapper = {

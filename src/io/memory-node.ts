@@ -98,7 +98,7 @@ export class SparseBytes {
   }
 }
 
-/** This is a write (`bytes`) or, without bytes, a change of the length to `position`. */
+/** A write (`bytes`) or, without bytes, a change of the length to `position`. */
 interface Change {
   order: number;
   position: number;

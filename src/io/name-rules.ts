@@ -4,7 +4,7 @@
 export interface NameRules {
   /** Names that differ only in case, or in how an accented letter is encoded, name the same file. */
   readonly ignoresCase: boolean;
-  /** The rules of Windows hold. They also do on a FAT or exFAT disk of another system. */
+  /** Whether the rules of Windows apply. They also apply to a FAT or exFAT disk on another system. */
   readonly isWindows: boolean;
 }
 
@@ -19,12 +19,12 @@ export function holdsAnyName({ ignoresCase, isWindows }: NameRules): boolean {
   return !ignoresCase && !isWindows;
 }
 
-/** Two names are the same to the disk if this gives the same for both. */
+/** Returns a form of the name that is equal for all names which the disk cannot tell apart. */
 export function foldName({ ignoresCase }: NameRules, name: string): string {
   return ignoresCase ? name.normalize('NFD').toUpperCase().toLowerCase() : name;
 }
 
-/** Tells why the disk cannot hold a name. It is undefined if it can. */
+/** Tells why the disk cannot hold a name. Returns undefined if it can. */
 export function whyForbidden({ isWindows }: NameRules, name: string): string | undefined {
   if (!isWindows) return undefined;
   const character = WINDOWS_CHARACTERS.exec(name)?.[0];
@@ -33,7 +33,7 @@ export function whyForbidden({ isWindows }: NameRules, name: string): string | u
   return /[. ]$/.test(name) ? "the store's disk allows no dot or space at the end of a folder's name" : undefined;
 }
 
-/** Tells why a folder cannot get this name beside the folders named `others`. It is undefined if it can. */
+/** Tells why a folder cannot get this name beside the folders named `others`. Returns undefined if it can. */
 export function nameFault(rules: NameRules, name: string, others: Iterable<string>): string | undefined {
   const forbidden = whyForbidden(rules, name);
   if (forbidden !== undefined || !rules.ignoresCase) return forbidden;

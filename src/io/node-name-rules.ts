@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import type { NameRules } from './name-rules.ts';
 
 const PROBE = 'gantry-probe';
-/** This is what a disk answers to a name that it cannot hold. */
+/** What a disk answers to a name that it cannot hold. */
 const BAD_NAME = ['EINVAL', 'ENOENT', 'EILSEQ'];
 
 /** `FileSystem.nameRules` describes this. */

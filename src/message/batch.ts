@@ -42,7 +42,7 @@ export function readBatchMember(view: DataView, start: number, end: number, out:
   return undefined;
 }
 
-/** This describes what a client puts into a batch. */
+/** What a client puts into a batch. */
 export interface BatchInput {
   flag: number;
   body: Uint8Array;

@@ -31,7 +31,7 @@ const ALWAYS_FIXED = ['configBlackList', 'configStorePath', 'kvConfigPath', 'roc
 /** The groups of settings that RocketMQ shows too. The file may also have those of a controller in the same process. */
 const OWN_PARTS = ['name server', 'listening side', 'signatures'];
 
-/** Says why an update was not made. */
+/** Why an update was not made. */
 export interface UpdateRefused {
   code: number;
   remark: string;

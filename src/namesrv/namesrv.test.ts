@@ -1,5 +1,6 @@
-// A name server over its socket. The frames are those that a Java 5.5.0 cluster exchanged (test/fixtures/namesrv-frames):
-// what its brokers and tools sent is sent again, and every answer must be what the Java name server answered, field by field.
+// A name server over its socket. The frames are those that a Java 5.5.0 cluster exchanged
+// (test/fixtures/namesrv-frames): what its brokers and tools sent is sent again, and every answer must be what the Java
+// name server answered, field by field.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
@@ -184,7 +185,8 @@ test('golden frames with JSON headers: registration, new topics, administration 
       counts.push(await replay(nameServer.port, recorded(`json-${scenario}`), clients));
     }
     const admin = recorded('json-admin');
-    // The recording leaves out most periodic registrations; the one in its middle has all topics that are asked for before.
+    // The recording leaves out most periodic registrations; the one in its middle has all topics that are asked for
+    // before.
     const whole = admin.filter((frame) => frame.requestCode === RequestCode.REGISTER_BROKER);
     counts.push(await replay(nameServer.port, [...whole, ...admin], clients));
     counts.push(await replay(nameServer.port, recorded('json-broker-shutdown'), clients));

@@ -1,5 +1,6 @@
 // Requests with the answers that a Java 5.5.0 name server gave to them, one after the other over one connection
-// (test/fixtures/namesrv-frames/java-5.5.0-answers*.json). Ours must be equal, field by field, but for what is listed here.
+// (test/fixtures/namesrv-frames/java-5.5.0-answers*.json). Ours must be equal, field by field, but for what is listed
+// here.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';

@@ -19,7 +19,7 @@ export interface RegisteredTopic {
   topicSysFlag: number;
 }
 
-/** Says which logical queues of a static topic a broker holds. RocketMQ calls this TopicQueueMappingInfo. */
+/** Which logical queues of a static topic a broker holds. RocketMQ calls this TopicQueueMappingInfo. */
 export interface QueueMappingInfo {
   bname: string;
   currIdMap: Record<string, number>;

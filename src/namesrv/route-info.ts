@@ -47,11 +47,11 @@ export interface BrokerIdentity {
   brokerId: number;
 }
 
-/** Says which broker registers, and what it holds. */
+/** Which broker registers, and what it holds. */
 export interface Registration extends BrokerIdentity {
   haServerAddr: string | undefined;
   zoneName: string | undefined;
-  /** It is undefined for brokers too old to know of acting masters. */
+  /** Undefined for brokers too old to know of acting masters. */
   enableActingMaster: boolean | undefined;
   /** If it is undefined, DEFAULT_BROKER_TIMEOUT_MS applies. */
   heartbeatTimeoutMs: number | undefined;
@@ -71,7 +71,7 @@ export interface Registration extends BrokerIdentity {
  */
 export interface RegisterResult {
   outcome: 'registered' | 'ignored' | 'refused';
-  /** It is true if this broker was not registered before. */
+  /** True if this broker was not registered before. */
   fresh: boolean;
   /** A slave gets the address of its master here, if that is alive. */
   masterAddr: string | undefined;

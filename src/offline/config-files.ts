@@ -44,7 +44,7 @@ export interface ConfigFile {
   readonly path: string;
   /** The content comes from the file, or else from its `.bak`. It is undefined if neither can be used. */
   readonly json: JsonObject | undefined;
-  /** Says what is wrong with the file itself. */
+  /** What is wrong with the file itself. */
   readonly fault: string | undefined;
   readonly isRenewed: boolean;
 }

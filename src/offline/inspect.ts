@@ -26,15 +26,15 @@ export interface QueueSummary {
 
 export interface Inspection {
   readonly root: string;
-  /** This is false if the file `abort` is there: a broker runs, or has crashed. */
+  /** False if the file `abort` is there: a broker runs, or has crashed. */
   readonly isClean: boolean;
   readonly isDLedger: boolean;
   readonly hasRocksDbQueues: boolean;
-  /** Says where queues lie. Those of the first kind are shown. */
+  /** Where queues lie. Those of the first kind are shown. */
   readonly queueKinds: readonly QueueKind[];
-  /** Says where topics, groups and offsets lie. */
+  /** Where topics, groups and offsets lie. */
   readonly tableLayout: TableLayout;
-  /** Says what to install if some queues or tables could not be read. */
+  /** What to install if some queues or tables could not be read. */
   readonly lacksLibrary: string | undefined;
   readonly log: {
     start: number;
@@ -56,9 +56,9 @@ export interface Inspection {
   readonly groups: ReadonlyArray<{ group: string; topic: string; lag: number }>;
   /** Timers before this time are delivered. */
   readonly timerReadTime: number | undefined;
-  /** Says which fraction of the log's partition is in use. Of several that get new files, the emptiest counts. */
+  /** Which fraction of the log's partition is in use. Of several that get new files, the emptiest counts. */
   readonly diskUsed: number | undefined;
-  /** This is undefined for a log in one folder. */
+  /** Undefined for a log in one folder. */
   readonly folders: readonly FolderUsage[] | undefined;
   /** The faults that show without reading the whole log. */
   readonly problems: readonly Fault[];

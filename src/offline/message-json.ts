@@ -6,7 +6,7 @@ import { hostField, PropertyName, type StoredMessage, SysFlag } from '../message
 import { canBeFolder } from '../store/index.ts';
 import { isObject } from './config-files.ts';
 
-/** This is what is kept when a message is copied into another store. */
+/** What is kept when a message is copied into another store. */
 export type CopiedMessage = Omit<
   StoredMessage,
   'physicalOffset' | 'storeSize' | 'bodyCrc' | 'offsetMessageId' | 'messageId'

@@ -13,7 +13,7 @@ const BLOCK_BYTES = 256 * 1024;
 const MAX_LINE_CHARS = 64 * 1024 * 1024;
 
 export interface MessageSource {
-  /** This is called twice: first all messages are checked, then they are written. */
+  /** Called twice: first all messages are checked, then they are written. */
   each(visit: (message: CopiedMessage) => void): void;
   /** The settings for topics that the target does not have. */
   readonly topics?: ReadonlyMap<string, JsonObject>;

@@ -29,11 +29,11 @@ export interface Migration {
   readonly from: readonly QueueKind[];
   readonly to: QueueKind;
   readonly tables: { from: TableLayout; to: TableLayout };
-  /** This is false if the store is of the wanted kind already. */
+  /** False if the store is of the wanted kind already. */
   readonly isNeeded: boolean;
   readonly queues: number;
   readonly units: number;
-  /** Says what a broker needs to start on the result. */
+  /** What a broker needs to start on the result. */
   readonly settings: Readonly<Record<string, string | number | boolean>>;
   readonly notes: readonly string[];
   /** The folder of the journal. It is present only if the store was changed. */

@@ -18,7 +18,7 @@ import { type Fault, IS_FOLDER, repairStore, type StoreReport } from './verify/i
 
 export interface RepairPlan {
   readonly steps: Step[];
-  /** Says what the user has to do or decide. */
+  /** What the user has to do or decide. */
   readonly advice: string[];
 }
 

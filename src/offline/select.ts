@@ -35,7 +35,7 @@ export interface FinderOptions {
   onFault: (fault: Fault) => void;
   /** Without it, messages stay as they are stored: compressed, and a batch as one. */
   decompress?: ((body: Uint8Array, sysFlag: number) => Uint8Array) | undefined;
-  /** This is called with the reason if a message could not be unpacked. The message is then treated as it is stored. */
+  /** Called with the reason if a message could not be unpacked. The message is then treated as it is stored. */
   onPacked?: (reason: string) => void;
   progress?: Progress | undefined;
 }

@@ -99,7 +99,7 @@ export class StoreDirectory {
     return this.#tables;
   }
 
-  /** Says what to install if queues or tables lie in a RocksDB that cannot be opened here. */
+  /** What to install if queues or tables lie in a RocksDB that cannot be opened here. */
   get lacksLibrary(): string | undefined {
     return this.savedQueues.lacksLibrary ?? this.tables.lacksLibrary;
   }

@@ -70,7 +70,7 @@ export class SavedTables {
     return entriesOf(this.json(name), ENTRY_FIELDS[name][0]);
   }
 
-  /** Says what to install if the databases cannot be opened here. */
+  /** What to install if the databases cannot be opened here. */
   get lacksLibrary(): string | undefined {
     return this.#inDatabases.map(({ error }) => error).find(isLibraryMissing)?.message;
   }

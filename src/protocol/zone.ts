@@ -11,7 +11,10 @@ export interface Zone {
   readonly zoneMode: boolean;
 }
 
-/** Reads ROCKETMQ_ZONE and ROCKETMQ_ZONE_MODE. As in RocketMQ, a blank name is none, and `true` may have any case. */
+/**
+ * Reads ROCKETMQ_ZONE and ROCKETMQ_ZONE_MODE. As in RocketMQ, a blank name means no zone, and the case of `true` is
+ * ignored.
+ */
 export function zoneIn(environment: Readonly<Record<string, string | undefined>>): Zone {
   const { ROCKETMQ_ZONE: zone, ROCKETMQ_ZONE_MODE: mode } = environment;
   return { zone: zone?.trim() ? zone : undefined, zoneMode: mode?.toLowerCase() === 'true' };

@@ -1,4 +1,5 @@
-// What clients should not send: each is told so in the way that RocketMQ's clients understand, and everybody else goes on.
+// What clients should not send: each is told so in the way that RocketMQ's clients understand, and everybody else goes
+// on.
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';

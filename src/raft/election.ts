@@ -31,7 +31,7 @@ export class Election {
   leader: string | undefined;
   #ballot: Ballot;
   readonly #host: ElectionHost;
-  /** Says who voted for this candidate, or who has answered this leader lately. */
+  /** Who voted for this candidate, or who has answered this leader lately. */
   readonly #supporters = new Set<string>();
   #elapsed = 0;
   #timeout = 0;
@@ -42,9 +42,7 @@ export class Election {
     this.#restartTimer();
   }
 
-  /**
-   * This is the term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved.
-   */
+  /** The term and the vote in it. Each change makes a new object, so the owner can tell that it must be saved. */
   get ballot(): Ballot {
     return this.#ballot;
   }

@@ -17,7 +17,7 @@ const SEQUENCE = 0x30;
 const SET = 0x31;
 const UTC_TIME = 0x17;
 const EXPLICIT_0 = 0xa0;
-/** These are the object identifiers 2.5.4.3 (common name) and 1.2.840.10045.4.3.2 (ecdsa-with-SHA256). */
+/** The object identifiers 2.5.4.3 (common name) and 1.2.840.10045.4.3.2 (ecdsa-with-SHA256). */
 const COMMON_NAME = Buffer.from([0x55, 0x04, 0x03]);
 const ECDSA_SHA256 = Buffer.from([0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03, 0x02]);
 const VERSION_3 = 2;

@@ -49,7 +49,7 @@ export class ChannelOutput {
   }
 
   /**
-   * Says whether the peer should get no more for now. Answers that wait for the disk are not the peer's fault, so they
+   * Whether the peer should get no more for now. Answers that wait for the disk are not the peer's fault, so they
    * count only while all connections together hold too much.
    */
   get isBackedUp(): boolean {
@@ -59,7 +59,7 @@ export class ChannelOutput {
     return budget !== undefined && unsentBytes + this.#reserved > budget.unsent.share(Number.POSITIVE_INFINITY);
   }
 
-  /** Says whether a peer that was backed up has caught up. */
+  /** Whether a peer that was backed up has caught up. */
   get hasDrained(): boolean {
     const { drainedLimit, unsentLimit } = this.#hub.limits;
     return this.unsent <= (drainedLimit ?? unsentLimit / 2) && !this.isBackedUp;

@@ -32,7 +32,7 @@ export interface ChannelOptions {
   handler: FrameHandler;
   /** Looks at the first bytes of an accepted connection. */
   preamble?: Preamble | undefined;
-  /** Says how the headers of our own requests are encoded. The default is JSON. */
+  /** How the headers of our own requests are encoded. The default is JSON. */
   serializeType?: SerializeType;
   /** Decides by its first byte whether an accepted connection is encrypted. */
   tls?: Tls | undefined;
@@ -58,16 +58,16 @@ export class SocketChannel implements ServedChannel {
   #remoteAddress: string;
   #remoteHost: Uint8Array;
   #preamble: Preamble | undefined;
-  /** It is set until the first byte behind the preamble has come. */
+  /** Set until the first byte behind the preamble has come. */
   #tls: Tls | undefined;
   readonly #credentials: Credentials | undefined;
 
   #open = true;
   #gone = false;
   #error: Error | undefined;
-  /** It is true once the peer has sent its last byte. */
+  /** True once the peer has sent its last byte. */
   #inputEnded = false;
-  /** It is true while the connection is being ended, when input is thrown away. */
+  /** True while the connection is being ended, when input is thrown away. */
   #discardsInput = false;
   /** The socket ends once the output has been written. */
   #endAfterFlush = false;
@@ -76,9 +76,9 @@ export class SocketChannel implements ServedChannel {
   #reading = true;
   readonly #backlog: InputBacklog;
   #inputQueued = false;
-  /** Says for how many ms back-pressure that still lasts has held the socket's input. The next read sets it to 0. */
+  /** For how many ms back-pressure that still lasts has held the socket's input. The next read sets it to 0. */
   #waitedMs = 0;
-  /** It is true while a handler has paused the input after its request. */
+  /** True while a handler has paused the input after its request. */
   #held = false;
   /** The number of held requests. They are answered even if the peer has ended its side. */
   #waiting = 0;
@@ -214,9 +214,7 @@ export class SocketChannel implements ServedChannel {
     else if (this.#waiting === 0) this.#endInput();
   }
 
-  /**
-   * Says whether reading is paused: the peer doesn't read its answers, a handler holds the input, or memory is short.
-   */
+  /** Whether reading is paused: the peer doesn't read its answers, a handler holds the input, or memory is short. */
   get #stopped(): boolean {
     return this.#throttled || this.#held || this.#reader.isWaiting;
   }

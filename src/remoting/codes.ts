@@ -2,7 +2,7 @@
 // names. They are what peers send, so none may ever be renumbered. `docs/formats/remoting.md` says where they stand in
 // a frame.
 
-/** Says what a request asks for. These are the codes of RocketMQ 5.5.0. */
+/** What a request asks for. These are the codes of RocketMQ 5.5.0. */
 export const RequestCode = {
   SEND_MESSAGE: 10,
   PULL_MESSAGE: 11,
@@ -173,7 +173,7 @@ export const RequestCode = {
 } as const;
 export type RequestCode = (typeof RequestCode)[keyof typeof RequestCode];
 
-/** Says how a request ended. These are the codes of RocketMQ 5.5.0. Negative ones never leave a broker. */
+/** How a request ended. These are the codes of RocketMQ 5.5.0. Negative ones never leave a broker. */
 export const ResponseCode = {
   RPC_TIME_OUT: -1006,
   RPC_SEND_TO_CHANNEL_FAILED: -1004,

@@ -114,7 +114,7 @@ export class ConnectionHub {
   pressed: () => boolean = () => false;
   /** Returns the ms after which held connections get one turn anyway. More than a second counts as a second. */
   holdLimitMs: () => number = () => MAX_HOLD_MS;
-  /** Says for how many ms the current input was held, if the back-pressure still lasts. Otherwise it is 0. */
+  /** For how many ms the current input was held, if the back-pressure still lasts. Otherwise it is 0. */
   heldMs = 0;
   /** The number of connections that were held with it. */
   heldConnections = 0;
@@ -180,13 +180,13 @@ export class ConnectionHub {
     this.clock.soon(this.#endTurnLater);
   }
 
-  /** This is called before the bytes of a read are handled. It may write the output of all members. */
+  /** Called before the bytes of a read are handled. It may write the output of all members. */
   beginRead(): void {
     if (this.#unansweredReads >= MAX_UNANSWERED_READS && !this.#ending) this.#answer(true);
     this.#unansweredReads++;
   }
 
-  /** Says whether more than one connection has sent recently. */
+  /** Whether more than one connection has sent recently. */
   get isShared(): boolean {
     return this.clock.monotonic() < this.#sharedUntil;
   }

@@ -3,8 +3,8 @@ import type { TlsDialer } from './tls.ts';
 import { nodeTls } from './tls-files.ts';
 
 /**
- * Opens a connection, with TLS if `tls` asks for it. TLS runs over `options.socket` if there is one. `connected` is called
- * once the peer has been accepted.
+ * Opens a connection, with TLS if `tls` asks for it. TLS runs over `options.socket` if there is one. `connected` is
+ * called once the peer has been accepted.
  */
 export function dial(
   options: TcpNetConnectOpts & { socket?: Socket },

@@ -62,7 +62,7 @@ export type FrameHandler = (
   end: number,
 ) => void;
 
-/** These are the states of a request: not answered yet, answered, or to be answered later. */
+/** The states of a request: not answered yet, answered, or to be answered later. */
 const OPEN = 0;
 const ANSWERED = 1;
 const LATER = 2;
@@ -136,7 +136,7 @@ class FrameRequest implements Request {
 class DeferredResponder implements Responder {
   readonly channel: ServedChannel;
   readonly opaque: number;
-  /** Says whether somebody waits for the answer. */
+  /** Whether somebody waits for the answer. */
   #open: boolean;
   /** A long request is likely to be held in memory until it is answered, so it keeps its claim that long. */
   readonly #claim: Claim | undefined;

@@ -42,7 +42,7 @@ export class FrameReader {
     this.#claimFor = claimFor;
   }
 
-  /** Says whether the next frame waits for its claim. Until then `read` takes no bytes. */
+  /** Whether the next frame waits for its claim. Until then `read` takes no bytes. */
   get isWaiting(): boolean {
     return this.#claim !== undefined && !this.#claim.isGranted;
   }

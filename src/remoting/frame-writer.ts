@@ -20,15 +20,15 @@ const FLAG = Buffer.from(',"flag":');
 const LANGUAGE_OPAQUE = Buffer.from(',"language":"JAVA","opaque":');
 const REMARK = Buffer.from(',"remark":');
 const TAIL = Buffer.from(`,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`);
-/** This is room for everything in a header but its fields and remark. */
+/** Room for everything in a header but its fields and remark. */
 const FIXED_ROOM =
   8 + HEAD.length + EXT.length + FLAG.length + LANGUAGE_OPAQUE.length + REMARK.length + TAIL.length + 64;
 const DIGITS_ROOM = 20;
 /** A remark is cut off after this many UTF-16 units. All of RocketMQ's remarks are shorter. */
 const MAX_REMARK = 16 * 1024;
-/** Longer pieces are copied with `set`, which has a higher fixed cost. */
+/** A part of an array is copied with `set` if it is longer than this. For fewer bytes a loop is faster. */
 const SHORT = 64;
-/** This is the same limit for a whole array, which `set` takes without a subarray. */
+/** A whole array is copied with `set` if it is longer than this. The limit is lower because no subarray is needed. */
 const SHORT_PIECE = 10;
 
 /**
@@ -61,7 +61,7 @@ export class FrameWriter {
     this.slabs = slabs;
   }
 
-  /** Says whether a frame was begun and not ended. */
+  /** Whether a frame was begun and not ended. */
   get isOpen(): boolean {
     return this.#frameStart >= 0;
   }
@@ -159,8 +159,8 @@ export class FrameWriter {
   }
 
   /**
-   * Makes room for `size` body bytes, which the caller writes to `bytes` from the returned position on before anything
-   * else.
+   * Makes room for `size` body bytes, and returns their position in `bytes`. The caller must fill them before it calls
+   * another method.
    */
   reserve(size: number): number {
     this.ensure(size);
@@ -170,7 +170,7 @@ export class FrameWriter {
   }
 
   /**
-   * Ends the frame. `following` bytes belong to it but are sent by the caller behind it (a large body is not copied).
+   * Ends the frame. The caller sends the last `following` bytes of it separately, so that a large body is not copied.
    */
   endFrame(following = 0): void {
     this.#int32(this.#frameStart, this.length - this.#frameStart - 4 + following);
@@ -209,7 +209,7 @@ export class FrameWriter {
     return { bytes, slab };
   }
 
-  /** Takes over what `other` has written, without a copy. This writer must be empty, and `other` then is. */
+  /** Takes over what `other` has written, without a copy. This writer must be empty. `other` is left empty. */
   takeFrom(other: FrameWriter): void {
     const { bytes } = this;
     this.bytes = other.bytes;

@@ -2,8 +2,8 @@ import type { Settings } from '../common/config/index.ts';
 import type { Clock, Logger } from '../common/index.ts';
 
 /**
- * With enableShutdownGracefully, waits for shutdownWaitTimeSeconds, while clients find other servers. `onSecond` lets the
- * caller show that its stop has not stalled.
+ * With enableShutdownGracefully, waits for shutdownWaitTimeSeconds, while clients find other servers. `onSecond` lets
+ * the caller show that its stop has not stalled.
  *
  * Unlike RocketMQ, the server goes on serving and doesn't answer GO_AWAY. A client would only connect to the same port
  * again, and then fail its request.

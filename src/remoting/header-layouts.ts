@@ -52,7 +52,7 @@ export class HeaderLayout {
   readonly #version: number;
   readonly #languageCode: number;
   readonly #count: number;
-  /** These are the ranges of a HeaderView, counted from the start of the header. */
+  /** The ranges of a HeaderView, counted from the start of the header. */
   readonly #ranges: Int32Array;
   readonly #escaped: Uint8Array;
   readonly #opaqueStart: number;

@@ -36,7 +36,7 @@ export interface Claimant {
 export class Claim {
   readonly bytes: number;
   isGranted = false;
-  /** It is undefined once the request has arrived whole. */
+  /** Undefined once the request has arrived whole. */
   claimant: Claimant | undefined;
   /** The number of checks since it was granted, and since its peer last sent something. */
   checks = 0;

@@ -22,7 +22,7 @@ export interface RemotingClientOptions {
   logger: Logger;
   /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
-  /** Says how the headers of our requests are encoded. The default is JSON. */
+  /** How the headers of our requests are encoded. The default is JSON. */
   serializeType?: SerializeType;
   /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;

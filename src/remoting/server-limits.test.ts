@@ -65,7 +65,8 @@ for (const reading of ['onread', 'data'] as const) {
         for (const turn of turns) {
           for (const { frames, bytes } of turn.values()) {
             assert.ok(frames <= 256, `${frames} frames in one turn`);
-            // Only a full chunk ends the share, so a shorter one may come first. It may complete a frame that began before.
+            // Only a full chunk ends the share, so a shorter one may come first. It may complete a frame that began
+            // before.
             assert.ok(bytes <= 2 * CHUNK_BYTES + 50_000, `${bytes} bytes in one turn`);
           }
         }

@@ -23,7 +23,7 @@ import { UnsupportedCodes } from './unsupported-codes.ts';
 export interface RemotingServerOptions {
   clock: Clock;
   logger: Logger;
-  /** Says how sockets are read. The default is `onread` on Node, and `data` on other runtimes. */
+  /** How sockets are read. The default is `onread` on Node, and `data` on other runtimes. */
   reading?: 'onread' | 'data';
   /** Replaces some of the DEFAULT_LIMITS. */
   limits?: Partial<ConnectionLimits>;
@@ -41,7 +41,7 @@ export interface RemotingServerOptions {
 
 /** Describes input that back-pressure has held. */
 export interface HeldInput {
-  /** Says for how many ms the current request was held. It is 0 if it was not, or if the back-pressure has ended. */
+  /** For how many ms the current request was held. It is 0 if it was not, or if the back-pressure has ended. */
   readonly heldMs: number;
   /** The number of connections that waited with it. */
   readonly heldConnections: number;
@@ -142,7 +142,7 @@ export class RemotingServer {
     if (limitMs !== undefined) this.#hub.holdLimitMs = limitMs;
   }
 
-  /** Says how long the current request was held by back-pressure that still lasts, and with how many connections. */
+  /** How long the current request was held by back-pressure that still lasts, and with how many connections. */
   get heldInput(): HeldInput {
     return this.#hub;
   }

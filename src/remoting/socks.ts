@@ -5,7 +5,7 @@ import { GantryError } from '../common/index.ts';
 import { ipBytes, splitAddress } from './address.ts';
 
 export interface SocksProxy {
-  /** Says whether connections to this host go through the proxy. */
+  /** Whether connections to this host go through the proxy. */
   readonly serves: (host: string) => boolean;
   readonly host: string;
   readonly port: number;

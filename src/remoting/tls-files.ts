@@ -6,7 +6,7 @@ import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
 import { readableKey } from './tls-keys.ts';
 
-/** These are the paths of PEM files. */
+/** The paths of PEM files. */
 export interface TlsPaths {
   readonly keyPath?: string | undefined;
   readonly keyPassword?: string | undefined;
@@ -33,7 +33,7 @@ export interface LoadedTls {
 /** New connections make us look at the files, but not more often than this. */
 const RELOAD_MS = 1_000;
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
-/** These are the bytes that `openssl x509 -addtrust serverAuth -addtrust clientAuth` appends to a certificate. */
+/** The bytes that `openssl x509 -addtrust serverAuth -addtrust clientAuth` appends to a certificate. */
 const TRUSTED_FOR_TLS = Buffer.from('3016301406082b0601050507030106082b06010505070302', 'hex');
 
 /** Loads node:tls on first use. Most processes never need it. */

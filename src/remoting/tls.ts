@@ -14,18 +14,18 @@ import { certificatesIn, type LoadedTls, nodeTls, type TlsDependencies, TlsFiles
  */
 export type TlsMode = 'disabled' | 'permissive' | 'enforcing';
 
-/** Says how a server encrypts the connections that it accepts and opens. */
+/** How a server encrypts the connections that it accepts and opens. */
 export interface TlsConfig {
-  /** Says whether clients must, may or must not use TLS. The default is `permissive`. */
+  /** Whether clients must, may or must not use TLS. The default is `permissive`. */
   readonly mode?: TlsMode;
   /** Without a key, a self-signed certificate is made on first use. */
   readonly server?: TlsPaths;
-  /** Says whether clients must show a certificate. The default is none. */
+  /** Whether clients must show a certificate. The default is none. */
   readonly clientAuth?: 'none' | 'optional' | 'require';
-  /** Says whether outgoing connections use TLS. */
+  /** Whether outgoing connections use TLS. */
   readonly outgoing?: boolean;
   readonly client?: TlsPaths;
-  /** Says whether outgoing connections check the server's certificate. */
+  /** Whether outgoing connections check the server's certificate. */
   readonly authServer?: boolean;
   /** Limits the ciphers and versions. */
   readonly limits?: Pick<SecureContextOptions, 'ciphers' | 'minVersion' | 'maxVersion'>;

@@ -114,7 +114,7 @@ export interface ChannelMeter {
   sent(pieces: readonly Uint8Array[]): void;
 }
 
-/** This is a connection of a client or a server. Both sides can send requests. */
+/** A connection of a client or a server. Both sides can send requests. */
 export interface Channel {
   /** Only the connection of a socket can have a meter. */
   readonly meter?: ChannelMeter | undefined;
@@ -137,7 +137,7 @@ export interface Channel {
   readonly inFlight: number;
   /** The number of bytes that the peer has not taken yet. */
   readonly unsentBytes: number;
-  /** Says whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
+  /** Whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
   readonly isBackedUp?: boolean;
   /** Counts the buffer of an answer that waits for the disk. The same number with a minus takes it back. */
   reserveOutput?(bytes: number): void;

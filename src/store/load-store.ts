@@ -79,7 +79,7 @@ export interface StoreParts {
   logCache: ReadCache;
   /** All reads of old data from disk go through here. */
   reads: ReadLane;
-  /** It is undefined if the index is turned off. */
+  /** Undefined if the index is turned off. */
   index: IndexService | undefined;
   checkpoint: StoreCheckpoint;
   deleted: DeletedTopics;

@@ -60,7 +60,7 @@ export interface Watermarks {
 
 export class MessageStore {
   readonly config: MessageStoreConfig;
-  /** Says what recovery found and did when the store was opened. */
+  /** What recovery found and did when the store was opened. */
   readonly recovery: RecoveryReport;
   /** Removes old files. Others register here what they still need, and their listener for removals. */
   readonly retention: Retention;

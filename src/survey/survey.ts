@@ -18,10 +18,7 @@ export interface SurveyOptions {
 
 export interface NameServerState {
   readonly address: string;
-  /**
-   * This is false if only a broker has named the server. Its address may then mean nothing outside that broker's
-   * network.
-   */
+  /** False if only a broker has named the server. Its address may then mean nothing outside that broker's network. */
   readonly isGiven: boolean;
   readonly routes?: Routes;
   readonly settings?: ReadonlyMap<string, string> | undefined;
@@ -29,14 +26,14 @@ export interface NameServerState {
 }
 
 export interface MemberState extends BrokerPlace, Reported {
-  /** This is empty if the broker has not answered. */
+  /** Empty if the broker has not answered. */
   readonly settings: ReadonlyMap<string, string>;
   readonly isMaster: boolean;
   /** If a slave has not received within `CATCH_UP_MS` what its master had, it lacks this many bytes. */
   readonly missingBytes?: number;
   /** If a slave's log begins later than its master's, it lacks this many bytes. */
   readonly missingOldBytes?: number;
-  /** This is the address that the broker advertises, if it can't be reached there from here. */
+  /** The address that the broker advertises, if it can't be reached there from here. */
   readonly deadAddress?: string;
 }
 
@@ -195,7 +192,10 @@ function seenFromHere(address: string, server: string): string {
   return server.slice(0, server.lastIndexOf(':')) + address.slice(address.lastIndexOf(':'));
 }
 
-/** Asks the controllers that these brokers name. Each group is asked for `names`, or else for its own brokers. */
+/**
+ * Asks the controllers that these brokers name. Each group of controllers is asked about the broker names in `names`,
+ * or by default about the brokers that named it.
+ */
 export function askControllerGroups(
   requests: AdminRequests,
   members: readonly ControlledBroker[],
@@ -221,8 +221,8 @@ export async function askControllers(
   brokerNames: readonly string[],
 ): Promise<ControllerGroup> {
   const members = await Promise.all(addresses.map((address) => askController(requests, address)));
-  // The controllers may know members that the brokers' settings leave out. Host names can differ, so only a longer list
-  // counts.
+  // The controllers may know members that the brokers' settings leave out. The two lists may spell a host differently,
+  // so that of the controllers is used only if it is longer.
   const peers = members.find((member) => member.peers.length > addresses.length)?.peers ?? [];
   const others = peers.filter((peer) => !addresses.includes(peer));
   members.push(...(await Promise.all(others.map((address) => askController(requests, address)))));

@@ -1,4 +1,4 @@
-// These are the four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
+// Describes the four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
 
 import type { Clock, JsonObject, JsonValue, Logger } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -30,7 +30,7 @@ export interface TableDependencies {
 
 export interface TableSettings {
   readonly layout: TableLayout;
-  /** Chooses the JSON file of offsets. If absent, the one for light queues counts where it exists. */
+  /** Chooses the JSON file of offsets. By default lmqConsumerOffset.json is used if it exists. */
   readonly enableLmq?: boolean | undefined;
 }
 
@@ -41,14 +41,14 @@ export interface DamagedRow {
   readonly value: Buffer;
 }
 
-/** A table as one layout has it. */
+/** The content of a table, as read from one layout. */
 export interface TableCopy {
   readonly layout: TableLayout;
   readonly path: string;
   /** The table has the shape of its JSON file. The offsets of light queues are in `offsetTable` too. */
   readonly json: JsonObject;
   readonly damaged: readonly DamagedRow[];
-  /** This is true for a file that a broker has exported from RocksDB, and that nobody has changed since. */
+  /** True for a file that a broker has exported from RocksDB, and that nobody has changed since. */
   readonly isExport?: boolean;
 }
 

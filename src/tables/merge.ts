@@ -4,7 +4,7 @@ import { type JsonObject, type JsonValue, toJson } from '../common/index.ts';
 import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableName, versionOf } from './layouts.ts';
 
 /**
- * This is what another copy does to the one that the settings name. It replaces the whole table; its entries win; it
+ * What another copy does to the one that the settings name. It replaces the whole table; its entries win; it
  * only adds entries and moves offsets forward; or it does nothing.
  */
 type Verdict = 'replaces' | 'wins' | 'adds' | 'outdated';

@@ -26,7 +26,7 @@ interface KnownRow {
 interface Section {
   readonly format: RowFormat;
   readonly family: Family;
-  /** Says what the database has once all pending changes are written. */
+  /** What the database has once all pending changes are written. */
   readonly known: Map<string, KnownRow>;
   /** The keys to write or delete, with the comparison that found them. */
   readonly pending: Map<string, number>;

@@ -55,7 +55,7 @@ export class FaultSwitches implements Faults {
   #proxy: GrpcProxy | undefined;
   /** Called for each request, whatever becomes of it. */
   readonly #onRequest: () => void;
-  /** It is true while a delayed request is being dispatched. */
+  /** True while a delayed request is being dispatched. */
   #waited = false;
 
   constructor(faults: Partial<Faults>, onRequest: () => void, warn: Warn) {

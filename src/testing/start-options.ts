@@ -27,7 +27,7 @@ export type TestTopic = Omit<TopicSettings, 'cluster' | 'brokerAddr'>;
 
 /** A group's settings: fields of RocketMQ's SubscriptionGroupConfig. */
 export interface TestGroup {
-  /** It is true for a group that reads FIFO topics. The default is false. */
+  /** True for a group that reads FIFO topics. The default is false. */
   consumeMessageOrderly?: boolean;
   /** Failures after which a message becomes a dead letter. The default is 16. */
   retryMaxTimes?: number;

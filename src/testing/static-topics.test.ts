@@ -1,5 +1,5 @@
-// A static topic on two brokers with our own client: its queue moves while a producer and a consumer are at work, and its messages are
-// consumed in order, also those that only the former broker has.
+// A static topic on two brokers with our own client: its queue moves while a producer and a consumer are at work, and
+// its messages are consumed in order, also those that only the former broker has.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -43,7 +43,8 @@ test('a queue of a static topic moves from broker to broker under a producer and
     places.push(`${queue.brokerName} ${queue.queueId} ${queueOffset}`);
   };
   for (let i = 0; i < 3; i++) await send(`${i}`);
-  // As mqadmin's remappingStaticTopic: the new leader without an offset first, then the old one gives up, then both learn the offset.
+  // As mqadmin's remappingStaticTopic: the new leader without an offset first, then the old one gives up, then both
+  // learn the offset.
   await map('broker-b', 2000, {
     0: [
       { ...a0, endOffset: -1 },

@@ -22,7 +22,7 @@ interface Pending {
   readonly fn: () => void;
 }
 
-/** This is the default clock of a test broker. It runs in real time, and `advance` moves it ahead. */
+/** The default clock of a test broker. It runs in real time, and `advance` moves it ahead. */
 export class TestClock implements MovableClock {
   /** The clock is this many ms ahead of the real time. */
   #ahead = 0;

@@ -1,5 +1,6 @@
-// Calls the whole public API of gantry/client and gantry/testing with wrong values. A call may fail, but only by itself: with an
-// error of ours, nothing uncaught, and so that the next good call works. An uncaught error fails the test by itself.
+// Calls the whole public API of gantry/client and gantry/testing with wrong values. A call may fail, but only by
+// itself: with an error of ours, nothing uncaught, and so that the next good call works. An uncaught error fails the
+// test by itself.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -12,7 +13,9 @@ const RUNS = 25;
 const circular: Record<string, unknown> = {};
 circular['self'] = circular;
 
-/** Each of these is tried in every place. No text among them is an address, so nothing is dialled but the test's broker. */
+/**
+ * Each of these is tried in every place. No text among them is an address, so nothing is dialled but the test's broker.
+ */
 const WRONG: readonly unknown[] = [
   ...[undefined, null, true, -1, 1.5, Number.NaN, 7n, '', 'no such thing', Symbol('wrong'), () => {}],
   ...[[], [{ id: 1 }], [undefined], {}, { id: 17 }, Object.create(null), circular, new Map([[1, {}]]), new Set([1])],

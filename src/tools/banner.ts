@@ -16,7 +16,7 @@ export interface BrokerFacts {
   readonly role?: string | undefined;
   /** The name servers that the broker registers with, except the one in this process. */
   readonly namesrvAddrs: readonly string[];
-  /** Says why no name server knows the broker. It is undefined if one does. */
+  /** Why no name server knows the broker. It is undefined if one does. */
   readonly whyUnregistered?: string | undefined;
   readonly zone?: string | undefined;
 }

@@ -34,7 +34,7 @@ export interface MigrationCheck {
   readonly settings: readonly Verdict[];
 }
 
-/** Says what the system topics hold, by the beginning of their names. */
+/** What the system topics hold, by the beginning of their names. */
 const IN_TOPICS = {
   [SCHEDULE_TOPIC]: 'delayed messages',
   [TIMER_TOPIC]: 'timer messages and pops under way',

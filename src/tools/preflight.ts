@@ -88,7 +88,7 @@ export function checkRocksDb(settings: Settings): void {
 export interface PortQuestion {
   readonly host: string;
   readonly port: number;
-  /** Says where the port was set, such as "listenPort, broker.conf line 7". */
+  /** Where the port was set, such as "listenPort, broker.conf line 7". */
   readonly from: string;
   /** The command-line option that chooses another port. */
   readonly option: string;

@@ -11,7 +11,7 @@ import { checkRocksDb } from './preflight.ts';
 import { brokerSettings, readSettingsFile } from './server-settings.ts';
 
 export interface SettingsCheck {
-  /** It is missing if the file can't be used at all. */
+  /** Missing if the file can't be used at all. */
   readonly settings?: Settings;
   readonly verdicts: readonly Verdict[];
   readonly findings: readonly Remark[];

@@ -24,7 +24,7 @@ export interface Manifest {
   logNumber: number;
   lastSequence: number;
   readonly tables: Set<number>;
-  /** Says whether Gantry wrote it. Its log is never empty then. */
+  /** Whether Gantry wrote it. Its log is never empty then. */
   isOurs: boolean;
 }
 

@@ -9,7 +9,7 @@ const DATA_FILE = /^(\d+\.(log|sst)|MANIFEST-\d+)$/;
 
 export class RocksFolder {
   readonly path: string;
-  /** Says whether the last save failed. The disk may then hold its changes, although `entries` doesn't. */
+  /** Whether the last save failed. The disk may then hold its changes, although `entries` doesn't. */
   isInDoubt = false;
   readonly #fs: FileSystem;
   #entries = new Map<string, string>();

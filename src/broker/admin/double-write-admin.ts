@@ -14,7 +14,7 @@ export type DoubleWriteContext = Pick<BrokerContext, 'doubleWriteCheck' | 'fs' |
 /** The answer to a request with `gantryReport`. */
 export interface DoubleWriteReport {
   readonly layout: QueueLayout;
-  /** This tells how far older units have been copied. It is absent unless queues are written twice. */
+  /** How far older units have been copied. It is absent unless queues are written twice. */
   readonly fill?: { queuesLeft: number; unitsLeft: number; isComplete: boolean } | undefined;
   readonly comparison?: Comparison | undefined;
   /** Whether this request has begun that comparison. */

@@ -47,7 +47,7 @@ function queryCorrectionOffset(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
   const compare = context.offsets.find(header.required('compareGroup'), topic);
-  // Unlike Gantry, RocketMQ deletes the filtered groups' offsets from its table. Gantry only passes them over.
+  // Unlike RocketMQ, which deletes the offsets of the filtered groups from its table, we only skip them.
   const filtered = new Set((header.get('filterGroups') ?? '').split(','));
   const lowest = new Map<number, number | bigint>();
   for (const offsets of context.offsets.entries()) {

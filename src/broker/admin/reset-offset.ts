@@ -48,7 +48,7 @@ function isDryRun(request: Request): boolean {
   return request.header.bool('gantryDryRun', false);
 }
 
-/** This describes what a reset asks for. */
+/** What a reset asks for. */
 interface ResetWish {
   readonly topic: string;
   /** A negative id means all queues. */

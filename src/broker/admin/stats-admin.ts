@@ -72,7 +72,7 @@ function getTopicStats(context: Context, request: Request): void {
   });
 }
 
-/** This says where a group stands in one queue. The name is RocketMQ's. */
+/** Where a group stands in one queue. The name is RocketMQ's. */
 interface OffsetWrapper {
   readonly brokerOffset: number;
   readonly consumerOffset: number;

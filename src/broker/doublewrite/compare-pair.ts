@@ -16,7 +16,7 @@ import {
 } from '../../store/index.ts';
 import { messageAt } from '../store-reads.ts';
 
-/** A queue is sampled in so many runs of units, from its first unit to its last. */
+/** A queue is sampled in this many runs of units, from its first unit to its last. */
 const SAMPLES = 16;
 const RUN_UNITS = 64;
 

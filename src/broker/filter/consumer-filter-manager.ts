@@ -46,7 +46,7 @@ export interface ConsumerFilterData {
   readonly bloomFilterData: BloomFilterData;
   /** The subVersion of the subscription, under the name that RocketMQ's file gives it. */
   clientVersion: number;
-  /** This is undefined if the file contains an invalid expression. Every message matches then. */
+  /** Undefined if the file contains an invalid expression. Every message matches then. */
   readonly filter: ExpressionFilter | undefined;
 }
 

@@ -40,7 +40,7 @@ interface ClientEvents {
   readonly group: string;
   readonly queues: Set<string>;
   readonly maxSize: number;
-  /** This is the wall-clock time in ms of the last pop. */
+  /** The wall-clock time in ms of the last pop. */
   accessedAt: number;
 }
 

@@ -50,7 +50,7 @@ export class LiteLifecycle {
   readonly #options: LiteLifecycleOptions;
   /** The results of the last check, so that each last message is read only once. */
   #seen = new Map<string, Seen>();
-  /** Says how many checks in a row have found a queue empty. */
+  /** How many checks in a row have found a queue empty. */
   #empty = new Map<string, number>();
   readonly #startedAt: number;
   #running: Promise<void> | undefined;

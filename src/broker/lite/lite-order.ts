@@ -21,14 +21,14 @@ const MAX_TIMER_MS = 3600 * 1000;
 interface Popped {
   readonly attemptId: string | undefined;
   readonly popTime: number;
-  /** This time is in ms. */
+  /** How long the messages stay invisible, in ms. */
   invisibleTime: number;
   /** The queue offsets, ascending. */
   readonly offsets: readonly number[];
   readonly acked: Set<number>;
-  /** This is the wall-clock time in ms at which a message becomes visible again, if it has its own time. */
+  /** The wall-clock time in ms at which a message becomes visible again, if it has its own time. */
   visibleAt: Map<number, number> | undefined;
-  /** Says how often messages were popped before; 0 is left out. */
+  /** How often messages were popped before; 0 is left out. */
   counts: ReadonlyMap<number, number>;
   readonly at: number;
   /** This timer fires when the queue is free again. */

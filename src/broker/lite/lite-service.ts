@@ -25,7 +25,7 @@ import { LiteSharding } from './lite-sharding.ts';
 import { LiteSubscriptions } from './lite-subscriptions.ts';
 import { writeQueues } from './write-queues.ts';
 
-/** This many ms lie between two cleanups of `order`. */
+/** The time in ms between two cleanups of `order`. */
 const ORDER_CLEAN_MS = 5 * 60_000;
 
 export interface LiteServiceOptions {

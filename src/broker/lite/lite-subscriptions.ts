@@ -26,7 +26,7 @@ export interface LiteSubscription {
   readonly topic: string;
   /** The names of queues. */
   readonly queues: Set<string>;
-  /** This is the wall-clock time in ms of the last renewal. */
+  /** The wall-clock time in ms of the last renewal. */
   updatedAt: number;
 }
 
@@ -55,11 +55,9 @@ export interface LiteSubscriptionsOptions {
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
   readonly order: LiteOrder;
-  /** This is a function because the listener needs the subscriptions, and so is constructed after them. */
+  /** A function because the listener needs the subscriptions, and so is constructed after them. */
   readonly listener: () => SubscriptionListener;
-  /**
-   * Says whether a lite topic belongs to this broker or has messages here. RocketMQ calls this isSubscriptionActive.
-   */
+  /** Whether a lite topic belongs to this broker or has messages here. RocketMQ calls this isSubscriptionActive. */
   readonly isActive: (topic: string, queue: string) => boolean;
   /** The queue offset after the last message. */
   readonly endOf: (queue: string) => number;

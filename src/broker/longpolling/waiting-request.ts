@@ -1,7 +1,7 @@
 // What a request must offer so that it can wait in a WaitingRoom.
 
 export interface WaitingRequest {
-  /** This is false once the client's connection is closed. */
+  /** False once the client's connection is closed. */
   readonly isWanted: boolean;
   /** Runs the request again. For each wait, either this or `forget` is called, once. */
   resume(): void;
@@ -22,7 +22,7 @@ export interface PollingLimits {
   readonly popPollingSize: number;
 }
 
-/** Says whether a request was held, or else why not. RocketMQ calls this PollingResult. */
+/** Whether a request was held, or else why not. RocketMQ calls this PollingResult. */
 export const Polling = { HELD: 0, FULL: 1, TIMEOUT: 2, NOT_POLLING: 3 } as const;
 export type Polling = (typeof Polling)[keyof typeof Polling];
 

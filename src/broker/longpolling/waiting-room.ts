@@ -37,7 +37,7 @@ export class Line<R, K> {
   readonly key: K;
   /** The earliest deadline comes first. */
   readonly waits: Array<Wait<R>> = [];
-  /** Says whether a request of this line was woken in this turn. */
+  /** Whether a request of this line was woken in this turn. */
   isWoken = false;
   timer: Timer | undefined;
   /** The monotonic time for which `timer` is set. */

@@ -217,7 +217,7 @@ interface Place {
   readonly topic: string;
   readonly queueId: number;
   readonly filter: TagFilter;
-  /** Says where the queue ended when it was looked at. */
+  /** Where the queue ended when it was looked at. */
   seenEnd: number;
 }
 

@@ -12,17 +12,19 @@ export const Acknowledged = { ILLEGAL: -1, STALE: -2, UNKNOWN: -3 } as const;
 
 export class OrderInfo {
   readonly popTime: number;
-  /** This time is in ms. If it is undefined, 0 or less, the next pop's invisible time is used. */
+  /**
+   * How long the messages stay invisible, in ms. If it is undefined, 0 or less, the next pop's invisible time is used.
+   */
   invisibleTime: number | undefined;
   /** The queue offsets, ascending. */
   readonly offsets: readonly number[];
   /**
-   * This is the wall-clock time in ms at which a message becomes visible again, by queue offset. Others become visible
+   * The wall-clock time in ms at which a message becomes visible again, by queue offset. Others become visible
    * at `popTime + invisibleTime`.
    */
   readonly nextVisible: Map<number, number>;
   /**
-   * Says how often a message was delivered before, by queue offset; 0 is left out. It is undefined if this is the first
+   * How often a message was delivered before, by queue offset; 0 is left out. It is undefined if this is the first
    * known pop.
    */
   consumed: Map<number, number> | undefined;

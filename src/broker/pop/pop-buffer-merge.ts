@@ -33,9 +33,9 @@ export interface PopBufferMergeDependencies {
   readonly hasGroup: (group: string) => boolean;
 }
 
-/** As in RocketMQ, an entry accepts nothing more for this time before it must be stored. */
+/** As in RocketMQ, an entry stops accepting acknowledgements this long before it must be stored. */
 const MARGIN_MS = 1500;
-/** This many ms lie between two checks for entries that must be stored. The timer runs only while there are entries. */
+/** The time in ms between two checks for entries that must be stored. The timer runs only while there are entries. */
 const TICK_MS = 100;
 
 /** One pop in memory. */
@@ -92,7 +92,7 @@ export class PopBufferMerge {
   /** Applies acknowledgements of one check point. Returns false if they must be stored instead. */
   ack(ack: AckMsg, offsets: readonly number[]): boolean {
     const { clock, config, logger } = this.#deps;
-    // Pops that are in memory stay there for their time when the setting is turned off.
+    // After the setting is turned off, the pops that are still in memory go on accepting acknowledgements.
     if ((!config.enablePopBufferMerge && this.#entries.size === 0) || this.#stopped) return false;
     const key = mergeKey(ack);
     const entry = this.#entries.get(key);

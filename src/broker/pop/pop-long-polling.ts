@@ -37,7 +37,7 @@ export interface PopLongPollingOptions {
   readonly arrivals: Arrivals;
   /** The number of readable queues of a topic; 0 if it doesn't exist. */
   readonly queuesOf: (topic: string) => number;
-  /** This is true for notifications. Each message then wakes one, the one with the latest deadline. */
+  /** True for notifications. Each message then wakes one, the one with the latest deadline. */
   readonly notifications?: boolean;
 }
 
@@ -67,7 +67,7 @@ interface RetryTopic {
   watched: number;
 }
 
-/** Says who waits for messages of a topic: groups that pop it, and groups whose retry topic it is. */
+/** Who waits for messages of a topic: groups that pop it, and groups whose retry topic it is. */
 interface WaitingTopic {
   readonly groups: Map<string, WaitingGroup>;
   readonly retriesOf: Set<WaitingGroup>;

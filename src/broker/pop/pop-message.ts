@@ -58,7 +58,7 @@ const MAX_LEAD_BYTES = 64 * 1024 * 1024;
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
 /** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
 const MAX_EMPTY_RUNS = 3;
-/** This is enough for a response header, not counting its strings. */
+/** Enough for a response header, not counting its strings. */
 const HEADER_ROOM = 1024;
 
 /** As in RocketMQ, the primitive fields of PopMessageResponseHeader are present even in a refusal. */

@@ -40,7 +40,7 @@ export class PopQueue {
    * Delivered messages that are neither acknowledged nor visible again. RocketMQ calls this PopInflightMessageCounter.
    */
   inFlight = 0;
-  /** This is the wall-clock time in ms of the last pop. */
+  /** The wall-clock time in ms of the last pop. */
   usedMs = 0;
   /** The start offset and time of the last check point. Two check points with equal values could not be told apart. */
   lastStart = -1;
@@ -158,7 +158,8 @@ export class PopQueue {
   }
 
   /**
-   * Pops that are over and wait behind an open one become one range, so that one slow message can't fill the memory.
+   * Joins neighbouring pops that need no check point into one range. They pile up behind a pop whose check point is not
+   * stored yet, so one slow message could otherwise fill the memory.
    */
   #joinFinished(): void {
     const joined = this.#ranges.slice(0, this.#committed + 1);

@@ -20,14 +20,14 @@ export interface PopQueuesOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: MessageStore;
-  /** Says where check points are stored. */
+  /** Where check points are stored. */
   readonly log: OwnLog;
   readonly offsets: ConsumerOffsetManager;
   readonly hasTopic: (topic: string) => boolean;
   readonly hasGroup: (group: string) => boolean;
   /** If a queue has more delivered but unacknowledged messages than this, nothing is popped from it. */
   readonly threshold: () => number;
-  /** This is called when a queue has come down to the threshold again. */
+  /** Called when a queue has come down to the threshold again. */
   readonly onRelief: (queue: PopQueue) => void;
 }
 

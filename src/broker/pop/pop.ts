@@ -15,7 +15,7 @@ export interface PopWants {
   readonly maxMessages: number;
   readonly invisibleTimeMs: number;
   readonly pollTimeMs: number;
-  /** This time is in ms since 1970, by the client's clock. */
+  /** When the request was made, in ms since 1970, by the client's clock. */
   readonly bornTime: number;
   readonly initMode: number;
   readonly isOrder: boolean;
@@ -76,7 +76,7 @@ export class Pop implements WaitingPop {
   bodyBytes = 0;
   /** The response must wait until the log is safe up to this offset. */
   logEnd = 0;
-  /** Says why a check point could not be stored. */
+  /** Why a check point could not be stored. */
   refused: string | undefined;
 
   constructor(runner: PopRunner, channel: Channel, opaque: number, oneway: boolean, wants: PopWants) {

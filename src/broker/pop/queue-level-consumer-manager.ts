@@ -15,7 +15,7 @@ import { Acknowledged, OrderInfo } from './order-info.ts';
 const KEPT_MS = 24 * 3600 * 1000;
 const NOTHING_CONSUMED: ReadonlyMap<number, number> = new Map();
 
-/** Says what this table asks about settings, topics and groups. */
+/** What this table asks about settings, topics and groups. */
 export interface OrderTables {
   readonly enableNotifyAfterPopOrderLockRelease: () => boolean;
   /** The number of readable queues of a topic; undefined if it doesn't exist. */
@@ -30,7 +30,7 @@ export const NO_ORDER_TABLES: OrderTables = {
   hasGroup: () => false,
 };
 
-/** This is called when a blocked queue becomes free. */
+/** Called when a blocked queue becomes free. */
 export type QueueFree = (topic: string, group: string, queueId: number) => void;
 
 interface QueueOrder {

@@ -35,7 +35,7 @@ type Context = Pick<
 /** The upper limit for the bytes of one read. */
 const MAX_BYTES = 128 * 1024 * 1024;
 
-/** Says what a visit needs from the pop processor. */
+/** What a visit needs from the pop processor. */
 export interface VisitDependencies {
   readonly context: Context;
   readonly retries: RetryRecords;
@@ -54,11 +54,11 @@ export class QueueVisit {
   #result: GetResult | undefined;
   #step: () => boolean;
   #hasMoved = false;
-  /** Says whether the visit reads messages of unstored pops whose time is over. */
+  /** Whether the visit reads messages of unstored pops whose time is over. */
   #isAgain = false;
-  /** Says where a group without an offset begins, unless the queue is young. */
+  /** Where a group without an offset begins, unless the queue is young. */
   #first = 0;
-  /** This is the `queue.generation` at which the visit started to read. */
+  /** The `queue.generation` at which the visit started to read. */
   #generation: number | undefined;
 
   constructor(deps: VisitDependencies, pop: Pop, stage: PopStage, queue: PopQueue) {

@@ -41,7 +41,7 @@ export interface RevivePutDependencies {
   readonly storeHost: Uint8Array;
 }
 
-/** Says what the client asked for in a pop. */
+/** What the client asked for in a pop. */
 export type PopOrigin = Pick<PopWants, 'topic' | 'attemptId'>;
 
 /** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */

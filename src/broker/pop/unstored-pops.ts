@@ -12,7 +12,7 @@ import type { PopQueues } from './pop-queues.ts';
 
 /** A queue with this many unacknowledged messages hands out only those whose time is over. */
 export const MAX_UNACKNOWLEDGED = 10_000;
-/** This many ms lie between two looks for messages whose time is over. */
+/** The time in ms between two checks for messages whose time is over. */
 const LOOK_MS = 200;
 
 /** A message that is not acknowledged. */
@@ -20,12 +20,12 @@ interface Open {
   /** The messages of one pop share this. */
   readonly pop: { readonly range: PoppedRange; left: number };
   visibleMs: number;
-  /** Says how often it has come back. */
+  /** How often it has come back. */
   retries: number;
 }
 
 interface OpenQueue {
-  /** This is the queue's `generation` at the first of these pops. */
+  /** The queue's `generation` at the first of these pops. */
   readonly generation: number;
   /** The keys are queue offsets, the lowest first. */
   readonly messages: Map<number, Open>;

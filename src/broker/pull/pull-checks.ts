@@ -13,7 +13,7 @@ type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'topics'>
 /** A refusal tells the client by one of these who has forbidden the pull. RocketMQ calls this ForbiddenType. */
 export const Forbidden = { BROKER: 1, GROUP: 2, TOPIC: 3, BROADCASTING: 4, SUBSCRIPTION: 5 } as const;
 
-/** This says why a pull is not allowed. */
+/** Why a pull is not allowed. */
 export interface PullRefusal {
   readonly code: number;
   readonly remark: string;

@@ -74,7 +74,7 @@ const PROXY_FOR_BROADCAST = 1;
 const COLD_DATA_REMARK =
   'This consumer group is reading cold data. It has been flow control (coldDataFlowControlEnable is true; see cgColdReadThreshold)';
 
-/** This is enough for a response header, plus the spare room that its writer reserves. */
+/** Enough for a response header, plus the spare room that its writer reserves. */
 const HEADER_ROOM = 1024;
 /** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
 const OUTPUT_BYTES = 64 * 1024;
@@ -523,7 +523,7 @@ function refuse(request: Request, { code, remark, forbiddenType }: PullRefusal):
   request.respond(code, remark, { forbiddenType });
 }
 
-/** This is what a pull asks for. `topic` names the queue in the store, which may be a light queue. */
+/** What a pull asks for. `topic` names the queue in the store, which may be a light queue. */
 interface PullWants extends GetRequest {
   group: string;
   /** The topic in the request. Permissions and offsets use this name. */
@@ -552,7 +552,7 @@ interface PullWants extends GetRequest {
 }
 
 class Pull implements HeldPull, ColdPull {
-  /** This is true if the pull was already delayed because its group read too much old data. */
+  /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
   /** Whether its queue's first message is recent, once that has been looked up. */
   youngQueue: boolean | undefined;

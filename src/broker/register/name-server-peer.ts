@@ -42,10 +42,10 @@ export interface PeerOptions {
   readonly requestTimeoutMs: number;
   /** Whether changed topics are sent one by one, with REGISTER_TOPIC_IN_NAMESRV. */
   readonly singleTopics: boolean;
-  /** Says how all topics are sent. */
+  /** How all topics are sent. */
   readonly format: () => WholeFormat;
   readonly failed: () => void;
-  /** This is called with the response to each successful registration. */
+  /** Called with the response to each successful registration. */
   readonly registered: (peer: NameServerPeer, response: RemotingResponse) => void;
 }
 

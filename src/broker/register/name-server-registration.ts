@@ -58,10 +58,10 @@ export interface RegistrationOptions {
   readonly compressed?: boolean;
   /** All topics are sent in parts of this many (splitRegistrationSize). By default they are sent in one. */
   readonly partTopics?: number | undefined;
-  /** This is called after each failure of a name server. */
+  /** Called after each failure of a name server. */
   readonly onFailure?: () => void;
   /**
-   * This is called with the names of ordered topics, if a registration's response contains them. Only one name server
+   * Called with the names of ordered topics, if a registration's response contains them. Only one name server
    * is used for this.
    */
   readonly onOrderTopics?: (topics: Iterable<string>) => void;

@@ -20,7 +20,7 @@ export class TurnAnswers {
   #end = 0;
   /** The answers of earlier turns wait for this offset, or for lower ones. */
   #earlierEnd = 0;
-  /** This is undefined if the answers wait for something other than the store's log. */
+  /** Undefined if the answers wait for something other than the store's log. */
   readonly #store: MessageStore | undefined;
 
   /**

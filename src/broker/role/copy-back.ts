@@ -52,7 +52,7 @@ export class CopyBack {
   #rounds: Rounds | undefined;
   /** Makes this broker the master that its settings name. It is set while the broker is held back. */
   #lead: (() => Promise<void>) | undefined;
-  /** Says where this log ended at the start. */
+  /** Where this log ended at the start. */
   readonly #ownEnd: number;
   /** The end of the longest log that a slave has been seen with. */
   #goal = 0;

@@ -32,7 +32,7 @@ const FINDING = 'message-not-taken';
 export interface EscapeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Says what the messages are, such as "timed messages". */
+  /** What the messages are, such as "timed messages". */
   readonly name: string;
   readonly send: (message: EscapedMessage) => Promise<void>;
   /** Only the log of pops has this. */
@@ -40,7 +40,7 @@ export interface EscapeOptions {
     readonly isRecord: (topic: string) => boolean;
     /** Rejects if there is no other master that could take the records. */
     readonly findMaster: () => Promise<unknown>;
-    /** This is called when the messages behind `end` are dropped. */
+    /** Called when the messages behind `end` are dropped. */
     readonly cut: (end: number) => void;
   };
 }
@@ -51,14 +51,14 @@ interface Entry {
 }
 
 export class Escape implements MessageSink {
-  /** Says why the records of pops are refused at the moment. */
+  /** Why the records of pops are refused at the moment. */
   popRefusal: string | undefined;
   readonly #options: EscapeOptions;
   readonly #firstTries: Rounds;
   readonly #laterTries: Rounds;
   readonly #untried = new Entries();
   readonly #aside = new Entries();
-  /** Says why the last message was not taken, for each topic that has messages set aside. */
+  /** Why the last message was not taken, for each topic that has messages set aside. */
   readonly #failures = new Map<string, string>();
   /** The first message that was not taken and is not kept here. Only the master can deliver it. */
   #firstDropped = Number.POSITIVE_INFINITY;

@@ -30,17 +30,17 @@ export const GROUPS: PagedTable = {
   maps: ['subscriptionGroupTable', 'forbiddenTable'],
 };
 
-/** These are Gantry's own requests, which ChangeFeed answers. */
+/** Gantry's own requests, which ChangeFeed answers. */
 export const GET_PROGRESS_CHANGES = 32_200;
 export const GET_LOG_TAIL = 32_201;
 
-/** Says how far consumers and the broker's own services have come. */
+/** How far consumers and the broker's own services have come. */
 export interface Progress {
   readonly offsets: JsonObject;
   /** Only a Gantry broker reports the following. */
   readonly orderedPops?: JsonObject;
   readonly delays: JsonObject;
-  /** This is undefined if the broker's timer is off. */
+  /** Undefined if the broker's timer is off. */
   readonly timer: { readonly checkpoint: Uint8Array; readonly metrics: JsonObject | undefined } | undefined;
 }
 

@@ -24,7 +24,7 @@ export type ProgressDependencies = Pick<
 
 /** The progress that was fetched, and waits for the log. */
 interface Waiting {
-  /** Says when it was asked for, on the monotonic clock. */
+  /** When it was asked for, on the monotonic clock. */
   readonly askedAtMs: number;
   readonly logEnd: number;
   /** Only a Gantry master reports it. */
@@ -44,7 +44,7 @@ const PROGRESS: readonly CopiedTable[] = ['consumer offsets', 'delay offsets', '
 const POLL_MS = 200;
 /** A failure is followed by a copy of everything, so the next try comes later than usual. */
 const RETRY_MS = 1000;
-/** This many ms lie between two looks whether the log has reached the progress that waits. */
+/** The time in ms between two checks whether the log has reached the progress that waits. */
 const LOOK_MS = 20;
 /** At most this many answers wait for the log together, which bounds their memory. */
 const MAX_PAGES = 16;
@@ -65,9 +65,7 @@ export class ProgressCopy {
   #groupsVersion = '';
   /** While everything is being copied, this holds the keys of this slave that the master has not named so far. */
   #unnamed: Map<KeyedTable, Set<string>> | undefined;
-  /**
-   * Says when the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest.
-   */
+  /** When the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest. */
   #metricsAtMs = Number.NEGATIVE_INFINITY;
 
   /** `copyGroups` brings the table of groups up to date, and never rejects. */

@@ -36,7 +36,7 @@ interface Election {
   readonly set: SyncStateSet;
 }
 
-/** This many ms lie between two questions while the broker has no role, or a slave no master. */
+/** The time in ms between two questions while the broker has no role, or a slave no master. */
 const UNSETTLED_MS = 250;
 const MAX_BODY_BYTES = 64 * 1024;
 /** After these answers the set is certainly unchanged. After any other failure, the change may still be made. */

@@ -29,7 +29,7 @@ export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext,
 
 /** While a slave has no master, it registers with the name servers this often. Each topic adds 1 ms. */
 const FIND_MASTER_MS = 1000;
-/** Says how long a stopping master waits at most for its slaves to catch up, and how often it checks. */
+/** How long a stopping master waits at most for its slaves to catch up, and how often it checks. */
 const DRAIN_MS = 2000;
 const DRAIN_LOOK_MS = 20;
 const FLUSH_OFFSET_MS = 3000;

@@ -33,7 +33,7 @@ export class Role {
   readonly #duties: Duties;
   readonly #beforeLeading: Array<() => Promise<void>> = [];
   #synchronize: SlaveSynchronize | undefined;
-  /** This is the last SlaveSynchronize that has copied topics. It knows which topics its master never reported. */
+  /** The last SlaveSynchronize that has copied topics. It knows which topics its master never reported. */
   #lastCopy: SlaveSynchronize | undefined;
   #changes: Promise<unknown> = Promise.resolve();
   #isOnline = true;

@@ -8,7 +8,7 @@ export interface RoundsOptions {
   /** The warning about a failed round begins with this text. */
   readonly failure: string;
   readonly work: () => Promise<void>;
-  /** This many ms lie between the end of a round and the next one. */
+  /** The time in ms between the end of a round and the next one. */
   readonly pauseMs: () => number;
 }
 

@@ -17,7 +17,7 @@ export type SynchronizeDependencies = ProgressDependencies &
 
 export class SlaveSynchronize {
   readonly masterAddr: string;
-  /** Says whether the master has answered in the last round. */
+  /** Whether the master has answered in the last round. */
   isReachable = false;
   readonly #deps: SynchronizeDependencies;
   readonly #master: PeerBroker;

@@ -20,7 +20,7 @@ export class DelayOffsets extends ConfigManager {
   /** These offsets may be saved once the log is flushed up to `end`. */
   #pending: { offsets: Map<number, number>; end: number } | undefined;
   #updates = 0;
-  /** Says when adopted offsets were last saved, on the monotonic clock. */
+  /** When adopted offsets were last saved, on the monotonic clock. */
   #adoptedSaveMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: ConfigDependencies, { config, store }: { config: BrokerConfig; store: MessageStore }) {

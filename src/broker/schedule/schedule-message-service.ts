@@ -50,7 +50,7 @@ import { OwnLog } from '../own-log.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
-/** This many ms pass until a failed step is repeated. */
+/** The time in ms until a failed step is repeated. */
 const RETRY_MS = 100;
 /** Two tries of an asynchronous delivery are at most this far apart. */
 const MAX_RETRY_MS = 60_000;
@@ -60,7 +60,7 @@ const MAX_LOGGED = 1000;
 const TURN_MESSAGES = 256;
 /** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
 const MAX_PENDING = 1024;
-/** This many ms lie between two checks for new messages in idle levels. */
+/** The time in ms between two checks for new messages in idle levels. */
 const LOOK_MS = 500;
 /** No timer is set for longer than this, because the runtime's timers are limited to 31 bits. */
 const MAX_WAIT_MS = 86_400_000;
@@ -83,9 +83,9 @@ interface Flight {
   /** The level's next offset once they are durable. */
   next: number;
   readonly count: number;
-  /** This is where the last of the deliveries ends in the log. */
+  /** Where the last of the deliveries ends in the log. */
   readonly end: number;
-  /** Says whether it no longer holds up its level. The offset still waits until the log keeps it. */
+  /** Whether it no longer holds up its level. The offset still waits until the log keeps it. */
   done: boolean;
 }
 
@@ -96,15 +96,15 @@ interface Level {
   /** The next queue offset to read. */
   offset: number;
   timer: Timer | undefined;
-  /** This is the wall-clock time in ms at which `timer` is due. */
+  /** The wall-clock time in ms at which `timer` is due. */
   wakeMs: number;
   busy: boolean;
   /** The runs that the offset has not passed, oldest first, and the number of messages in those that are not done. */
   flights: Flight[];
   pending: number;
-  /** Says when to continue after enough of `pending` is done; undefined while the level doesn't wait for that. */
+  /** When to continue after enough of `pending` is done; undefined while the level doesn't wait for that. */
   held: number | undefined;
-  /** Says how often the message at `offset` was refused. */
+  /** How often the message at `offset` was refused. */
   tries: number;
   /** The number of messages to read in the next run: many while the level is behind, one while it is on time. */
   ask: number;

@@ -7,7 +7,7 @@ import type { LongBatch } from '../../store/index.ts';
 /** One turn encodes this many bytes of batch bodies, which takes some 100 microseconds. */
 const TURN_BYTES = 128 * 1024;
 
-/** This is called once, when the batch is ready to put. `fault` describes an internal error, if there was one. */
+/** Called once, when the batch is ready to put. `fault` describes an internal error, if there was one. */
 export type BatchReady = (batch: LongBatch, fault: string | undefined) => void;
 
 export class LongBatches {

@@ -16,7 +16,7 @@ const FLAG_OPAQUE = Buffer.from('"},"flag":1,"language":"JAVA","opaque":');
 const TAIL = Buffer.from(`,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`);
 const FRAME_HEAD_BYTES = 8;
 const OFFSET_DIGITS = 16;
-/** This is room for the digits of the physical offset, and those of three decimal numbers. */
+/** Room for the digits of the physical offset, and those of three decimal numbers. */
 const VALUE_BYTES = OFFSET_DIGITS + 3 * 20;
 /** The ids of a block differ only in their last two bytes. */
 const ID_BLOCK_BYTES = 0x1_0000;
@@ -36,7 +36,7 @@ const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
  * Keeps the last frame and overwrites its values. The frame is rebuilt only when a value's length changes.
  */
 export class SendAnswer {
-  /** This holds everything up to the physical offset's digits, with room for the two lengths in front. */
+  /** Holds everything up to the physical offset's digits, with room for the two lengths in front. */
   readonly #head: Uint8Array;
   readonly #offsetAt: number;
   readonly #fixedBytes: number;
@@ -58,7 +58,7 @@ export class SendAnswer {
   #opaqueAt = 0;
   #opaqueEnd = 0;
   readonly #storeHost: Uint8Array;
-  /** This is what the ids within one block of the log share, and the block's number. */
+  /** What the ids within one block of the log share, and the block's number. */
   #idStart = '';
   #idBlock = -1;
 

@@ -545,7 +545,7 @@ export class SendMessageProcessor {
     return acks.writerOf(channel, wroteOffset + wroteBytes);
   }
 
-  /** This is called at the end of each turn of the server. */
+  /** Called at the end of each turn of the server. */
   endTurn(): void {
     this.#acks.endTurn();
     this.#waitingAcks.endTurn();

@@ -111,7 +111,7 @@ export class SendRules {
   #regionPair: Uint8Array;
   #tracePair: Uint8Array;
   readonly #clusterPair: Uint8Array;
-  /** This holds UNIQ_KEY and a generated id. It is reused for each message that arrives without an id. */
+  /** Holds UNIQ_KEY and a generated id. It is reused for each message that arrives without an id. */
   readonly #idPair: Uint8Array;
   /** The entry is 1 at the low hash byte of each special name. One lookup rules out nearly every other property. */
   readonly #specialBytes = new Uint8Array(256);

@@ -43,7 +43,7 @@ export type GroupSource = Pick<
 const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
 /** Groups with this prefix only mark how far `gantry replay` has come. */
 const REPLAY_READER = 'gantry-replay-';
-/** The disk reads of so many groups run together. Then other work gets a turn. */
+/** The disk reads of this many groups run together. Then other work gets a turn. */
 const GROUPS_PER_TURN = 32;
 
 /** Returns all groups, or only the named one. */

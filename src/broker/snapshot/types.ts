@@ -49,7 +49,7 @@ export interface NetworkState {
   readonly listenHost: string | undefined;
   readonly connections: number;
   readonly nameServers: ReadonlyArray<{ address: string; registered: boolean; error: string | undefined }>;
-  /** This is set if other machines can use the broker without a key. */
+  /** Set if other machines can use the broker without a key. */
   readonly exposure: string | undefined;
 }
 
@@ -59,7 +59,7 @@ export type Follower = 'flushed' | 'confirmed' | 'dispatched' | 'indexed';
 export interface LogState {
   /** The folder of new files. Several are separated by commas. */
   readonly folder: string;
-  /** This is undefined for a log in one folder. */
+  /** Undefined for a log in one folder. */
   readonly folders?: readonly FolderUsage[] | undefined;
   readonly flushDiskType: string;
   readonly watermarks: Readonly<Watermarks>;
@@ -123,7 +123,7 @@ export interface Durations {
 
 export interface DelayLevelState {
   readonly level: number;
-  /** This is undefined if `messageDelayLevel` no longer has this level. */
+  /** Undefined if `messageDelayLevel` no longer has this level. */
   readonly delayMs: number | undefined;
   readonly waiting: number;
   /** For how long the first waiting message has been due. */
@@ -246,7 +246,7 @@ export interface Finding {
   readonly advice: string;
 }
 
-/** This describes what a broker tells the command line. */
+/** What a broker tells the command line. */
 export interface BrokerReport {
   readonly broker: BrokerSnapshot;
   readonly groups: readonly GroupSnapshot[];

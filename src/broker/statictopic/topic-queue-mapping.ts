@@ -40,7 +40,7 @@ export interface LogicQueueMappingItem {
   readonly timeOfEnd: number;
 }
 
-/** This is what one broker knows of a static topic. It is never modified. The name is RocketMQ's. */
+/** What one broker knows of a static topic. It is never modified. The name is RocketMQ's. */
 export interface TopicQueueMappingDetail {
   readonly topic: string;
   readonly scope: string;

@@ -16,13 +16,15 @@ export interface PeerProgress {
 export function encodeProgress(state: TimerState): Uint8Array {
   const bytes = state.checkpoint.encode();
   const view = viewOf(bytes);
-  // A slave has no deliveries that wait for its disk, so it need not wait for the next save.
+  // A master reports only what is on its disk. A slave delivers nothing, so it reports its position in memory.
   writeI64(view, READ_TIME_AT, state.follows ? state.readMs : state.deliveredMs());
   if (state.follows) writeI64(view, MASTER_OFFSET_AT, state.queueOffset);
   return bytes;
 }
 
-/** Returns the progress of this moment. It holds only for a slave that has the log up to its present end. */
+/**
+ * Returns the present progress, saved or not. A slave may adopt it only once it has copied the log to its present end.
+ */
 export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8Array {
   const bytes = encodeProgress(state);
   if (state.follows || isHolding) return bytes;

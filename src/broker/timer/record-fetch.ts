@@ -13,7 +13,7 @@ const KEPT_BYTES = 4 * MAX_BYTES;
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Says why a unit has no message. If `isLater` is true, the disk can't be read now; otherwise the message will never be
+ * Why a unit has no message. If `isLater` is true, the disk can't be read now; otherwise the message will never be
  * found there.
  */
 export interface Missing {

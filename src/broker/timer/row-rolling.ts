@@ -15,7 +15,7 @@ const PAGE_ROWS = 1024;
 export class RowRolling {
   readonly #state: TimerState;
   readonly #delivery: TimerDelivery;
-  /** This is when the last round ended, or Infinity during one. */
+  /** When the last round ended, or Infinity during one. */
   #lastMs: number;
 
   constructor(state: TimerState, delivery: TimerDelivery) {

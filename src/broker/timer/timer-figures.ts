@@ -11,7 +11,7 @@ export class TimerFigures {
   rolled = 0;
   /** Invalid timer messages that were left out. */
   setAside = 0;
-  /** This many ms lie between the end of a slot and the delivery of its messages. */
+  /** The time in ms between the end of a slot and the delivery of its messages. */
   readonly lateness: Histogram = new Histogram();
   #at = { ms: 0, enqueued: 0, delivered: 0 };
   #enqueueTps = 0;

@@ -20,7 +20,7 @@ export interface TimerPutDependencies {
   readonly timer: { pendingAt(timeMs: number): number };
 }
 
-/** Says why a message is refused. */
+/** Why a message is refused. */
 export interface TimerRefusal {
   readonly status: PutMessageStatus;
   readonly reason: string;

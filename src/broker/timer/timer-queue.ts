@@ -10,7 +10,7 @@ import { NO_TOPIC, type SlotMessage, TimerRecord } from './timer-record.ts';
 import type { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerState } from './timer-state.ts';
 
-/** This many ms lie between a put and the next read. */
+/** The time in ms between a put and the next read. */
 const LOOK_MS = 5;
 /** These two limit one read. */
 const LOOK_MESSAGES = 256;

@@ -30,14 +30,14 @@ export interface RealTopic {
   readonly bytes: Uint8Array;
   /** Java's hash of the name. */
   readonly hash: number;
-  /** Says whether messages may be delivered to this topic. */
+  /** Whether messages may be delivered to this topic. */
   readonly isGood: boolean;
 }
 
 /** The part of a message that the wheel needs. */
 export interface SlotMessage {
   readonly realTopic: RealTopic;
-  /** Says whether it is a delete order for another message. */
+  /** Whether it is a delete order for another message. */
   readonly isOrder: boolean;
   readonly physicalOffset: number;
   readonly storeSize: number;

@@ -29,7 +29,7 @@ export class TimerSaving implements TimerProgress {
   #snapshotEnd: number;
   /** The checkpoint could not be written at startup and must be written first. */
   #checkpointWaits: boolean;
-  /** This is true until the wheel was first written in place. */
+  /** True until the wheel was first written in place. */
   #isFirst = true;
   #safe: Mark;
   #pending: Mark | undefined;

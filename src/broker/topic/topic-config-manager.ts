@@ -4,7 +4,7 @@
 //
 //   change ─► table, marked as unsaved ─► one save for all changes of the event-loop turn
 //                └─ sends to the topic wait (`afterSave`)   ├─ saved: name servers are informed, waiting sends continue
-//                                                           └─ failed: waiting sends get the error; it is repeated later
+//                                                           └─ failed: waiting sends get the error; a retry follows
 //
 // Unlike Gantry, RocketMQ saves the whole table before it continues, and reports success even if the save failed.
 
@@ -23,11 +23,11 @@ import { readTopicConfig, topicFields } from './topic-json.ts';
 
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
 
-/** This is called with topics that are new or changed, so that name servers learn of them at once. */
+/** Called with topics that are new or changed, so that name servers learn of them at once. */
 export type TopicsChanged = (topics: readonly TopicConfig[]) => void;
 
 /**
- * This is called with each topic that a send has created from the template TBW102, except retry, dead-letter and system
+ * Called with each topic that a send has created from the template TBW102, except retry, dead-letter and system
  * topics.
  */
 export type TopicCreated = (topic: TopicConfig) => void;

@@ -13,7 +13,7 @@ import { EndedOffsets } from './ended-offsets.ts';
 /** An open half message that is postponed: it asked for more time, or no producer of its group is connected. */
 export interface Kept {
   readonly offset: number;
-  /** This is the time of the next check, in ms since 1970. */
+  /** The time of the next check, in ms since 1970. */
   dueMs: number;
   /** From this time on, in ms since 1970, it is too old to be checked. */
   readonly endMs: number;

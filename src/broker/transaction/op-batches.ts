@@ -16,7 +16,7 @@ export const REMOVE_TAG = 'd';
 const SEPARATOR = ',';
 /** At most this many ends are collected while the store accepts nothing. */
 const MAX_GATHERED = 20_000;
-/** This many ms pass until a failed write is repeated. */
+/** The time in ms until a failed write is repeated. */
 const RETRY_MS = 1000;
 
 /** Ends of one half queue that are not written yet. */

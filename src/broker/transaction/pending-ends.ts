@@ -10,7 +10,7 @@ import { type AckTarget, isStored, type MessageStore, PutMessageStatus, putStatu
 /** At most this many Group objects are kept for reuse. */
 const KEPT_GROUPS = 16;
 
-/** Says where ends are recorded; `TransactionService` implements it. */
+/** Where ends are recorded; `TransactionService` implements it. */
 export interface EndedTransactions {
   /** Marks a half message as ended. Returns the queue offset of its newest copy. */
   ending(queueId: number, queueOffset: number): number;

@@ -25,7 +25,7 @@ const MAX_KNOWN = 20_000;
 const MAX_CANDIDATES = 32;
 const NOT_FOUND = 'Find prepared transaction message failed';
 
-/** The fields of the request, read before the first wait. */
+/** The fields of the request. They are copied before the first `await`, because the request object is reused. */
 export interface End {
   readonly group: string | undefined;
   readonly queueOffset: number;
@@ -78,8 +78,8 @@ export class SlowEnds {
   }
 
   /**
-   * Tells whether an unknown earlier commit may have stored the message: before a restart or failover, or of an earlier
-   * copy.
+   * Tells whether the message may have been stored by a commit that we don't remember. That commit could have come
+   * before a restart or failover, or could have named an earlier copy of the half message.
    */
   #isDoubtful(half: StoredMessage): boolean {
     const { masterSince } = this.#context.transactions;
@@ -201,7 +201,7 @@ export class SlowEnds {
   }
 }
 
-/** Tells what all copies of a half message, and the committed message, have in common. */
+/** Returns a key that is the same for all copies of a half message and for the committed message. */
 function identityOf(message: StoredMessage): string {
   return `${message.messageId} ${message.bornTimestamp} ${message.bornHost} ${message.bodyCrc}`;
 }

@@ -61,7 +61,7 @@ export interface CheckCounts {
 }
 
 /**
- * Says what to do with an open half message. `wait` means that it is too young, and `keep` that it is immune or that no
+ * What to do with an open half message. `wait` means that it is too young, and `keep` that it is immune or that no
  * producer is there.
  */
 export type Verdict =

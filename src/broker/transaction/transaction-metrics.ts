@@ -10,7 +10,7 @@ import { readDataVersion, readInteger, readObject } from '../json-fields.ts';
 
 interface Count {
   count: number;
-  /** This is the time of the last change, in ms since 1970. */
+  /** The time of the last change, in ms since 1970. */
   timeStamp: number;
 }
 

@@ -31,7 +31,7 @@ import { RowTransactions } from './row-transactions.ts';
 import { type CheckCounts, TransactionCheck } from './transaction-check.ts';
 import { TransactionMetrics } from './transaction-metrics.ts';
 
-/** This many ms lie between two checks whether the records of a round are on disk. */
+/** The time in ms between two checks whether the records of a round are on disk. */
 const SAVE_LOOK_MS = 500;
 /** A round waits at most this many event-loop turns for its records to be dispatched. */
 const MAX_TURNS = 1000;
@@ -59,11 +59,9 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
   readonly pending: PendingEnds;
-  /** This is undefined unless the store keeps rows in RocksDB. */
+  /** Undefined unless the store keeps rows in RocksDB. */
   readonly rows: RowTransactions | undefined;
-  /**
-   * Says where the log ended when this broker became master. Half messages before it may have ends that nobody noted.
-   */
+  /** Where the log ended when this broker became master. Half messages before it may have ends that nobody noted. */
   masterSince: number;
   readonly #configDeps: ConfigDependencies;
   readonly #deps: TransactionDependencies;

@@ -44,7 +44,7 @@ import {
 export interface AdminClientOptions extends ClosableOptions {}
 
 /**
- * Says which brokers to change: the masters of one cluster, or one broker. With neither, the masters of all clusters
+ * Which brokers to change: the masters of one cluster, or one broker. With neither, the masters of all clusters
  * are changed.
  */
 export interface Target {
@@ -103,7 +103,7 @@ const QUERY_RULES: Rules<QueryOptions> = {
   indexType: is.oneOf('K', 'T'),
   lastKey: is.text,
 };
-/** These are the fields of RocketMQ's SubscriptionGroupConfig. */
+/** The fields of RocketMQ's SubscriptionGroupConfig. */
 const GROUP_RULES: Rules<Record<string, unknown>> = {
   groupName: is.text,
   consumeEnable: is.boolean,
@@ -123,7 +123,7 @@ const GROUP_RULES: Rules<Record<string, unknown>> = {
 };
 const KEY: Rule = { ...is.text, mend: (value) => (typeof value === 'number' ? String(value) : value) };
 
-/** This is Java's Long.MAX_VALUE, which mqadmin sends too. */
+/** Java's Long.MAX_VALUE, which mqadmin sends too. */
 const NO_END = '9223372036854775807';
 const REQUEST_TIMEOUT_MS = 5000;
 

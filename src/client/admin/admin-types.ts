@@ -13,7 +13,7 @@ export interface ClusterInfo {
   clusters: Record<string, string[]>;
 }
 
-/** Says which offsets one queue holds. */
+/** Which offsets one queue holds. */
 export interface QueueStats {
   queue: MessageQueue;
   /** The offset of the first message that is still there. */
@@ -24,7 +24,7 @@ export interface QueueStats {
   lastUpdateTimestamp: number;
 }
 
-/** Says how far a group has come in one queue. */
+/** How far a group has come in one queue. */
 export interface QueueProgress {
   queue: MessageQueue;
   /** The offset that the next stored message will get. */
@@ -39,7 +39,7 @@ export interface QueueProgress {
   lastTimestamp: number;
 }
 
-/** Says how far a group has come in all its queues. */
+/** How far a group has come in all its queues. */
 export interface ConsumerProgress {
   queues: QueueProgress[];
   /** The messages consumed per second, as the brokers report it. */

@@ -2,10 +2,7 @@
 
 import { is, type Rule } from '../../common/index.ts';
 
-/**
- * This is the part of an AbortSignal that we use. It is spelt out so that our types need neither Node's nor the
- * browser's.
- */
+/** The part of an AbortSignal that we use. It is spelt out so that our types need neither Node's nor the browser's. */
 export interface AbortSignalLike {
   readonly aborted: boolean;
   readonly reason?: unknown;

@@ -33,7 +33,9 @@ export interface ClientOptions extends SecurityOptions {
   namesrvAddr?: string;
   /** The zone in which this client runs. The default is the environment variable ROCKETMQ_ZONE. */
   zone?: string;
-  /** If true, the client uses only the brokers of its zone. The default is the environment variable ROCKETMQ_ZONE_MODE. */
+  /**
+   * If true, the client uses only the brokers of its zone. The default is the environment variable ROCKETMQ_ZONE_MODE.
+   */
   zoneMode?: boolean;
   /**
    * The second part of the client id. It must differ between the clients of one machine. The default is the process id

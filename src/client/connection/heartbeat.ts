@@ -5,7 +5,7 @@ import type { SubscriptionData } from '../message/subscription.ts';
 
 /** With CLUSTERING, the members of a group share the messages. With BROADCASTING, each member gets all of them. */
 export type MessageModel = 'CLUSTERING' | 'BROADCASTING';
-/** Says where a group begins in a queue for which it has no saved offset. */
+/** Where a group begins in a queue for which it has no saved offset. */
 export type ConsumeFromWhere = 'CONSUME_FROM_LAST_OFFSET' | 'CONSUME_FROM_FIRST_OFFSET' | 'CONSUME_FROM_TIMESTAMP';
 
 export interface ConsumerData {

@@ -30,7 +30,7 @@ export interface MasterWatchDependencies {
   readonly connections: Connections;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Says whether the broker at this address answers promptly. It must not reject. */
+  /** Whether the broker at this address answers promptly. It must not reject. */
   readonly answers: (address: string) => Promise<boolean>;
 }
 

@@ -23,7 +23,7 @@ export class RepeatedLog {
     this.#clock = clock;
   }
 
-  /** It is true while a client closes: failures are expected then. */
+  /** True while a client closes: failures are expected then. */
   muted = false;
 
   /** `subject` says what the line is about, for instance a topic or an address. */

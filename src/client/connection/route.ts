@@ -34,7 +34,7 @@ export interface LogicQueue {
   readonly at: string | undefined;
 }
 
-/** Says which brokers have a topic, and how many queues each of them has. */
+/** Which brokers have a topic, and how many queues each of them has. */
 export interface TopicRoute {
   /** An ordered topic has its queue layout here, such as `brokerA:4;brokerB:4`. */
   orderTopicConf: string | undefined;

@@ -61,7 +61,7 @@ export interface PopQueue {
   dropped: boolean;
   /** The number of messages that are not consumed yet. */
   waiting: number;
-  /** This time is read from the monotonic clock. */
+  /** The time of the last pop, on the monotonic clock. */
   lastPopAt: number;
 }
 

@@ -18,9 +18,7 @@ import { PullMember } from './pull-member.ts';
 export interface PullConsumerOptions extends ClosableOptions, PullLimits {
   /** The consumer group, under which offsets are kept. */
   group: string;
-  /**
-   * Says where the group begins in a queue for which it has no saved offset. The default is CONSUME_FROM_LAST_OFFSET.
-   */
+  /** Where the group begins in a queue for which it has no saved offset. The default is CONSUME_FROM_LAST_OFFSET. */
   consumeFromWhere?: ConsumeFromWhere;
   /**
    * With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour

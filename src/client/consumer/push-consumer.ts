@@ -56,9 +56,7 @@ export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLim
    * the same value. The default is true.
    */
   clientRebalance?: boolean;
-  /**
-   * Says where the group begins in a queue for which it has no saved offset. The default is CONSUME_FROM_LAST_OFFSET.
-   */
+  /** Where the group begins in a queue for which it has no saved offset. The default is CONSUME_FROM_LAST_OFFSET. */
   consumeFromWhere?: ConsumeFromWhere;
   /**
    * With CONSUME_FROM_TIMESTAMP, the group begins at this time, in ms since the Unix epoch. The default is half an hour

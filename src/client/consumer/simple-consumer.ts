@@ -22,7 +22,7 @@ export interface SimpleConsumerOptions extends ClosableOptions {
    */
   invisibleDurationMs?: number;
   /**
-   * Says where the group begins in a queue that it has never read. The default, CONSUME_FROM_LAST_OFFSET, is after the
+   * Where the group begins in a queue that it has never read. The default, CONSUME_FROM_LAST_OFFSET, is after the
    * last message.
    */
   consumeFromWhere?: 'CONSUME_FROM_LAST_OFFSET' | 'CONSUME_FROM_FIRST_OFFSET';

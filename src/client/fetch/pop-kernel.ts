@@ -71,7 +71,7 @@ export interface PopRequest {
   invisibleMs: number;
   /** The time in ms that the broker may wait for messages. */
   pollMs: number;
-  /** Says where a group without an offset begins: 0 at the first message, 1 after the last one. */
+  /** Where a group without an offset begins: 0 at the first message, 1 after the last one. */
   initMode: 0 | 1;
   /** If true, nothing is popped from a queue that still has invisible messages. */
   inOrder: boolean;

@@ -18,11 +18,11 @@ export class ProcessQueue {
   readonly queue: MessageQueue;
   /** The next offset to pull. */
   nextOffset: number;
-  /** It is true once the queue is given away. Its pull loop ends, and results of listeners do not count any more. */
+  /** True once the queue is given away. Its pull loop ends, and results of listeners do not count any more. */
   dropped = false;
-  /** This time is read from the monotonic clock. */
+  /** The time of the last pull, on the monotonic clock. */
   lastPullAt: number;
-  /** This time is read from the wall clock. */
+  /** The time of the last consumption, on the wall clock. */
   lastConsumeAt: number;
   /** The queue's next offset at the time of the last pull, or 0 before the first pull. */
   brokerMaxOffset = 0;

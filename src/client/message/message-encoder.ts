@@ -33,9 +33,9 @@ export interface EncodedMessage {
   /** The properties, as the text that the header carries. */
   properties: string;
   batch: boolean;
-  /** It is true for a reply, which the broker pushes to the client that asked. */
+  /** True for a reply, which the broker pushes to the client that asked. */
   reply: boolean;
-  /** It is set only when a consumer sends a message back. */
+  /** Set only when a consumer sends a message back. */
   reconsumeTimes: number;
   maxReconsumeTimes: number | undefined;
 }

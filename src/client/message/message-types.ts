@@ -50,7 +50,7 @@ export interface Message {
 /** Every status but SEND_OK means that the message is stored, but not yet as safely as the broker's settings ask. */
 export type SendStatus = 'SEND_OK' | 'FLUSH_DISK_TIMEOUT' | 'FLUSH_SLAVE_TIMEOUT' | 'SLAVE_NOT_AVAILABLE';
 
-/** Says where a message was stored. */
+/** Where a message was stored. */
 export interface SendResult {
   /** It is SEND_OK if the message is stored as safely as the broker's settings ask. */
   status: SendStatus;
@@ -113,7 +113,7 @@ export interface MessageJson
   body?: string;
   /** The body in Base64, if it is not UTF-8 text. */
   bodyBase64?: string;
-  /** Says why the body cannot be decompressed. `body` and `bodyBase64` are missing then. */
+  /** Why the body cannot be decompressed. `body` and `bodyBase64` are missing then. */
   bodyError?: string;
   properties: Record<string, string>;
 }
@@ -190,7 +190,7 @@ export class ReceivedMessage {
     if ((stored.sysFlag & SysFlag.COMPRESSED) === 0) this.#body = stored.body;
   }
 
-  /** Says how often consuming this message has failed. */
+  /** How often consuming this message has failed. */
   get reconsumeTimes(): number {
     return this.#reconsumeTimes;
   }

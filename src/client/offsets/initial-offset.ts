@@ -10,7 +10,7 @@ import { type MessageQueue, queueText } from '../message/queues.ts';
 import { QUEUE } from '../message/validators.ts';
 import type { OffsetStore } from './offset-store.ts';
 
-/** Says which offset to take if several messages have the same time, or none has it. */
+/** Which offset to take if several messages have the same time, or none has it. */
 export type Boundary = 'LOWER' | 'UPPER';
 
 const BOUNDARY = {

@@ -28,7 +28,7 @@ export interface TraceOptions {
 /** @internal */
 export const TRACE_RULES: Rules<TraceOptions> = { enableMsgTrace: is.boolean, customizedTraceTopic: is.text };
 
-/** These are the numbers of RocketMQ's ConsumeReturnType. */
+/** The numbers of RocketMQ's ConsumeReturnType. */
 export const TraceResult = { SUCCESS: 0, TIME_OUT: 1, EXCEPTION: 2, RETURNNULL: 3, FAILED: 4 } as const;
 
 export interface TracedCall {
@@ -38,7 +38,7 @@ export interface TracedCall {
   since: number;
 }
 
-/** These are the numbers of RocketMQ's MessageType. */
+/** The numbers of RocketMQ's MessageType. */
 const MESSAGE_TYPE = { NORMAL: 0, HALF: 1, COMMIT: 2, DELAY: 3 } as const;
 const DEFAULT_REGION = 'DefaultRegion';
 const FLUSH_MS = 5000;

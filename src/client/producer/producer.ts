@@ -163,7 +163,7 @@ export class Producer extends Closable {
     };
   }
 
-  /** Says whether it is started and not closed. */
+  /** Whether it is started and not closed. */
   get isRunning(): boolean {
     return this.#state === 'running';
   }

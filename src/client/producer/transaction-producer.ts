@@ -16,7 +16,7 @@ import { queueText } from '../message/queues.ts';
 import { PRODUCER_RULES, Producer, type ProducerOptions, type SendOptions } from './producer.ts';
 
 /**
- * Says how a local transaction ended. UNKNOW, in RocketMQ's spelling, means that it is not decided yet, so the broker
+ * How a local transaction ended. UNKNOW, in RocketMQ's spelling, means that it is not decided yet, so the broker
  * asks again later.
  */
 export type LocalTransactionState = 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNKNOW';
@@ -27,9 +27,7 @@ export type HalfMessage = Message & { readonly msgId: string; readonly transacti
 /** Runs the local transaction. A rejection counts as UNKNOW. */
 export type LocalTransaction = (message: HalfMessage) => Promise<LocalTransactionState>;
 
-/**
- * Says how a local transaction ended, perhaps one of another process or an earlier run. A rejection counts as UNKNOW.
- */
+/** How a local transaction ended, perhaps one of another process or an earlier run. A rejection counts as UNKNOW. */
 export type TransactionChecker = (message: ReceivedMessage) => Promise<LocalTransactionState>;
 
 /** The settings of a TransactionProducer. */
@@ -46,7 +44,7 @@ const RULES: Rules<TransactionProducerOptions> = {
   checkRequestHoldMax: is.whole(1),
 };
 
-/** Says where the half message was stored, and how its transaction ended. */
+/** Where the half message was stored, and how its transaction ended. */
 export interface TransactionSendResult extends SendResult {
   transactionId: string;
   /** The state that the producer has reported to the broker. */

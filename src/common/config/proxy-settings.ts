@@ -201,7 +201,7 @@ const PROXY = {
     default: 5000,
     unit: 'ms',
     min: 1,
-    text: 'Time between two looks for messages to renew.',
+    text: 'Time between two checks for messages to renew.',
   },
   renewAheadTimeMillis: {
     type: 'long',
@@ -407,7 +407,7 @@ const PROXY = {
     default: 3000,
     unit: 'ms',
     unneeded: true,
-    text: 'Java: time between two looks at thread pools.',
+    text: 'Java: time between two checks at thread pools.',
   },
   grpcShutdownTimeSeconds: {
     type: 'long',
@@ -467,7 +467,7 @@ const PROXY = {
     default: 10_000,
     unit: 'ms',
     unneeded: true,
-    text: 'Java: time between two looks for old transactions.',
+    text: 'Java: time between two checks for old transactions.',
   },
   transactionDataMaxWaitClearMillis: {
     type: 'long',

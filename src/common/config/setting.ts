@@ -75,7 +75,7 @@ export interface Guard {
   readonly passes: (value: SettingValue) => boolean;
   /** Completes the sentence "KEY=VALUE is not supported: ...". */
   readonly why: string;
-  /** Says what the operator can do. */
+  /** What the operator can do. */
   readonly instead: string;
 }
 

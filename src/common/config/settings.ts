@@ -38,11 +38,11 @@ export interface SettingsInput {
 
 interface Given {
   readonly value: SettingValue;
-  /** Says where the value was given, such as "broker.conf line 7" or "--port". */
+  /** Where the value was given, such as "broker.conf line 7" or "--port". */
   readonly from: string;
 }
 
-/** Says what a start makes of one line of a file. */
+/** What a start makes of one line of a file. */
 export interface Verdict {
   readonly key: string;
   readonly line: number;

@@ -10,7 +10,7 @@ export interface JsonObject {
   [key: string]: JsonValue;
 }
 /**
- * This is the result of parsing. An object with object keys becomes a Map. On request, an integer beyond 2^53 becomes a
+ * The result of parsing. An object with object keys becomes a Map. On request, an integer beyond 2^53 becomes a
  * bigint.
  */
 export type JsonValue =
@@ -28,11 +28,11 @@ export interface ParseJsonOptions {
   exactLongs?: boolean;
   /** With this, JSON.parse is never tried. The default is false. */
   lenientOnly?: boolean;
-  /** Tells whether references are replaced by what they name. The default is true. */
+  /** Whether references are replaced by what they name. The default is true. */
   references?: boolean;
   /** Receives the position at which each field name ends. */
   places?: JsonPlaces;
-  /** This is called with the name and line of each duplicate field. The last one wins. */
+  /** Called with the name and line of each duplicate field. The last one wins. */
   repeated?: (field: string, line: number) => void;
 }
 

@@ -21,7 +21,7 @@ import type { Problem } from '../api.ts';
 import { Cached } from './cached.ts';
 
 export interface ClusterState {
-  /** This has one broker of each name. It is empty if only this broker's own figures are known. */
+  /** The brokers that answered, one for each broker name. Empty if only this broker's own figures are known. */
   readonly brokers: ReadonlyArray<Omit<BrokerGroups, 'groups'>>;
   /** Each group's figures are summed over those brokers. */
   readonly groups: GroupSnapshot[];
@@ -82,7 +82,7 @@ export class ClusterView {
     const problems = diagnoseCluster(survey).flatMap(({ subject, findings }) => {
       if (own !== undefined && subject === memberSubject(own))
         return findings.filter((finding) => !own.report?.findings.includes(finding));
-      // The page shows this broker's watermarks, so a finding of another server must not point to one.
+      // The page shows only this broker's watermarks, so the findings of other servers lose their link to a watermark.
       return findings.map(({ watermark: _, ...finding }) => ({ ...finding, place: subject }));
     });
     if (survey.lag.every(({ address }) => address === brokerAddress)) return { ...ALONE, problems };

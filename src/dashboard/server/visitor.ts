@@ -20,7 +20,7 @@ const WAITING_TOPICS = new Set([
 ]);
 
 export class Visitor {
-  /** This is undefined before a login. */
+  /** Undefined before a login. */
   readonly user: string | undefined;
   /** Requests to other brokers are signed with these, so that they are made in the visitor's name. */
   readonly credentials: Credentials | undefined;

@@ -2,7 +2,7 @@ import type { BatchChange, KeyRange } from '../../database/index.ts';
 
 export type Row = readonly [key: Buffer, value: Buffer];
 
-/** These are the rows of one column family. */
+/** The rows of one column family. */
 export class SortedRows {
   readonly #rows: Row[] = [];
 

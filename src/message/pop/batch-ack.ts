@@ -14,7 +14,7 @@ export interface BatchAck {
   reviveQueueId: number;
   popTime: number;
   invisibleTimeMs: number;
-  /** These are the offsets minus `startOffset`, ascending. */
+  /** The offsets minus `startOffset`, ascending. */
   bits: number[];
 }
 

@@ -20,9 +20,7 @@ export const POP_ORDER_REVIVE_QUEUE = 999;
 /** One pop has at most this many messages, because a check point has a bit for each. */
 export const MAX_POP_MESSAGES = 32;
 
-/**
- * Says where the messages of a pop come from, as it stands in handles and answers. RocketMQ calls this ExtraInfoUtil.
- */
+/** Where the messages of a pop come from, as it stands in handles and answers. RocketMQ calls this ExtraInfoUtil. */
 export const RetryFlag = { NORMAL: '0', V1: '1', V2: '2' } as const;
 export type RetryFlag = (typeof RetryFlag)[keyof typeof RetryFlag];
 

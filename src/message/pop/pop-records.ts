@@ -4,15 +4,15 @@
 
 import { wholeNumber, wholeNumbers } from './java-numbers.ts';
 
-/** Says what one pop has taken from one queue. */
+/** What one pop has taken from one queue. */
 export interface PopCheckPoint {
-  /** Says where the pop began to read. */
+  /** Where the pop began to read. */
   startOffset: number;
   popTime: number;
   invisibleTimeMs: number;
   /** As in RocketMQ, no bit is set in what is stored. */
   bitMap: number;
-  /** This is the number of messages, which is at most 32. */
+  /** The number of messages, which is at most 32. */
   num: number;
   queueId: number;
   /** The topic that they lie in, which may be a retry topic. */
@@ -23,7 +23,7 @@ export interface PopCheckPoint {
   /** Each message's offset minus `startOffset`. Empty if the offsets are consecutive. */
   offsetDiffs: number[];
   brokerName: string | undefined;
-  /** Says how often the check point was stored again. */
+  /** How often the check point was stored again. */
   rePutTimes: string | undefined;
   /** If true, redelivery doesn't increase the messages' retry count. */
   suspend: boolean;

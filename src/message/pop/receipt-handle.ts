@@ -9,7 +9,7 @@ import { POP_ORDER_REVIVE_QUEUE } from './pop-names.ts';
 export interface ReceiptHandle {
   /** The pop began to read at this queue offset, which names its check point. */
   startOffset: number;
-  /** This time is in ms since 1970. */
+  /** The time of the pop, in ms since 1970. */
   popTime: number;
   invisibleTimeMs: number;
   /** The queue of the revive topic that holds the check point; POP_ORDER_REVIVE_QUEUE if it was popped in order. */

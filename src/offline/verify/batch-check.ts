@@ -25,7 +25,7 @@ export class BatchCheck {
   #at = 0;
   /** The queue offset behind the last record. */
   #next = 0;
-  /** Says whether a record of this queue has been checked yet. */
+  /** Whether a record of this queue has been checked yet. */
   #begun = false;
 
   constructor(fs: FileSystem, root: string, topic: string, queueId: number, logStart: number, damaged: DamagedRuns) {
@@ -114,7 +114,7 @@ export class BatchCheck {
     if (wrong !== '') this.#fault(this.#at, wrong);
   }
 
-  /** This is called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */
+  /** Called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */
   end(logEnd: number, isClean: boolean): void {
     if (!this.#begun || this.lacks > 0) return;
     const at = this.#bytes.at(this.#at, BATCH_UNIT_BYTES);

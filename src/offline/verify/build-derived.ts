@@ -57,7 +57,7 @@ export interface BuildInput {
 
 export interface DerivedChoice {
   queues: boolean;
-  /** Says where the queues are built. The default is in files. */
+  /** Where the queues are built. The default is in files. */
   kinds?: readonly QueueKind[];
   /**
    * Set this for a move, which must not bring deleted messages back. Below this physical offset the old queues lack
@@ -86,7 +86,7 @@ export async function buildDerived(
   return await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
 }
 
-/** This is what the store that is read knows of its queues. */
+/** What the store that is read knows of its queues. */
 interface Old {
   marks: SavedMarks;
   queues: SavedQueues;

@@ -38,7 +38,7 @@ export class LogCursor {
   position: number;
   verify: Verify;
   onDamage: (damage: Damage) => void;
-  /** This is called periodically during long reads with the number of log bytes done. */
+  /** Called periodically during long reads with the number of log bytes done. */
   progress: ((done: number, total: number) => void) | undefined;
   readonly #log: LogFiles;
   readonly #reader = new LogReader();

@@ -21,12 +21,12 @@ export interface LogFile {
   readonly base: number;
   readonly size: number;
   readonly modifiedMs: number;
-  /** This is false for a file that begins with zeros, like one that a broker has made in advance. */
+  /** False for a file that begins with zeros, like one that a broker has made in advance. */
   readonly isUsed: boolean;
 }
 
 export interface LogOptions {
-  /** Says where the log lies, as storePathCommitLog does. The default is what the store tells. */
+  /** Where the log lies, as storePathCommitLog does. The default is what the store tells. */
   commitLog?: string | undefined;
   /** Names all folders of the log, in place of `commitLog`. */
   folders?: FolderList | undefined;

@@ -147,7 +147,7 @@ export class QueueCheck {
     return this.#next > 0 && queueOffset - this.#next > this.#bytes.fileBytes / CQ_UNIT_BYTES;
   }
 
-  /** This is called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */
+  /** Called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */
   end(logEnd: number, damaged: DamagedRuns, isClean: boolean): void {
     if (this.#next === 0) return;
     if (isClean) this.#settleExt();

@@ -42,16 +42,16 @@ import type { StoreReport, VerifyOptions } from './verify-store.ts';
 
 const MAX_POP_FAULTS = 100;
 
-/** This is what is known of a topic. */
+/** What is known of a topic. */
 interface Topic {
   readonly name: string;
   readonly role: 'plain' | 'schedule' | 'timer' | 'revive' | 'invalid';
   readonly seeds: TopicSeeds;
-  /** This is undefined if none of the topic's queues can be compared. */
+  /** Undefined if none of the topic's queues can be compared. */
   readonly queues: Map<number, QueueCheck> | undefined;
-  /** This is undefined if the topic has no batch queues. */
+  /** Undefined if the topic has no batch queues. */
   readonly batches: Map<number, BatchCheck> | undefined;
-  /** This is undefined if the topic has no compaction logs that could be compared. */
+  /** Undefined if the topic has no compaction logs that could be compared. */
   readonly copies: Map<number, CompactionCheck> | undefined;
   /** Records before this offset belong to a deleted topic of the same name. */
   readonly deletedBelow: number;

@@ -12,10 +12,10 @@ import {
 } from '../../store/index.ts';
 
 export interface SavedMarks {
-  /** This is false while a broker runs, and after a crash. */
+  /** False while a broker runs, and after a crash. */
   readonly isClean: boolean;
   readonly checkpoint: StoreCheckpoint;
-  /** Says how far the log is synced, or undefined if a Java broker wrote last. */
+  /** How far the log is synced, or undefined if a Java broker wrote last. */
   readonly flushed: number | undefined;
   /** The log has been at least so long. */
   readonly knownEnd: number;

@@ -43,7 +43,7 @@ export class SavedQueues {
   /** The kind that the tools go by. The other one is its copy, or a leftover. */
   readonly main: QueueKind;
   readonly databasePath: string | undefined;
-  /** Says what to install if the database cannot be opened here. No plain queue is known then. */
+  /** What to install if the database cannot be opened here. No plain queue is known then. */
   readonly lacksLibrary: string | undefined;
   /** The paths among the queues that are no part of one, as far as they were listed. */
   readonly foreign: Set<string> = new Set();
@@ -51,7 +51,7 @@ export class SavedQueues {
   readonly #root: string;
   readonly #logStart: number;
   readonly #database: SavedRows | undefined;
-  /** This is undefined if a Java broker wrote last. */
+  /** Undefined if a Java broker wrote last. */
   readonly #sides: QueueSides | undefined;
   #filesReach: number | undefined;
 

@@ -36,7 +36,7 @@ import { compareWheel } from './wheel-check.ts';
 const RECORDS_BYTES = 256 * 1024;
 const SCAN_BYTES = 4096;
 /**
- * Says how far the timer may have been ahead of the newest record. A message for a past slot is delivered without a
+ * How far the timer may have been ahead of the newest record. A message for a past slot is delivered without a
  * unit.
  */
 const LATE_MS = 60_000;
@@ -53,7 +53,7 @@ export interface WalkedRecords {
   /** The store time of the newest record, in ms. */
   readonly newestMs: number;
   readonly damaged: DamagedRuns;
-  /** Says whether the last stop was orderly. */
+  /** Whether the last stop was orderly. */
   readonly isClean: boolean;
 }
 
@@ -66,7 +66,7 @@ export class TimerCheck {
   readonly #fs: FileSystem;
   readonly #root: string;
   readonly #precisionMs: number;
-  /** This is undefined if the files are missing or inconsistent. */
+  /** Undefined if the files are missing or inconsistent. */
   readonly #log: TimerLog | undefined;
   readonly #wheel: TimerWheel;
   /**
@@ -102,7 +102,7 @@ export class TimerCheck {
     this.#log = this.#open();
   }
 
-  /** This is called for each record of the timer's topic. */
+  /** Called for each record of the timer's topic. */
   record(bytes: Uint8Array, record: RecordView): void {
     if (record.queueId !== 0) return;
     const { queueOffset, propertiesStart, propertiesEnd } = record;

@@ -6,9 +6,7 @@ export class UnitOf {
   size = 0;
   tagsCode = 0;
   storeTimestamp = 0;
-  /**
-   * This is true if the tagsCode is a delivery time. `tagsCode` is then computed from the current messageDelayLevel.
-   */
+  /** True if the tagsCode is a delivery time. `tagsCode` is then computed from the current messageDelayLevel. */
   isDelayed = false;
   /** The number of delayed messages whose time differs, possibly because they were stored with other delay levels. */
   otherDelays = 0;

@@ -20,12 +20,12 @@ export interface VerifyOptions extends LogOptions, IndexSizes {
   /** The settings with which delayed messages and timers were stored. */
   messageDelayLevel: string;
   timerPrecisionMs: number;
-  /** Says whether a topic still exists, and so must have queues. By default only queues with files are compared. */
+  /** Whether a topic still exists, and so must have queues. By default only queues with files are compared. */
   hasTopic?: (topic: string) => boolean;
   isBatchTopic?: (topic: string) => boolean | undefined;
   /** Also searches all the zeros behind the log's end for records. */
   thorough?: boolean;
-  /** This is called periodically with the number of log bytes checked. */
+  /** Called periodically with the number of log bytes checked. */
   progress?: (scanned: number, total: number) => void;
 }
 
@@ -54,7 +54,7 @@ export interface StoreReport {
   readonly faults: readonly Fault[];
   /** The damaged ranges of the log. Each is among the faults, too. */
   readonly damage: readonly Damage[];
-  /** Says what was not compared, and why. */
+  /** What was not compared, and why. */
   readonly notes: readonly string[];
 }
 

@@ -36,7 +36,7 @@ export interface TopicInfo {
   /** They are in the order of the brokers' names, so that all proxies give a message group the same queue. */
   readonly queues: readonly TopicQueues[];
   /**
-   * It is true if the topic takes messages, but its route has no writable queue now. That happens while slaves act as
+   * True if the topic takes messages, but its route has no writable queue now. That happens while slaves act as
    * masters.
    */
   readonly awaitsMaster: boolean;
@@ -87,7 +87,7 @@ export interface ConsumerMembership {
   readonly group: string;
   readonly isPush: boolean;
   readonly isLite: boolean;
-  /** It is undefined if they are not known. The earlier subscriptions then stay valid. */
+  /** Undefined if they are not known. The earlier subscriptions then stay valid. */
   readonly subscriptions: ReadonlyArray<{ topic: string; expression: string; isSql: boolean }> | undefined;
 }
 

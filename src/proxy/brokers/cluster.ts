@@ -26,7 +26,7 @@ export interface ClusterReach extends SecurityOptions {
   readonly logger: Logger;
 }
 
-/** Says where a request goes. The topic's route tells the broker's addresses. */
+/** Where a request goes. The topic's route tells the broker's addresses. */
 export interface Target {
   readonly brokerName: string;
   readonly topic: string;

@@ -66,8 +66,8 @@ function commonFields(
 }
 
 /**
- * Returns the settings of a gRPC consumer in the JSON form of protobuf. A Java proxy serves no receive of a client whose
- * settings it lacks. It takes everything that is left out here from the group.
+ * Returns the settings of a gRPC consumer in the JSON form of protobuf. A Java proxy serves no receive of a client
+ * whose settings it lacks. It takes everything that is left out here from the group.
  */
 export function settingsJson({ group, isLite, isPush, subscriptions = [] }: ConsumerMembership): string {
   const push = isLite ? ClientType.LITE_PUSH_CONSUMER : ClientType.PUSH_CONSUMER;

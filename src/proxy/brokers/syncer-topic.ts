@@ -48,7 +48,9 @@ export class SyncerTopic {
     this.#received = received;
   }
 
-  /** Looks the topic up, and follows its new queues. It resolves when their recent messages are read, and never rejects. */
+  /**
+   * Looks the topic up, and follows its new queues. It resolves when their recent messages are read, and never rejects.
+   */
   async refresh(): Promise<void> {
     const { clock, cluster, config } = this.#deps;
     try {

@@ -14,7 +14,7 @@ import { Remembered } from './remembered.ts';
 
 export interface TopicsDependencies {
   readonly own: OwnBroker | undefined;
-  /** It is undefined for a broker that has no name server. */
+  /** Undefined for a broker that has no name server. */
   readonly others: { readonly cluster: Cluster; readonly tables: ClusterTables } | undefined;
   readonly refreshMs: number;
   readonly clock: Clock;

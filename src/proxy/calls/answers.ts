@@ -37,7 +37,7 @@ export function writeStatus(out: WireWriter, field: number, status: Status): voi
   out.end(start);
 }
 
-/** Says what became of one message of a request. */
+/** What became of one message of a request. */
 export interface ResultEntry {
   readonly status: Status;
   writeTo(out: WireWriter): void;

@@ -131,7 +131,7 @@ export class BrokerQuestions {
   }
 }
 
-/** These are the names of RocketMQ's CMResult. */
+/** The names of RocketMQ's CMResult. */
 const RESULTS: ReadonlyMap<number, string> = new Map([
   [Code.OK, 'CR_SUCCESS'],
   [Code.FAILED_TO_CONSUME_MESSAGE, 'CR_LATER'],

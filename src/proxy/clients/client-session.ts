@@ -23,7 +23,7 @@ export class ClientSession implements AskedClient {
   command: ((command: TelemetryCommand) => void) | undefined;
   /** Ends the client's stream for commands. */
   endStream: () => void = () => {};
-  /** It is set once the client has subscribed to lite topics. */
+  /** Set once the client has subscribed to lite topics. */
   lite: { group: string; topic: string } | undefined;
   lastCall: GrpcCall | undefined;
   readonly #clock: Clock;
@@ -55,7 +55,7 @@ export class ClientSession implements AskedClient {
     return this.#clock.monotonic() - this.#heardAt;
   }
 
-  /** Says whether the client has no telemetry stream, and the connection of its last call has closed. */
+  /** Whether the client has no telemetry stream, and the connection of its last call has closed. */
   get isCutOff(): boolean {
     return this.command === undefined && this.lastCall?.isConnected === false;
   }

@@ -6,11 +6,11 @@ import { timeOf } from '../messages/times.ts';
 import { LanguageOfAgent } from '../protocol/codes.ts';
 import type { RetryPolicy, Settings } from '../protocol/types.ts';
 
-/** These are the pauses of RocketMQ's CustomizedRetryPolicy. */
+/** The pauses of RocketMQ's CustomizedRetryPolicy. */
 const STEPS_MS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200].map(
   (seconds) => seconds * 1000,
 );
-/** These are the defaults of RocketMQ's ExponentialRetryPolicy. */
+/** The defaults of RocketMQ's ExponentialRetryPolicy. */
 const EXPONENTIAL = { initial: 5000, max: 7_200_000, multiplier: 2 };
 /** Only this many pauses are compared when an exponential policy is fitted to steps. */
 const MAX_FITTED_PAUSES = 64;

@@ -4,13 +4,13 @@ import { decompressBody } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
 
-/** A zlib stream begins with two bytes that are a multiple of 31. With the usual window, the first one is this. */
+/** A zlib stream usually begins with this byte. Its first two bytes, read as one number, are a multiple of 31. */
 const ZLIB_FIRST_BYTE = 0x78;
 
 /**
  * Returns whether a gRPC client has labelled the body as GZIP. The record says only that it is compressed, and names no
  * method. Old remoting clients do the same with zlib, so a body that looks like zlib is theirs. As in RocketMQ, any
- * other keeps its label, whatever its bytes are.
+ * other body counts as GZIP, whatever its bytes are.
  */
 export function isGzipped(message: StoredMessage): boolean {
   const { body, sysFlag } = message;

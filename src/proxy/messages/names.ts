@@ -7,7 +7,7 @@ import type { Resource } from '../protocol/types.ts';
 
 const LITE_NAME = /^[a-zA-Z0-9_-]+$/;
 
-/** These are the last valid names. The next call usually has the same ones, and then skips the check. */
+/** The last valid names. The next call usually has the same ones, and then skips the check. */
 let lastTopic: string | undefined;
 let lastGroup: string | undefined;
 

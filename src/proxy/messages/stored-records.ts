@@ -68,7 +68,7 @@ export class StoredRecord {
   /** The body may be any bytes, although it is held as a Text. */
   body: Text = NO_TEXT;
   isGzip = false;
-  /** Says why the body could not be decompressed. It then has the bytes that are stored. */
+  /** Why the body could not be decompressed. It then has the bytes that are stored. */
   bodyFault: string | undefined = undefined;
   readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
   /** The user properties, with names and values in turn. */

@@ -16,7 +16,7 @@ export interface FileDescriptor {
   readonly bytes: Buffer;
 }
 
-/** These are the numbers of FieldDescriptorProto.Type that our definitions use. */
+/** The numbers of FieldDescriptorProto.Type that our definitions use. */
 const SCALARS: Readonly<Record<string, number>> = { float: 2, int64: 3, int32: 5, bool: 8, string: 9, bytes: 12 };
 const TYPE_MESSAGE = 11;
 const TYPE_ENUM = 14;

@@ -12,7 +12,7 @@ export const GrpcStatus = {
   UNAVAILABLE: 14,
 } as const;
 
-/** Says why the rest of a stream cannot be read. The call ends with this status. */
+/** Why the rest of a stream cannot be read. The call ends with this status. */
 export class StreamFault extends Error {
   readonly status: number;
 

@@ -7,7 +7,7 @@ export class Text {
   readonly bytes: Buffer;
   readonly start: number;
   readonly end: number;
-  /** It is true if it is known to be printable ASCII. */
+  /** True if it is known to be printable ASCII. */
   readonly isPlain: boolean;
 
   constructor(bytes: Buffer, start: number, end: number, isPlain = false) {

@@ -17,7 +17,7 @@ import type { Text } from './text.ts';
 export const HEAD_BYTES = 5;
 const FIRST_BYTES = 16 * 1024;
 const KEPT_BYTES = 1024 * 1024;
-/** This is enough for a tag and a varint, or for the digits of a number. */
+/** Enough for a tag and a varint, or for the digits of a number. */
 const NUMBER_ROOM = 24;
 /** Up to this length a loop is faster than a native call. */
 const SHORT_STRING = 36;

@@ -16,9 +16,9 @@ export interface GrpcPeer {
 
 /** A call reaches its connection through this interface. */
 export interface CallOutput {
-  /** Says whether the client has left so much unread that it should be given no more for now. */
+  /** Whether the client has left so much unread that it should be given no more for now. */
   readonly isBackedUp: boolean;
-  /** It is false once the connection has closed. */
+  /** False once the connection has closed. */
   readonly isConnected: boolean;
   /** Closes the connection at once, without a GOAWAY. */
   destroy(): void;
@@ -114,17 +114,17 @@ export class GrpcCall {
     return this.#reader?.expected ?? 0;
   }
 
-  /** Says whether somebody waits for an answer. */
+  /** Whether somebody waits for an answer. */
   get isOpen(): boolean {
     return this.#open;
   }
 
-  /** Says whether the connection that the call came by is still there, even if the call has ended. */
+  /** Whether the connection that the call came by is still there, even if the call has ended. */
   get isConnected(): boolean {
     return this.#output.isConnected;
   }
 
-  /** Says whether the client has left so much unread that it should be given no more for now. */
+  /** Whether the client has left so much unread that it should be given no more for now. */
   get isBackedUp(): boolean {
     return this.#output.isBackedUp;
   }

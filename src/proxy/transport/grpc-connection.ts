@@ -127,7 +127,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     });
   }
 
-  /** Says whether we have said all that we will say, and only wait for the peer to close. */
+  /** Whether we have said all that we will say, and only wait for the peer to close. */
   get hasEnded(): boolean {
     return this.#isEnding && this.calls.size === 0;
   }

@@ -13,7 +13,7 @@ import { Reflection } from './reflection.ts';
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
   /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
   readonly budget?: MemoryBudget;
-  /** Tells whether the start is over, for health checks. It must not reject. By default, the start counts as over. */
+  /** Whether the start is over, for health checks. It must not reject. By default, the start counts as over. */
   readonly canServe?: () => Promise<boolean>;
 }
 

@@ -64,7 +64,7 @@ interface Header {
 /** An entry takes this many bytes in the table besides its texts. */
 const ENTRY_BYTES = 32;
 
-/** This is the static table of RFC 7541, appendix A, written as `name=value` in order from index 1 on. */
+/** The static table of RFC 7541, appendix A, written as `name=value` in order from index 1 on. */
 const STATIC: readonly Header[] = (
   ':authority :method=GET :method=POST :path=/ :path=/index.html :scheme=http :scheme=https :status=200 :status=204 :status=206 ' +
   ':status=304 :status=400 :status=404 :status=500 accept-charset accept-encoding=gzip,_deflate accept-language accept-ranges accept ' +

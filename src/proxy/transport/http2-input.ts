@@ -45,7 +45,7 @@ const STREAM_BITS = 0x7fff_ffff;
 
 interface FrameRule {
   readonly name: string;
-  /** It is true if the frame must name a stream, false if it must not, and undefined if it may do either. */
+  /** True if the frame must name a stream, false if it must not, and undefined if it may do either. */
   readonly hasStream?: boolean;
   readonly isLength?: (length: number) => boolean;
 }

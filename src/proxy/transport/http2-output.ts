@@ -26,7 +26,7 @@ const SLABS = new SlabPool(2 * 1024 * 1024);
 export class Http2Output {
   maxFrameBytes: number = DEFAULT_FRAME_BYTES;
   /**
-   * It is true when the peer has set the size of our header table. It may insist that the next headers confirm that
+   * True when the peer has set the size of our header table. It may insist that the next headers confirm that
    * (RFC 7541, 4.2).
    */
   owesTableSize = false;

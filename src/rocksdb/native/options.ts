@@ -23,7 +23,7 @@ const COMPRESSIONS: Record<Compression, string> = {
 export type Settings = Record<string, string | number | boolean>;
 
 /**
- * This is what an open does at a bad record of the WAL: it ends there, fails unless that is a torn last one, or goes on
+ * What an open does at a bad record of the WAL: it ends there, fails unless that is a torn last one, or goes on
  * behind it.
  */
 export type WalRecovery = 'kPointInTimeRecovery' | 'kTolerateCorruptedTailRecords' | 'kSkipAnyCorruptedRecords';

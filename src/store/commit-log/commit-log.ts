@@ -63,17 +63,14 @@ export interface CommitLogDependencies {
    * then reported here and repeated at the next commit. Without it, a failed write goes to `onWriteFailed`.
    */
   onWriteDelayed?: ((error: GantryError) => void) | undefined;
-  /** Tells whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
+  /** Whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
   mayCommitInto: (base: number) => boolean;
-  /** These are called from the event loop, never within an append. */
+  /** Called from the event loop, never within an append. */
   onCommitted: () => void;
   onFlushed: () => void;
-  /**
-   * This is called after a failed write, just before everything above `committed` is dropped. None of that stays on
-   * disk.
-   */
+  /** Called after a failed write, just before everything above `committed` is dropped. None of that stays on disk. */
   onWriteFailed: (error: GantryError) => void;
-  /** This is called after a failed sync. Nothing above `flushed` will ever count as durable. */
+  /** Called after a failed sync. Nothing above `flushed` will ever count as durable. */
   onSyncFailed: (error: GantryError) => void;
 }
 
@@ -90,7 +87,7 @@ export class CommitLog {
    * The bytes that were written last had waited this many ms since their first append. It is -1 once that was noted.
    */
   appendMs = -1;
-  /** Tells whether a client's message is among the bytes to be written. A put sets it. */
+  /** Whether a client's message is among the bytes to be written. A put sets it. */
   hasSends = false;
 
   /** From this offset on the log consists of DLedger entries. */
@@ -300,7 +297,7 @@ export class CommitLog {
     return !this.#writing && this.#clock.monotonic() >= this.#asyncUntil;
   }
 
-  /** This is called after a write that began at `started`. */
+  /** Called after a write that began at `started`. */
   noteSlow(started: number): void {
     const now = this.#clock.monotonic();
     if (now - started > SLOW_WRITE_MS) this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;

@@ -15,9 +15,9 @@ const SMALL_SYNC_BYTES = 16 * 1024;
 export interface LogWrites {
   readonly files: readonly SegmentFile[];
   readonly committed: number;
-  /** Tells whether no write is running and none was slow lately, so that one more on the event loop is harmless. */
+  /** Whether no write is running and none was slow lately, so that one more on the event loop is harmless. */
   readonly mayWrite: boolean;
-  /** This is called after a write that began at `started`. */
+  /** Called after a write that began at `started`. */
   noteSlow(started: number): void;
 }
 
@@ -134,7 +134,7 @@ export class LogSync {
     if (this.#waiters.length > 0) this.begin();
   }
 
-  /** This is called when the log is cut. */
+  /** Called when the log is cut. */
   cutTo(offset: number): void {
     this.flushed = Math.min(this.flushed, offset);
     this.#hasBlocksTo = Math.min(this.#hasBlocksTo, offset);

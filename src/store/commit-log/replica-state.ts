@@ -1,14 +1,14 @@
 /** Holds what replication has decided, for the parts of the store that obey it. */
 export class ReplicaState {
-  /** Tells whether other brokers have a say in the confirm offset. */
+  /** Whether other brokers have a say in the confirm offset. */
   readonly isShared: boolean;
   /** Nothing above this offset is dispatched. It is Infinity if this broker's disk alone decides. */
   limit: number;
   /** An answer waits for this many replicas. */
   needed: number;
-  /** Tells why there are too few replicas to accept messages. It is undefined while there are enough. */
+  /** Why there are too few replicas to accept messages. It is undefined while there are enough. */
   shortage: string | undefined;
-  /** This is called as soon as more of the log is written or synced, before it is dispatched. */
+  /** Called as soon as more of the log is written or synced, before it is dispatched. */
   onWritten: (() => void) | undefined;
 
   constructor(isShared: boolean, confirmed: number, needed: number) {

@@ -22,12 +22,12 @@ import { nextTurn } from './waits.ts';
 
 /** The number of ConsumeQueue units read at a time. */
 const STEP_UNITS = 128;
-/** Says how long a flush waits for records that are not copied yet. */
+/** How long a flush waits for records that are not copied yet. */
 const FLUSH_WAIT_MS = 1000;
 /** The number of bytes that one pull copies before it lets the event loop continue. */
 const SLICE_BYTES = 256 * 1024;
 
-/** This is what the compaction log needs from the ConsumeQueue and the CommitLog. */
+/** What the compaction log needs from the ConsumeQueue and the CommitLog. */
 export interface CompactionSource {
   /** Returns the bounds of a queue, or undefined if it doesn't exist. */
   bounds(topic: string, queueId: number): { readonly minOffset: number; readonly maxOffset: number } | undefined;
@@ -44,7 +44,7 @@ export interface CompactionSource {
   continueAt(topic: string, queueId: number, offset: number): void;
 }
 
-/** This is what all compaction logs of a store share. */
+/** What all compaction logs of a store share. */
 export interface CompactionHost {
   readonly clock: Clock;
   readonly logger: Logger;
@@ -80,7 +80,7 @@ export class CompactionLog {
   durable: number;
   /** The end position, in the CommitLog, of the newest record that was copied. */
   takenEnd = 0;
-  /** This is incremented by each cut. Work that began before a cut compares it and gives up. */
+  /** Incremented by each cut. Work that began before a cut compares it and gives up. */
   cuts = 0;
   /** The number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a file. */
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };

@@ -19,12 +19,12 @@ export interface CompactionReadsOptions {
   readonly cache: ReadCache;
   readonly config: MessageStoreConfig;
   readonly inMemoryBytes: () => number;
-  /** This is called for each damaged record. */
+  /** Called for each damaged record. */
   readonly onDamage: (pair: FilePair, position: number, reason: string) => void;
 }
 
 export class CompactionReads implements RecordsElsewhere {
-  /** This is incremented when a compaction replaces files, because positions in older results are then wrong. */
+  /** Incremented when a compaction replaces files, because positions in older results are then wrong. */
   generation = 0;
   /** The queue offset after the last readable record. */
   maxOffset = 0;

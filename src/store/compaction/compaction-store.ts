@@ -33,7 +33,7 @@ import { clearLog, cut, verifyLog } from './verify-log.ts';
 import { nextTurn, syncFolder } from './waits.ts';
 
 const TICK_MS = 1000;
-/** Says how long a shutdown waits for messages to be copied. */
+/** How long a shutdown waits for messages to be copied. */
 const CLOSE_MS = 2000;
 /** The store looks for new queues at this interval. RocketMQ calls it scanInterval. */
 const SCAN_MS = 30_000;
@@ -47,7 +47,7 @@ const QUEUES_PER_TURN = 512;
 export interface CompactionStoreOptions extends CompactionHost {
   readonly fs: FileSystem;
   readonly random: Random;
-  /** Says whether a topic is compacted (attribute cleanup.policy). */
+  /** Whether a topic is compacted (attribute cleanup.policy). */
   readonly isCompacted: (topic: string) => boolean;
   /** All existing queues. */
   readonly queues: () => Iterable<{ topic: string; queueId: number }>;
@@ -226,7 +226,7 @@ export class CompactionStore implements RetentionFloor {
     }
   }
 
-  /** This is called when a queue was created. */
+  /** Called when a queue was created. */
   queueCreated(topic: string, queueId: number): void {
     if (this.#isLoaded && !this.#closed && this.#options.isCompacted(topic)) this.#findOrCreate(topic, queueId);
   }

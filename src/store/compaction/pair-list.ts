@@ -33,7 +33,7 @@ export class FilePair {
   lastOffset = -1;
   /** A closed pair accepts no more records. */
   isClosed = false;
-  /** Says whether written data still has to be synced. */
+  /** Whether written data still has to be synced. */
   dirty = false;
 
   constructor(fs: FileSystem, logFolder: string, queueFolder: string, base: number, sizes: CompactionSizes) {
@@ -60,7 +60,7 @@ export class PairList {
   #queueLength = 0;
   /** Counts the bytes that were written since the last sync began. */
   unsynced = 0;
-  /** Says whether files were created or removed since the folders were last synced. */
+  /** Whether files were created or removed since the folders were last synced. */
   #freshNames = false;
 
   constructor(fs: FileSystem, logFolder: string, queueFolder: string, sizes: CompactionSizes) {

@@ -22,7 +22,7 @@ export class KeyLook {
   /** The byte range of the KEYS text. */
   keyStart = 0;
   keyEnd = 0;
-  /** This is Java's hash of the whole TAGS text, or 0 without tags. */
+  /** Java's hash of the whole TAGS text, or 0 without tags. */
   tagsCode = 0;
   readonly #properties = new RecordProperties();
 

@@ -15,9 +15,9 @@ const CHUNK_UNITS = 512;
 /** Receives the records. The record of a unit is at `bytes[start, start + unit.size)`. */
 export interface WalkVisitor {
   record(bytes: Uint8Array, start: number, record: RecordView, unit: CompactionUnit): void;
-  /** This is called for a unit whose record is damaged, and awaited before the walk continues. */
+  /** Called for a unit whose record is damaged, and awaited before the walk continues. */
   damaged?(unit: CompactionUnit, reason: string): Promise<void> | void;
-  /** This is called after each chunk; the walk ends if it returns false. */
+  /** Called after each chunk; the walk ends if it returns false. */
   goesOn?(): boolean;
 }
 

@@ -23,7 +23,7 @@ const PROGRESS_MS = 10_000;
 export interface FillProgress {
   queuesLeft: number;
   unitsLeft: number;
-  /** Says whether the following side has everything, durably. A start may then let it lead. */
+  /** Whether the following side has everything, durably. A start may then let it lead. */
   isComplete: boolean;
 }
 
@@ -51,7 +51,7 @@ export class BackFill {
   #isComplete = true;
   /** Grows whenever a copy falls behind. */
   #setbacks = 0;
-  /** This is undefined before the start and after the stop. */
+  /** Undefined before the start and after the stop. */
   #deps: FillDependencies | undefined;
   #isRunning = false;
 

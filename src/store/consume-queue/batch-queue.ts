@@ -33,7 +33,7 @@ export class BatchQueue {
   maxPhysicalEnd = -1;
   /** Messages below this queue offset have durable units. */
   synced = 0;
-  /** Says whether someone wants to know of new messages. */
+  /** Whether someone wants to know of new messages. */
   watched = false;
 
   constructor(stream: Stream) {
@@ -62,7 +62,7 @@ export class BatchUnit {
   storeTimestamp = 0;
   base = 0;
   count = 0;
-  /** Says whether the last bytes read are a valid unit. */
+  /** Whether the last bytes read are a valid unit. */
   isSound = false;
   readonly bytes: Uint8Array = new Uint8Array(BATCH_UNIT_BYTES);
   readonly #view = viewOf(this.bytes);

@@ -22,7 +22,7 @@ export class CombinedQueues implements QueueStore {
   readonly #listeners: CreationListener[] = [];
   readonly #leading: QueueStore;
   readonly #following: QueueStore;
-  /** Says whether light queues are on the following side only. They have no copies then. */
+  /** Whether light queues are on the following side only. They have no copies then. */
   readonly #isLightApart: boolean;
 
   /** Both sides must be loaded already. */

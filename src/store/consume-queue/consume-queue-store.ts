@@ -27,8 +27,8 @@ const WRITES_PER_SWEEP = 32;
 /** The number of files created in one sweep. */
 const CREATES_PER_SWEEP = 8;
 /**
- * The budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than 4 KiB:
- * from 64 MiB on, or with very many queues from up to 96 MiB on. A write to a queue whose file is not open takes some
+ * The budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than 4 KiB.
+ * It is 64 MiB, and grows to at most 96 MiB with very many queues. A write to a queue whose file is not open takes some
  * 40 microseconds. The first one also creates folders and a file, and takes 200.
  */
 const MIN_BUDGET_UNITS = (64 * 1024 * 1024) / CQ_UNIT_BYTES;
@@ -152,8 +152,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Makes durable what was put before the call: writes every tail, syncs the changed files, then the folders of new
-   * files. `done` gets the first error. The next flush writes and syncs a file again whose sync failed.
+   * Makes durable what was put before the call: writes the waiting units, syncs the changed files, then the folders of
+   * new files. `done` gets the first error. If the sync of a file fails, the next flush writes and syncs it again.
    */
   flush(done: (error: GantryError | undefined) => void): void {
     const queues = this.#waiting.drain();
@@ -186,8 +186,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Syncs open files that are full or have at least so many unsynced pages of 4 KiB. RocketMQ does this in
-   * MappedFile#isAbleToFlush. Units in the tails are not written for it. With more queues in use than files stay open,
+   * Syncs open files that are full or have at least `leastPages` unsynced pages of 4 KiB. RocketMQ does this in
+   * MappedFile#isAbleToFlush. Units that wait in memory stay there. With more queues in use than files stay open,
    * the closed files wait for `flush`: opening them would cost more than all other work for their messages.
    */
   syncPages(leastPages: number, done: (error: GantryError | undefined) => void): void {
@@ -299,8 +299,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Removes the units from `queueOffset` on from memory and, durably, from disk. `force`: search the files even if no
-   * unit is known to be there.
+   * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are searched
+   * even if no unit is known to be there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
     this.ext?.beforeCut(this, queue, queueOffset, true);

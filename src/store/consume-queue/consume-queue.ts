@@ -16,7 +16,7 @@ import type { Stream } from './stream-store.ts';
 import { BLOCK_UNITS, NO_BLOCK, type TailBlocks } from './tail-blocks.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from './unit.ts';
 
-/** Says what `ConsumeQueue.put` did with a unit. */
+/** What `ConsumeQueue.put` did with a unit. */
 export const UnitPut = {
   APPENDED: 0,
   /** The queue has this unit already. It was skipped. */
@@ -28,7 +28,7 @@ export const UnitPut = {
 } as const;
 export type UnitPut = (typeof UnitPut)[keyof typeof UnitPut];
 
-/** This is what all queues of a store share. */
+/** What all queues of a store share. */
 export interface SharedByQueues {
   /** The folder `<root>/consumequeue`. */
   readonly root: string;
@@ -53,9 +53,9 @@ export class ConsumeQueue {
   #last = NO_BLOCK;
   /** The end of the newest unit's record in the log, or -1 if there is none. */
   maxPhysicalEnd = -1;
-  /** Says whether the store's list of queues to write has this one. */
+  /** Whether the store's list of queues to write has this one. */
   listed = false;
-  /** Says whether someone wants to know of new messages, such as a waiting pull. */
+  /** Whether someone wants to know of new messages, such as a waiting pull. */
   watched = false;
   readonly #shared: SharedByQueues;
   /** Records of a light queue below this physical offset belong to a deleted queue of the same name. */

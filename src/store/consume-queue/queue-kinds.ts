@@ -28,7 +28,7 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 }
 
 export class QueueKinds {
-  /** Says whether a topic can have no queues, because the disk has no name for its folder. */
+  /** Whether a topic can have no queues, because the disk has no name for its folder. */
   readonly isBlocked: (topic: string) => boolean;
   /** The plain queues. */
   readonly queues: QueueStore;

@@ -63,7 +63,7 @@ export interface QueueStore {
    * again.
    */
   flush(done: Done): void;
-  /** Says whether nothing waits to be written or synced. */
+  /** Whether nothing waits to be written or synced. */
   readonly isDurable: boolean;
   /** The cost of a flush, as a number of files to sync. */
   readonly toFlush: number;

@@ -31,7 +31,7 @@ export interface RocksDbQueuesOptions {
   clock: Clock;
   logger: Logger;
   config: MessageStoreConfig;
-  /** This is called whenever the database turns out to be damaged. */
+  /** Called whenever the database turns out to be damaged. */
   onDamage?: (error: GantryError) => void;
 }
 
@@ -40,7 +40,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   readonly path: string;
   /** The checkpoint row says that all records that end by this offset have their units. */
   checkpoint = 0;
-  /** This is false while older units are still being copied here. The checkpoint row does not move then. */
+  /** False while older units are still being copied here. The checkpoint row does not move then. */
   isWhole = true;
   readonly #options: RocksDbQueuesOptions;
   readonly #seldom: SeldomWarning;

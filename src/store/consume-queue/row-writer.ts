@@ -19,12 +19,14 @@ import {
 } from './queue-rows.ts';
 import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
-/** Building a batch of so many rows takes about a millisecond. */
+/** Building a batch of this many rows takes about a millisecond. */
 const BATCH_ROWS = 8192;
-/** Writing begins when the waiting queues have so many units on average, or all together MAX_WAITING_UNITS (56 MiB). */
+/**
+ * Writing begins when the waiting queues have this many units on average, or all together MAX_WAITING_UNITS (56 MiB).
+ */
 const RUN_UNITS = 64;
 const MAX_WAITING_UNITS = 2 * 1024 * 1024;
-/** Recovery, rebuilds and the back-fill pause if writing is behind by so many units. */
+/** Recovery, rebuilds and the back-fill pause if writing is behind by this many units. */
 const BACKLOG_UNITS = 512 * 1024;
 
 export class RowWriter {
@@ -41,14 +43,14 @@ export class RowWriter {
   readonly #waiting = new Fifo<ConsumeQueue>();
   #served = 0;
   /**
-   * Says where the run of the first queue ends, if one batch could not take it. A busy queue must not stay first for
+   * Where the run of the first queue ends, if one batch could not take it. A busy queue must not stay first for
    * ever.
    */
   #runEnd = Number.POSITIVE_INFINITY;
   /** The next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
   #next = new WriteBatch();
   #sent = new WriteBatch();
-  /** Says how far `#sent` brings each of its queues. */
+  /** How far `#sent` brings each of its queues. */
   readonly #sentTo = new Map<ConsumeQueue, number>();
   #writing: Promise<void> | undefined;
   readonly #value = new Uint8Array(ROW_UNIT_BYTES);

@@ -54,7 +54,7 @@ export class Stream {
   tailStart = 0;
   tail: Uint8Array = EMPTY;
   tailView: DataView = EMPTY_VIEW;
-  /** Says whether the store's list of streams to write has this one. */
+  /** Whether the store's list of streams to write has this one. */
   listed = false;
 
   constructor(topic: string, queueId: number, folder: string) {

@@ -16,7 +16,7 @@ export interface UnsyncedFilesOptions<Q> {
   fs: FileSystem;
   clock: Clock;
   folders: QueueFolders;
-  /** This is called when a file was synced. `written` is how far its queue was written when the sync began. */
+  /** Called when a file was synced. `written` is how far its queue was written when the sync began. */
   onSynced?: (queue: Q, file: SegmentFile, written: number) => void;
 }
 

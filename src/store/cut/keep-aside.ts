@@ -6,7 +6,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 const STEP_BYTES = 1024 * 1024;
-/** The copy ends after so many zeros. */
+/** The copy ends after this many zeros. */
 const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 
 /** The file with the bytes that were cut. */

@@ -33,7 +33,7 @@ export interface TruncationOptions {
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
-  /** It is called when the log is cut, before anything is dispatched from there again. */
+  /** Called when the log is cut, before anything is dispatched from there again. */
   onCut: (offset: number) => void;
 }
 

@@ -52,7 +52,7 @@ import { furtherPlaces, innerRange, mayGoFurther } from './multi-dispatch.ts';
 import { RecordProperties } from './record-properties.ts';
 
 /**
- * This is called in log order for each dispatched record of a watched queue. It must not throw. `maxOffset` is the
+ * Called in log order for each dispatched record of a watched queue. It must not throw. `maxOffset` is the
  * queue's new end. The record's properties lie at `bytes[propertiesStart, propertiesEnd)` until the call returns.
  */
 export type ArrivalListener = (
@@ -90,7 +90,7 @@ const MAX_UNITS = 2 ** 48;
 interface DispatchTopic {
   readonly name: string;
   readonly isSchedule: boolean;
-  /** Tells whether its records may go to further queues. */
+  /** Whether its records may go to further queues. */
   readonly mayGoFurther: boolean;
   /** The unfinished Java hashes of `topic#` and `topic#T#`. */
   readonly keySeed: number;
@@ -100,7 +100,7 @@ interface DispatchTopic {
    * this name.
    */
   deletedBelow: number;
-  /** Tells whether the topic has batch queues. It is undefined before the first record. */
+  /** Whether the topic has batch queues. It is undefined before the first record. */
   isBatch: boolean | undefined;
   /** The index is the queueId, so the array may have holes. */
   readonly queues: ConsumeQueue[];
@@ -110,9 +110,9 @@ export interface DispatcherDependencies {
   clock: Clock;
   logger: Logger;
   kinds: QueueKinds;
-  /** Tells whether records also go to the light queues that they name. It is the setting enableMultiDispatch. */
+  /** Whether records also go to the light queues that they name. It is the setting enableMultiDispatch. */
   multiDispatch: boolean;
-  /** This is undefined if the index is turned off. */
+  /** Undefined if the index is turned off. */
   index: KeyIndex | undefined;
   /** Returns the physical offset below which records belong to a deleted topic of this name. */
   deletedBelow: (topic: string) => number;
@@ -127,13 +127,13 @@ export interface DispatcherDependencies {
 /** Hears what dispatch does. The start has one observer, and the running store has another. */
 export interface DispatchObserver {
   onArrival?: ArrivalListener;
-  /** This is called with the queue's name for each record that has reached a light queue. */
+  /** Called with the queue's name for each record that has reached a light queue. */
   onLightArrival?: (queue: string) => void;
-  /** This is called before a record is put into a queue, with the record's place. */
+  /** Called before a record is put into a queue, with the record's place. */
   onRecovered?: (queue: AnyQueue, queueOffset: number, physicalOffset: number) => void;
-  /** This is called for a record that no queue gets, because its topic is torn. */
+  /** Called for a record that no queue gets, because its topic is torn. */
   onSetAside?: (record: RecordView) => void;
-  /** This is called when records have been read from the disk, so that `run` can continue. */
+  /** Called when records have been read from the disk, so that `run` can continue. */
   onRead?: () => void;
 }
 
@@ -167,10 +167,7 @@ export class LogDispatcher {
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
   #indexRetryAt = 0;
-  /**
-   * This is the end of the next record, if dispatch has stopped before it. A Java slave confirms offsets inside of
-   * records.
-   */
+  /** The end of the next record, if dispatch has stopped before it. A Java slave confirms offsets inside of records. */
   #waitsFor = 0;
 
   constructor(deps: DispatcherDependencies) {
@@ -599,14 +596,14 @@ export class LogDispatcher {
     return queue;
   }
 
-  /** This is called after topics were deleted or the log was cut. */
+  /** Called after topics were deleted or the log was cut. */
   forgetTopics(): void {
     // Even a topic with an unchanged beginning has new queues if it was deleted again at the same place after a cut.
     this.#topics = new ByteTable();
     this.#topicChanges++;
   }
 
-  /** This is called after queues were removed. Later records look up their queues again. */
+  /** Called after queues were removed. Later records look up their queues again. */
   forgetQueues(): void {
     for (const topic of this.#topics.values()) topic.queues.length = 0;
   }

@@ -14,7 +14,7 @@ const RETRY_MS = 500;
 export type Records = Pick<Chunk, 'start' | 'used' | 'bytes' | 'view'> & { damagedTo?: number };
 
 export class LogWindow {
-  /** Tells whether the last read failed. */
+  /** Whether the last read failed. */
   hasFailed = false;
   readonly #clock: Clock;
   readonly #logger: Logger;

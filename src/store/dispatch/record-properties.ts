@@ -35,10 +35,10 @@ export class RecordProperties {
   uniqKeyEnd = 0;
   delayStart = 0;
   delayEnd = 0;
-  /** Tells whether a name begins with INNER_ (see multi-dispatch.ts). */
+  /** Whether a name begins with INNER_ (see multi-dispatch.ts). */
   hasInner = false;
   /**
-   * These are the ranges of INNER_MULTI_DISPATCH and INNER_MULTI_QUEUE_OFFSET. They are valid only with `hasInner`.
+   * The ranges of INNER_MULTI_DISPATCH and INNER_MULTI_QUEUE_OFFSET. They are valid only with `hasInner`.
    * Other names of the same length and beginning match, too.
    */
   multiDispatchStart = 0;

@@ -82,7 +82,7 @@ export class AckQueue {
   abandoned = 0;
   /** Counts the answers since the start whose messages were not on enough replicas in time. */
   unreplicated = 0;
-  /** This is the answer for messages that are not on enough replicas in time. */
+  /** The answer for messages that are not on enough replicas in time. */
   readonly #unreplicatedStatus: PutMessageStatus;
   readonly #clock: Clock;
   readonly #timeouts: AckTimeouts;
@@ -92,7 +92,7 @@ export class AckQueue {
   #flushedTo = 0;
   /** The list at index n - 1 holds those who wait for n replicas. */
   readonly #replicated: Array<Fifo<Waiter>> = [];
-  /** Tells how far the connected replicas have the log, the furthest first. */
+  /** How far the connected replicas have the log, the furthest first. */
   #replicas: number[] = [];
   #sweeping = false;
 

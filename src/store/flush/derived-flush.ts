@@ -28,8 +28,8 @@ import { queueSums } from '../notes/queue-sums.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
 /**
- * If the log is so many files ahead of the checkpoint, a flush starts. With more than MAX_AHEAD_FILES the log waits for
- * it.
+ * A flush starts when the log is this many files ahead of the checkpoint. Beyond MAX_AHEAD_FILES, writes to the log
+ * wait for the flush.
  */
 const FLUSH_AHEAD_FILES = 2;
 const MAX_AHEAD_FILES = 7;
@@ -62,7 +62,7 @@ export interface DerivedFlushDependencies {
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   replicas: ReplicaState;
-  /** This is called when the checkpoint on disk covers more of the log. */
+  /** Called when the checkpoint on disk covers more of the log. */
   onCheckpoint: () => void;
   compaction: () => FurtherStore | undefined;
 }
@@ -78,7 +78,7 @@ export interface FurtherStore {
 }
 
 export class DerivedFlush {
-  /** Tells why a flush has failed since the last thorough one. */
+  /** Why a flush has failed since the last thorough one. */
   trouble: string | undefined;
   readonly #deps: DerivedFlushDependencies;
   readonly #seldom: SeldomWarning;
@@ -89,7 +89,7 @@ export class DerivedFlush {
   #tookMs = 0;
   /** After a failure, growth of the log starts no flush before this time. */
   #retryAt = 0;
-  /** These were the positions of dispatch and index when the last thorough flush began. */
+  /** The positions of dispatch and index when the last thorough flush began. */
   #covered = -1;
   #coveredIndex = -1;
   #flushing = false;
@@ -215,8 +215,8 @@ export class DerivedFlush {
     kinds.flush((error) => {
       if (error !== undefined) return finish(error);
       const syncLog = (): void => log.syncTo(dispatched, saveBounds);
-      // The records must be durable before their units count. A failed index does not matter: the checkpoint does not
-      // speak of it.
+      // The records must be durable before their units count. A failed index does not matter: the checkpoint makes no
+      // claim about it.
       if (index === undefined) syncLog();
       else index.flush(syncLog);
     });
@@ -230,7 +230,7 @@ export class DerivedFlush {
   }
 
   /**
-   * This is called when the log has grown. It keeps the checkpoint close to the log's end, so that a start after a kill
+   * Called when the log has grown. It keeps the checkpoint close to the log's end, so that a start after a kill
    * is quick. A Java broker scans only ten files then (`commitLogRecoverMaxNum`), and must find all messages, too.
    */
   logGrew(): void {

@@ -59,7 +59,7 @@ export interface DiskGuardDependencies {
 export class DiskGuard {
   /** The used fraction at the last measurement, or -1 if the system does not tell. */
   used = 0;
-  /** Tells why the last write failed. Sends are refused until a write succeeds. */
+  /** Why the last write failed. Sends are refused until a write succeeds. */
   #writeFault: string | undefined;
   #full: string | undefined;
   #closed = false;
@@ -93,7 +93,7 @@ export class DiskGuard {
     this.#timer?.cancel();
   }
 
-  /** This is called when a write of the log failed. From now on a write is tried every second. */
+  /** Called when a write of the log failed. From now on a write is tried every second. */
   writeFailed(reason: string): void {
     const isTried = this.#writeFault !== undefined;
     this.#writeFault = reason;

@@ -15,7 +15,7 @@ const MAX_HOLD_MS = 0.5;
 const MAX_LOOKS = 200;
 /** After a longer sync the next one starts at once: many senders share it anyway. */
 const SMALL_SYNC_BYTES = 16 * 1024;
-/** After waits that brought nothing, up to so many syncs start at once. */
+/** After waits that brought nothing, up to this many syncs start at once. */
 const MAX_SKIPS = 64;
 
 /** Group commit needs this of the log. */
@@ -72,7 +72,7 @@ export class GroupCommit {
     log.flush();
   }
 
-  /** This is called when a sync has ended, before its answers leave. */
+  /** Called when a sync has ended, before its answers leave. */
   ended(): void {
     this.#expected = this.#acks.waitingForSync;
     this.#acks.progress(this.#log.committed, this.#log.flushed);

@@ -2,11 +2,11 @@
 // this TransientStorePool and CommitRealTimeService.
 //
 //   put ... put ─► wrote (answered, with asynchronous flush)      committed: what readers see      flushed
-//                    └─ least pages, or the thorough interval ─► write, off the loop ─► sync, at the next interval
+//                    └─ enough pages, or enough time ─► write, off the loop ─► sync, at the next interval
 //
 // The pool's size limits the unwritten bytes. While a disk stalls or is full, appends go on until the pool is used up,
-// and are then refused. Unlike RocketMQ, it does not take and lock all buffers at the start. Under SYNC_FLUSH every
-// turn is written, since its senders wait for the sync that follows.
+// and are then refused. Unlike RocketMQ, it does not take and lock all buffers at the start. Under SYNC_FLUSH the log
+// is written after every turn of the event loop, since the senders wait for the sync that follows.
 
 import { type Clock, everyLive } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -54,7 +54,7 @@ export class PoolCommit {
     return this.#log.wrote;
   }
 
-  /** This is called after a turn of the event loop that appended something. */
+  /** Called after a turn of the event loop that appended something. */
   endTurn(): void {
     if (this.#config.flushDiskType === 'SYNC_FLUSH') this.#log.commit();
     else if (this.#config.wakeCommitWhenPutMessage) this.#commitIfDue();

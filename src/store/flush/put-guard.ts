@@ -43,7 +43,7 @@ export interface PutGuardDependencies {
 }
 
 export class PutGuard {
-  /** This is set when the store begins to close. From then on it takes nothing. */
+  /** Set when the store begins to close. From then on it takes nothing. */
   closing = false;
   /** Counts the refused puts since the start, by cause. */
   readonly refusals: Map<RefusalCause, number> = new Map(REFUSAL_CAUSES.map((cause) => [cause, 0]));

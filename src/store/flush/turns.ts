@@ -22,11 +22,11 @@ import { GroupCommit } from './group-commit.ts';
 import type { PoolCommit } from './pool-commit.ts';
 
 /**
- * At so many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it.
+ * At this many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it.
  */
 const FLUSH_AT_BYTES = 32 * 1024 * 1024;
 const PAGE_BYTES = 4096;
-/** Dispatch handles at least so many bytes before other work gets a turn. */
+/** Dispatch handles at least this many bytes before other work gets a turn. */
 const DISPATCH_SLICE_BYTES = 2 * 1024 * 1024;
 /** This many bytes stay in memory while they wait for replicas. */
 const UNCONFIRMED_BYTES = 16 * 1024 * 1024;
@@ -175,14 +175,14 @@ export class Turns {
     this.#deps.replicas.onWritten?.();
   }
 
-  /** This is called when a write that ran in a thread has ended. */
+  /** Called when a write that ran in a thread has ended. */
   committedLater(): void {
     this.#afterCommit();
     this.progress();
     if (this.#waits.length > 0 && this.#log.committed < this.#log.wrote) this.ask();
   }
 
-  /** This is called when a sync of the log has succeeded. */
+  /** Called when a sync of the log has succeeded. */
   flushEnded(): void {
     if (this.#log.flushed === this.#log.committed) this.#deps.checkpoint.physicMsgTimestamp = this.#committedTimestamp;
     this.#deps.times.flush.add(this.#log.lastSyncMs);

@@ -17,7 +17,7 @@ import { type FolderNote, folderNotePath, readFolderNote } from './folder-note.t
 const MAX_FILLER_BYTES = 16 * 1024 * 1024;
 
 export interface FolderFindings {
-  /** This is set if the log must not be used. `reason` follows the folder's path, and says what to do. */
+  /** Set if the log must not be used. `reason` follows the folder's path, and says what to do. */
   readonly missing?: { readonly folder: string; readonly reason: string };
   /** These sentences name folders that have no files, although nothing shows that they should. */
   readonly warnings: readonly string[];

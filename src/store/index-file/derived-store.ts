@@ -1,5 +1,5 @@
-// This is what recovery, flushing and the checkpoint need from a store that is derived from the CommitLog. Dispatch is
-// not part of it, because each store needs different parts of a record.
+// Describes what recovery, flushing and the checkpoint need from a store that is derived from the CommitLog. Dispatch
+// is not part of it, because each store needs different parts of a record.
 
 import type { Done } from '../../io/index.ts';
 

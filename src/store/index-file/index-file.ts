@@ -15,7 +15,7 @@ export class IndexFile {
   readonly layout: IndexLayout;
   /** The writer shares this object while there is one. */
   readonly header: IndexHeader;
-  /** This is set while the file grows, and until it is completely written. */
+  /** Set while the file grows, and until it is completely written. */
   writer: IndexWriter | undefined;
   /** The slot table after a cut, when the one on disk is outdated and there is no writer. */
   slots: Int32Array | undefined;

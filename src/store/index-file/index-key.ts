@@ -4,7 +4,7 @@
 import { javaHashUtf8, javaStringHash } from '../../common/index.ts';
 
 /**
- * Says which kind of key a query asks for. Files hold K and U in one form; only T differs. RocketMQ calls this
+ * Which kind of key a query asks for. Files hold K and U in one form; only T differs. RocketMQ calls this
  * MessageConst.INDEX_*_TYPE.
  */
 export type IndexType = 'K' | 'U' | 'T';

@@ -32,7 +32,7 @@ export interface IndexOptions {
   /** The index folder, which need not exist. */
   path: string;
   layout: IndexLayout;
-  /** This is false when `abort` was there. */
+  /** False when `abort` was there. */
   lastExitClean: boolean;
   /** The checkpoint says that the first file that ends at this store time is durable, and so are those before it. */
   indexMsgTimestamp: number;
@@ -44,12 +44,10 @@ export interface IndexOptions {
   scanned?: ScannedAhead | undefined;
   /** Looks up the store times of records, to mend headers that a crash left behind. */
   storeTimeOf?: StoreTimeOf;
-  /**
-   * This is called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp).
-   */
+  /** Called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp). */
   onSealed?: (endTimestamp: number) => void;
   /**
-   * This is called before a sealed file changes, with the end time of the last unchanged file, or 0. Call `done` when
+   * Called before a sealed file changes, with the end time of the last unchanged file, or 0. Call `done` when
    * the checkpoint holds that time durably; during the opening, call it synchronously.
    */
   onUnsealed?: (endTimestamp: number, done: Done) => void;
@@ -66,7 +64,7 @@ export interface IndexProgress {
   crc?: number;
 }
 
-/** This is what opening found. */
+/** What opening found. */
 export interface LoadedIndex {
   /** The oldest file comes first. */
   files: IndexFile[];

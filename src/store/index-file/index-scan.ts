@@ -94,7 +94,7 @@ export interface UnitScan {
   /** The store time of the last valid unit, in seconds after the header's beginTimestamp. */
   lastTimeDiff: number;
   slots: Int32Array;
-  /** Says why the scan ended before the file did, or empty if the units simply end. */
+  /** Why the scan ended before the file did, or empty if the units simply end. */
   reason: string;
 }
 

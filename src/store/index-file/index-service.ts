@@ -40,7 +40,7 @@ export class IndexService implements DerivedStore {
   /** The files that are full and not yet durable, oldest first. */
   #sealing: Array<{ file: IndexFile; writer: IndexWriter; done: boolean }> = [];
   #whenSealed: Array<() => void> = [];
-  /** Says why no more keys are taken until the next start, or undefined while all is well. */
+  /** Why no more keys are taken until the next start, or undefined while all is well. */
   #standstill: string | undefined;
 
   private constructor(options: IndexOptions, loaded: LoadedIndex) {

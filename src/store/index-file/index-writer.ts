@@ -39,7 +39,7 @@ interface UnitBuffer {
   count: number;
   /** The disk reads from `bytes` now. */
   inFlight: boolean;
-  /** This is true if it was written ahead of the queue; `bytes` is then released. */
+  /** True if it was written ahead of the queue; `bytes` is then released. */
   written: boolean;
 }
 
@@ -65,7 +65,7 @@ export class IndexWriter {
   readonly path: string;
   readonly header: IndexHeader;
   readonly #slots: Int32Array;
-  /** This is set when the file cannot be made durable any more. */
+  /** Set when the file cannot be made durable any more. */
   fault: GantryError | undefined;
 
   readonly #fs: FileSystem;
@@ -78,7 +78,7 @@ export class IndexWriter {
   /** A put needs indexCount below this. */
   #limit: number;
 
-  /** This is what indexCount was when the last flush was asked for. */
+  /** What indexCount was when the last flush was asked for. */
   #flushedCount: number;
   #tail: UnitBuffer;
   /** The number of units at the tail's start that are linked into their slots. The rest have no `previous` yet. */

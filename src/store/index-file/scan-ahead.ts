@@ -9,7 +9,7 @@ import type { UnitScan } from './index-scan.ts';
 /** With fewer units, scanning is faster than starting a thread. */
 const MIN_UNITS = 1_000_000;
 
-/** This is what the thread is told. */
+/** What the thread is told. */
 export interface ScanTask {
   path: string;
   slots: number;

@@ -25,7 +25,7 @@ const TERM_TOPIC = `${SYSTEM_TOPIC_PREFIX}GANTRY_TERM`;
 
 export class EntryWriter {
   term = -1;
-  /** Tells why no message is taken now. It is undefined while this broker leads its group. */
+  /** Why no message is taken now. It is undefined while this broker leads its group. */
   refusal: string | undefined = 'this broker does not lead its DLedger group';
   readonly #log: CommitLog;
   readonly index: EntryIndex;

@@ -20,7 +20,7 @@ export interface LedgerCheckpointDependencies {
   logger: Logger;
   config: MessageStoreConfig;
   files: SegmentFile[];
-  /** Tells what the start of the store has found. */
+  /** What the start of the store has found. */
   report: { readonly clean: boolean; readonly confirmed: number };
 }
 

@@ -94,7 +94,7 @@ export class Ledger {
     });
   }
 
-  /** This is called after the log has closed. */
+  /** Called after the log has closed. */
   async close(): Promise<void> {
     const maySave = this.#timer !== undefined && !this.#log.isHalted;
     this.#timer?.cancel();

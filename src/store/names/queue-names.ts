@@ -4,7 +4,7 @@
 import { foldName, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
 
-/** The table of light queues is made again when it has grown by its own size and so many more. */
+/** The table of light queues is made again when it has grown by its own size and this many more. */
 const MIN_GROWTH = 1000;
 
 export class QueueNames {

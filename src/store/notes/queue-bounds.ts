@@ -20,7 +20,7 @@ import type { SavedTimeOrder } from '../time-order/index.ts';
 import type { DeletedTopics } from './deleted-topics.ts';
 import type { SavedSum } from './queue-sums.ts';
 
-/** So many queues are turned into text before other work gets a turn. */
+/** This many queues are turned into text before other work gets a turn. */
 const SLICE = 2000;
 
 interface Saved {
@@ -32,7 +32,7 @@ interface Saved {
   earlier?: SavedBounds;
   recoveryFrom?: number;
   times?: SavedTimeOrder;
-  /** It is set while the log is being cut. Only `earlier` counts then. */
+  /** Set while the log is being cut. Only `earlier` counts then. */
   cut?: true;
   /** How far the index was durable, if there was one. */
   index?: IndexProgress;
@@ -70,7 +70,7 @@ export type BoundsByQueue = Map<string, Map<number, QueueBound>>;
 /** The content of the file. */
 export interface QueueBounds {
   /**
-   * It is false if there is no file, or it belongs to another checkpoint. If true, each record below
+   * False if there is no file, or it belongs to another checkpoint. If true, each record below
    * logicsPhysicalOffset had durable units.
    */
   known: boolean;
@@ -85,7 +85,7 @@ export interface QueueBounds {
    * goes on if the log has no message for it.
    */
   earlier: BoundsByQueue;
-  /** It is set if a recovery saved the file on its way. That recovery has dispatched the records in [from, to). */
+  /** Set if a recovery saved the file on its way. That recovery has dispatched the records in [from, to). */
   recovered?: { from: number; to: number } | undefined;
   /** Where store times step back in the log, up to logicsPhysicalOffset. */
   times?: SavedTimeOrder | undefined;

@@ -17,7 +17,7 @@ import {
 } from '../consume-queue/index.ts';
 
 const STEP_UNITS = 3200;
-/** A start reads so many bytes of the newest units, for all queues together. */
+/** A start reads this many bytes of the newest units, for all queues together. */
 const LOOK_BYTES = 64 * 1024 * 1024;
 
 /**

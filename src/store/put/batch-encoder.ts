@@ -23,7 +23,7 @@ import { PutMessageStatus, type PutRequest } from './put.ts';
 const MEMBER_COST = 256;
 
 export class BatchEncoder {
-  /** Tells why the batch is refused. */
+  /** Why the batch is refused. */
   reason = '';
   /** The records that are checked so far have this many bytes. */
   total = 0;

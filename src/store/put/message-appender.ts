@@ -61,9 +61,7 @@ export interface AppenderDependencies {
 }
 
 export class MessageAppender {
-  /**
-   * This is the store time of the newest record: by this broker's clock, or from the record if a master has sent it.
-   */
+  /** The store time of the newest record: by this broker's clock, or from the record if a master has sent it. */
   lastStoreTimestamp: number;
   readonly #entries: EntryFraming | undefined;
   readonly #logger: Logger;
@@ -128,7 +126,7 @@ export class MessageAppender {
     return status;
   }
 
-  /** This is called after queues were removed. */
+  /** Called after queues were removed. */
   queuesRemoved(): void {
     this.#special.forget();
   }

@@ -45,7 +45,7 @@ export function putStatusName(status: PutMessageStatus): string {
  */
 export class PutRequest extends RecordSource {
   batch = false;
-  /** This is false only with the property WAIT=false. The answer then waits for no sync and no replica. */
+  /** False only with the property WAIT=false. The answer then waits for no sync and no replica. */
   waitStoreMsgOK = true;
   /**
    * If true, the caller knows that there is no inner-batch flag and no property that begins with INNER_. Otherwise the
@@ -63,7 +63,7 @@ export class PutRequest extends RecordSource {
   queues: readonly ConsumeQueue[] | undefined = undefined;
 }
 
-/** Says what a put did. After a refusal only `status` and `reason` count. */
+/** What a put did. After a refusal only `status` and `reason` count. */
 export class PutResult {
   status: PutMessageStatus = PutMessageStatus.UNKNOWN_ERROR;
   /** The start of the record, or of a batch's first record. */
@@ -76,6 +76,6 @@ export class PutResult {
   messageCount = 0;
   /** Holds the start of each record. It is filled for batches only. */
   batchOffsets: number[] = [];
-  /** Tells why the message was refused, with the limit and the measured value. */
+  /** Why the message was refused, with the limit and the measured value. */
   reason = '';
 }

@@ -1,4 +1,5 @@
-// Messages that name light queues, put through MessageStore: the offsets that they get, and what dispatch does with them.
+// Messages that name light queues, put through MessageStore: the offsets that they get, and what dispatch does with
+// them.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -43,7 +43,7 @@ export class SpecialPuts {
   request: PutRequest = new PutRequest();
   /** The record takes this many queue offsets. */
   count = 1;
-  /** Tells whether the message names light queues. RocketMQ has other limits and answers for these. */
+  /** Whether the message names light queues. RocketMQ has other limits and answers for these. */
   isLight = false;
 
   /** These topics are being deleted. Light queues among them refuse messages. */
@@ -149,7 +149,7 @@ export class SpecialPuts {
   }
 
   /**
-   * This is called once the record is appended. Unlike in RocketMQ, a name that is listed twice counts once. RocketMQ
+   * Called once the record is appended. Unlike in RocketMQ, a name that is listed twice counts once. RocketMQ
    * counts it twice, which leaves a gap in the queue.
    */
   appended(): void {
@@ -165,7 +165,7 @@ export class SpecialPuts {
     }
   }
 
-  /** This is called after queues were removed. */
+  /** Called after queues were removed. */
   forget(): void {
     this.#known = undefined;
   }

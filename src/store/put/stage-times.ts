@@ -23,12 +23,12 @@ export class StageTimes {
     this.#clock = clock;
   }
 
-  /** This is called before a dispatch. */
+  /** Called before a dispatch. */
   beginDispatch(): void {
     if (this.#visibleAt === 0) this.#visibleAt = this.#clock.monotonic();
   }
 
-  /** This is called after a dispatch. `more` says that something is left. */
+  /** Called after a dispatch. `more` says that something is left. */
   endDispatch(more: boolean): void {
     if (more || this.#visibleAt === 0) return;
     this.dispatch.add(this.#clock.monotonic() - this.#visibleAt);

@@ -14,7 +14,7 @@ import { answer, isFull, MAX_SLACK, NOBODY_WAITS, settled } from './select-rules
 /** If the unit that was found is doubtful, the scan begins this many units earlier. */
 const DOUBTED_UNITS = 3;
 
-/** This is called for a unit that leads to no record or to a wrong one. */
+/** Called for a unit that leads to no record or to a wrong one. */
 export type TellUnit = (queue: BatchQueue, queueOffset: number, position: number) => void;
 
 type BatchRecord = Pick<BatchUnit, 'base' | 'physicalOffset' | 'storeTimestamp'>;

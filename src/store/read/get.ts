@@ -2,7 +2,7 @@
 
 import type { GantryError, QueueOffset } from '../../common/index.ts';
 
-/** Says how a read has ended. The names are those of RocketMQ's GetMessageStatus. */
+/** How a read has ended. The names are those of RocketMQ's GetMessageStatus. */
 export const GetMessageStatus = {
   FOUND: 0,
   NO_MATCHED_MESSAGE: 1,
@@ -96,7 +96,7 @@ export class GetResult {
   /** The plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;
-  /** Says where the records lie. If it is undefined, they lie in the CommitLog. */
+  /** Where the records lie. If it is undefined, they lie in the CommitLog. */
   elsewhere: RecordsElsewhere | undefined = undefined;
   /** The generation of the files of `elsewhere` that `positions` refer to. */
   generation = 0;

@@ -47,11 +47,11 @@ import { firstSince, lastUntil, type TimedQueue } from './time-search.ts';
 const STEP_UNITS = 256;
 /** These bytes of a record include its size and physical offset, and no record is shorter. */
 const HEAD_BYTES = 68;
-/** The index keeps store times to the second, so the time of a unit can be so much too early. */
+/** The index keeps store times to the second, so the time of a unit can be this much too early. */
 const INDEX_ROUNDING_MS = 999;
 
 export interface QueryResult {
-  /** These are whole records as they lie in the log, oldest first. */
+  /** Whole records as they lie in the log, oldest first. */
   records: Uint8Array[];
   indexLastUpdateTimestamp: number;
   indexLastUpdatePhyoffset: number;

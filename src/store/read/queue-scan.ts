@@ -26,7 +26,7 @@ import { answer, isFull, MAX_SLACK, NOBODY_WAITS } from './select-rules.ts';
 /** The number of units read in one step. */
 const STEP_UNITS = 256;
 
-/** Says how a step of the scan ended. */
+/** How a step of the scan ended. */
 const Step = {
   /** All its units were looked at. */
   GO_ON: 0,

@@ -4,7 +4,7 @@
 import { GantryError } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 
-/** This is called with the number of bytes that were read from disk. */
+/** Called with the number of bytes that were read from disk. */
 export type RawRead = (error: GantryError | undefined, length: number) => void;
 
 export class RawReader {

@@ -4,8 +4,8 @@
 import type { Stretch } from '../time-order/index.ts';
 
 /**
- * In a stretch with slack, so many messages are compared one by one. Then the search settles for a few messages too
- * many.
+ * Where times are slightly out of order (a stretch with slack), at most this many messages are compared one by one.
+ * After that the search stops, and its result may include a few messages outside the wanted time.
  */
 const MAX_SINGLE_STEPS = 1000;
 
@@ -54,8 +54,8 @@ async function offsetsOf(queue: TimedQueue, stretches: readonly Stretch[], i: nu
 }
 
 /**
- * Binary search in [from, to) for the first offset with at least this value. An offset without a message counts as the
- * next.
+ * Binary search in [from, to) for the first offset with at least this value. An offset without a message takes the
+ * value of the next one.
  */
 async function firstReaching(
   valueAt: (offset: number) => Promise<number>,

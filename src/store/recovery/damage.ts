@@ -26,8 +26,8 @@ import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 import type { FoundStore } from './survey.ts';
 
 /**
- * In a store that Java left, a sound record proves that earlier bad bytes were durable. It is searched in so many bytes
- * behind them.
+ * In a store that Java left, a sound record proves that earlier bad bytes were durable. It is searched in this many
+ * bytes behind them.
  */
 const SEARCH_BYTES = 8 * 1024 * 1024;
 

@@ -48,7 +48,7 @@ const NO_HOST = new Uint8Array(8);
 export interface Placeholder {
   start: number;
   size: number;
-  /** It is undefined for a filler, which must reach the end of its file. */
+  /** Undefined for a filler, which must reach the end of its file. */
   topic: string | undefined;
   queueId: number;
   queueOffset: number;

@@ -10,7 +10,7 @@ export interface StartPlan {
   readonly sharedBecause: string | undefined;
   /** The queues that have lost their first files. They are emptied and built again from the whole log. */
   readonly rebuild: readonly QueueName[];
-  /** It is undefined if the log has no files. Queues and index describe nothing then, and are removed. */
+  /** Undefined if the log has no files. Queues and index describe nothing then, and are removed. */
   readonly scan: ScanPlan | undefined;
 }
 

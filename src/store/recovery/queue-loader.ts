@@ -141,7 +141,7 @@ export class QueueLoader {
     return sharesFolder && this.#layout.sides.includes(FILES) && clashesWithDatabase(name);
   }
 
-  /** It is false for a store that has only ever had files. */
+  /** False for a store that has only ever had files. */
   get #knowsRocksDb(): boolean {
     return this.#rocksDb !== undefined || this.#isSeparate !== undefined || this.#saved !== undefined;
   }

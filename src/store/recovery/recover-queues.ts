@@ -20,7 +20,7 @@ import { eachBound, type QueueBound, type QueueBounds } from '../notes/queue-bou
 import { unitsLookedAt, unitsSum } from '../notes/queue-sums.ts';
 
 const STEP_UNITS = 3200;
-/** The first read takes so many units behind the saved end, which is about a page. */
+/** The first read takes this many units behind the saved end, which is about a page. */
 const FEW_UNITS = 204;
 const ZEROS = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
 

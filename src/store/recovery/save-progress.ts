@@ -11,9 +11,9 @@ import type { IndexService } from '../index-file/index.ts';
 import { type BoundsByQueue, eachBound, raiseBound, saveQueueBounds } from '../notes/queue-bounds.ts';
 import type { FoundStore } from './survey.ts';
 
-/** This is the default of `StoreDependencies.recoverySaveMs`. */
+/** The default of `StoreDependencies.recoverySaveMs`. */
 export const SAVE_EVERY_MS = 1000;
-/** The scan runs at least so many times as long as the last save took. */
+/** The scan runs at least this many times as long as the last save took. */
 const REST_FACTOR = 4;
 
 type ProgressInput = FoundStore & { index: IndexService | undefined; dispatcher: LogDispatcher };

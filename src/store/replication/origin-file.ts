@@ -7,7 +7,7 @@ import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '..
 
 /** A store with a fixed role remembers this about its past. */
 export interface Origin {
-  /** Tells whether the store last ran as a master. */
+  /** Whether the store last ran as a master. */
   readonly isMaster: boolean;
   /** The log ended here when a master found this store empty or copied. What lay behind may exist elsewhere. */
   readonly foundAt: number;

@@ -89,7 +89,7 @@ export class Replication {
     this.#deps.replicas.shortage = reason;
   }
 
-  /** This is called as soon as more of the log is written or synced, before it is dispatched. */
+  /** Called as soon as more of the log is written or synced, before it is dispatched. */
   set onWritten(listener: (() => void) | undefined) {
     this.#deps.replicas.onWritten = listener;
   }

@@ -28,9 +28,9 @@ const QUIET_WAIT_MS = 5000;
 const LASTING_FAULT_MS = 1500;
 
 export class Standing {
-  /** This is what the last run left. It is undefined if this store is empty, a copy, or new to Gantry's replication. */
+  /** What the last run left. It is undefined if this store is empty, a copy, or new to Gantry's replication. */
   readonly origin: Origin | undefined;
-  /** Tells whether this store is the copy of one that ran in a group. */
+  /** Whether this store is the copy of one that ran in a group. */
   readonly isCopy: boolean;
   readonly #deps: StandingDependencies;
   readonly #file: OriginFile;

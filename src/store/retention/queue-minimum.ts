@@ -62,7 +62,8 @@ export async function findQueueStart(
 }
 
 /**
- * Returns the first unit from `queueOffset` on that is no filler. If there is none before `end`, the result is `end`, with
+ * Returns the first unit from `queueOffset` on that is no filler. If there is none before `end`, the result is `end`,
+ * with
  * -1 as its place.
  */
 async function messageFrom(

@@ -27,17 +27,13 @@ export interface Removal {
 export interface RetentionFloor {
   /** Completes the sentence "... are still needed by". */
   readonly name: string;
-  /**
-   * This is called before `needed` for the same file, for work that takes long and must not block. It must not reject.
-   */
+  /** Called before `needed` for the same file, for work that takes long and must not block. It must not reject. */
   prepare?(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void>;
   /** Tells how many of the messages are still needed; 0 lets the file go. A replica counts bytes. It must not throw. */
   needed(removal: Removal): number;
 }
 
-/**
- * This is called just before each removal, forced or not, and now and then for one that is due soon. It must not throw.
- */
+/** Called just before each removal, forced or not, and now and then for one that is due soon. It must not throw. */
 export type RemovalListener = (removal: Removal) => void;
 
 /** Counts what retention has done since the start. */
@@ -47,6 +43,6 @@ export interface RetentionCounts {
   forcedFiles: number;
   queueFiles: number;
   indexFiles: number;
-  /** Tells how much each floor, by its name, has lost because the disk was full. */
+  /** How much each floor, by its name, has lost because the disk was full. */
   readonly lost: Map<string, number>;
 }

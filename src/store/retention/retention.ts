@@ -69,7 +69,7 @@ interface Move {
 
 export class Retention {
   readonly counts: RetentionCounts = { files: 0, forcedFiles: 0, queueFiles: 0, indexFiles: 0, lost: new Map() };
-  /** Tells why the last try left an expired file of the log on disk. */
+  /** Why the last try left an expired file of the log on disk. */
   obstacle: string | undefined;
   readonly #deps: RetentionDependencies;
   readonly #seldom: SeldomWarning;

@@ -22,7 +22,7 @@ export interface TopicDeletionDependencies {
   turns: Turns;
   /** Messages to the topics in this set are refused. */
   deleting: Set<string>;
-  /** This is called for each topic before its queues are removed. */
+  /** Called for each topic before its queues are removed. */
   onDeleted: (topic: string) => void;
 }
 

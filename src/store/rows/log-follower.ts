@@ -8,7 +8,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { LogWindow, type Records } from '../dispatch/log-window.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';
 
-/** This is what index and transactions need of the store. */
+/** What index and transactions need of the store. */
 export interface RowDependencies {
   readonly db: Database;
   readonly clock: Clock;

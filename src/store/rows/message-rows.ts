@@ -28,7 +28,7 @@ export class MessageRows {
   readonly index: IndexRows;
   readonly trans: TransRows;
   readonly timer: TimerRows;
-  /** Says whether this start has replaced a damaged database. */
+  /** Whether this start has replaced a damaged database. */
   readonly wasLost: boolean;
   readonly #deps: MessageRowsDependencies;
   readonly #seldom: SeldomWarning;
@@ -143,7 +143,7 @@ export class MessageRows {
     if (this.#beat !== undefined) for (const follower of this.#followers) follower.resume();
   }
 
-  /** This is called while the log is still open. */
+  /** Called while the log is still open. */
   async close(): Promise<void> {
     this.#beat?.cancel();
     this.#beat = undefined;

@@ -35,7 +35,7 @@ export class TimerRows implements RetentionFloor {
   readonly name = 'timer messages';
   /** By the saved state, the messages of the timer's queue before this offset are in the rows or in the wheel. */
   queueOffset: number | undefined;
-  /** Says how far the last run has read the queue, even if it must be read again. */
+  /** How far the last run has read the queue, even if it must be read again. */
   knownOffset = 0;
   /** By the saved state, the rows before this time are delivered. */
   doneMs: number | undefined;

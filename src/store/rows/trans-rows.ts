@@ -33,7 +33,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   readonly follower: LogFollower;
   /** The key is the physical offset of the half message. The oldest comes first. */
   readonly open: Map<number, TransRow> = new Map();
-  /** This is called with the offset of a half message when the record of its end is taken. */
+  /** Called with the offset of a half message when the record of its end is taken. */
   onEnd: (offset: number) => void = () => {};
   readonly #deps: RowDependencies;
   readonly #endOf: (topic: string) => number;

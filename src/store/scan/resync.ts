@@ -15,7 +15,7 @@ export interface DamagedRun {
   /** `start` and `end` are physical offsets. */
   start: number;
   end: number;
-  /** Says whether it is a single record, whose size field is credible. */
+  /** Whether it is a single record, whose size field is credible. */
   isOne: boolean;
   reason: string;
 }

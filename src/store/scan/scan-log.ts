@@ -18,7 +18,7 @@ const PROGRESS_EVERY_MS = 1000;
 /** After this many bytes other work gets a turn, such as writing the index that was collected so far. */
 const SLICE_BYTES = 16 * 1024 * 1024;
 
-/** Says where a scan ended and why. */
+/** Where a scan ended and why. */
 export interface ScanResult {
   /** The end of the sound data. */
   end: number;
@@ -31,7 +31,7 @@ export interface ScanResult {
   /** This equals `end`, unless a filler lies there with no file behind it. Then it is the end of that filler. */
   fillerEnd: number;
   /**
-   * Says what is wrong with the bytes at `end`. It is undefined if the log simply ends there, with zeros or with a
+   * What is wrong with the bytes at `end`. It is undefined if the log simply ends there, with zeros or with a
    * filler that no file follows.
    */
   damage: string | undefined;
@@ -56,14 +56,11 @@ export interface ScanOptions {
   /** The bodies of records below this offset have been checked already. */
   checkedTo?: number;
   /**
-   * This is called for each sound record, in order. If it returns false, the scan ends before that record. Bytes and
+   * Called for each sound record, in order. If it returns false, the scan ends before that record. Bytes and
    * view are reused after the call.
    */
   visit: (bytes: Uint8Array, record: RecordView) => unknown;
-  /**
-   * This is called after each window with the number of bytes read so far. The scan continues when the promise
-   * resolves.
-   */
+  /** Called after each window with the number of bytes read so far. The scan continues when the promise resolves. */
   progress?: (scannedBytes: number) => Promise<void> | undefined;
   /** The threads that parse the log if there is much to read. */
   parser?: ShareParser | undefined;
@@ -123,7 +120,7 @@ function addTo(progress: NonNullable<ScanOptions['progress']>, bytes: number): N
   return (scanned) => progress(bytes + scanned);
 }
 
-/** Says why the loop over a window stops. */
+/** Why the loop over a window stops. */
 const Pause = { WINDOW_ENDS: 0, FILE_ENDS: 1, LOG_ENDS: 2 } as const;
 type Pause = (typeof Pause)[keyof typeof Pause];
 

@@ -14,7 +14,7 @@ import type { ShareParser } from './share-parser.ts';
 /** The number of shares that are parsed, or wait for it, while one is visited. */
 const AHEAD = 3;
 
-/** Says how far the scan has come. */
+/** How far the scan has come. */
 export interface SharesResult {
   /** These name the first record that was not visited: the index of its file, and its physical offset. */
   first: number;

@@ -29,7 +29,7 @@ interface Pane {
   file: SegmentFile;
   start: number;
   end: number;
-  /** This is undefined while the pane is being prepared. */
+  /** Undefined while the pane is being prepared. */
   mapping: Mapping | undefined;
   wanted: boolean;
 }
@@ -40,13 +40,13 @@ export interface MappedMemoryDependencies {
   logger: Logger;
   /** A file of the log has this many bytes. */
   fileSize: number;
-  /** Tells whether pages are also prepared for writing, not just loaded. */
+  /** Whether pages are also prepared for writing, not just loaded. */
   writable: boolean;
-  /** Tells whether pages are locked into memory. */
+  /** Whether pages are locked into memory. */
   lock: boolean;
-  /** This is called when the disk has no free blocks for the log. */
+  /** Called when the disk has no free blocks for the log. */
   onDiskFull: (error: GantryError) => void;
-  /** This is called when another program has shortened a mapped file. */
+  /** Called when another program has shortened a mapped file. */
   onShortened: (error: GantryError) => void;
 }
 

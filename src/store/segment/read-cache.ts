@@ -14,9 +14,7 @@ import { type SegmentFile, shortRead } from './segment-directory.ts';
 export interface Block {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /**
-   * This is the buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`.
-   */
+  /** The buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`. */
   readonly buffer: ArrayBufferLike;
   /** So many bytes are usable: those that were committed when the block was read, or none once it is dropped. */
   valid: number;
@@ -38,7 +36,7 @@ interface Waiter {
   ready: Ready;
 }
 
-/** This is called when a read can be retried, or with an error if the bytes can't be read. */
+/** Called when a read can be retried, or with an error if the bytes can't be read. */
 export type Ready = (error?: GantryError) => void;
 
 const KEY_BLOCKS = 2 ** 24;

@@ -20,9 +20,9 @@ export class SegmentFile {
   /** The offset of the file's first byte in the whole range. */
   readonly base: number;
   readonly size: number;
-  /** This is false while the file is being created off the event loop. Nothing may be written until then. */
+  /** False while the file is being created off the event loop. Nothing may be written until then. */
   ready: boolean;
-  /** This is called when the last pin is gone. */
+  /** Called when the last pin is gone. */
   onFree: (() => void) | undefined;
   #handle: FileHandle | undefined;
   #pins = 0;
@@ -126,7 +126,7 @@ export interface SegmentFolder {
   /** Names the setting that `size` comes from, for the error message. */
   setting: string;
   /**
-   * This is true if the files can be rebuilt from the log. Files after a gap or an unfinished file are then removed
+   * True if the files can be rebuilt from the log. Files after a gap or an unfinished file are then removed
    * instead of causing an error.
    */
   derived: boolean;

@@ -7,7 +7,7 @@
 
 import type { SegmentFile } from './segment-directory.ts';
 
-/** This is a piece of the log in memory. */
+/** A piece of the log in memory. */
 export interface Chunk {
   readonly start: number;
   used: number;
@@ -15,7 +15,7 @@ export interface Chunk {
   /** The view covers the same bytes. */
   readonly view: DataView;
   readonly file: SegmentFile;
-  /** This is true if the bytes are the file's own pages, so writing them here writes the file. */
+  /** True if the bytes are the file's own pages, so writing them here writes the file. */
   readonly mapped: boolean;
 }
 
@@ -35,7 +35,7 @@ export interface SegmentMemory {
   /** Returns an uncleared buffer of at least `size` bytes. It must become a chunk or be given back. */
   takeBuffer(size: number): Uint8Array;
   giveBuffer(bytes: Uint8Array): void;
-  /** This is called as the log moves on: `next` is the file behind the one that `offset` lies in. */
+  /** Called as the log moves on: `next` is the file behind the one that `offset` lies in. */
   advance(file: SegmentFile, offset: number, next: SegmentFile | undefined): void;
   /**
    * Releases everything held for a file, except chunks. It is called before a cut or removal, and without a file when
@@ -47,7 +47,7 @@ export interface SegmentMemory {
 /** An ordinary chunk has this many bytes. A larger record or batch gets a chunk of its own, a multiple of that. */
 const CHUNK_BYTES = 1024 * 1024;
 /**
- * So many ordinary chunks, and bytes of longer ones, are kept for reuse. Fresh memory costs a page fault every 4 KiB.
+ * This many ordinary chunks, and bytes of longer ones, are kept for reuse. Fresh memory costs a page fault every 4 KiB.
  */
 const FREE_CHUNKS = 2;
 const FREE_LONG_BYTES = 24 * CHUNK_BYTES;

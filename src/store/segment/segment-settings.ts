@@ -10,7 +10,7 @@ import { WarmFiles } from './warm-files.ts';
 export interface SegmentPlan {
   /** Without a mapper, segments are buffered. */
   mapper: FileMapper | undefined;
-  /** Tells whether sends go through the transient store pool. */
+  /** Whether sends go through the transient store pool. */
   pool: boolean;
 }
 

@@ -17,7 +17,7 @@ export class TimeSurvey {
   readonly #log: CommitLog;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  /** This is set while a survey runs. It resolves when searches need not wait any longer. */
+  /** Set while a survey runs. It resolves when searches need not wait any longer. */
   #waited: Promise<void> | undefined;
   #running: Promise<void> | undefined;
   #isStopped = false;

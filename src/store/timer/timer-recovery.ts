@@ -28,7 +28,7 @@ export interface TimerOptions {
   readonly logFileBytes: number;
 }
 
-/** This is what recovery asks the store. */
+/** What recovery asks the store. */
 export interface TimerTruth {
   /** The end of the CommitLog. */
   readonly logEnd: number;
@@ -50,7 +50,7 @@ export interface RecoveredTimer {
   readonly knownOffset: number;
   /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
-  /** Says whether the timer log has all units that the checkpoint relies on. */
+  /** Whether the timer log has all units that the checkpoint relies on. */
   readonly isWhole: boolean;
   /** The disk was full: the checkpoint has to be written before anything is appended to the log on the disk. */
   readonly checkpointWaits: boolean;

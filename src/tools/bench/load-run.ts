@@ -9,7 +9,7 @@ const LATENCY_STEPS = 64;
 export interface LoadFigures {
   /** These were counted in the measured part. */
   messages: number;
-  /** This counts the warm-up and the last answers too. It is 0 if it is not known. */
+  /** Counts the warm-up and the last answers too. It is 0 if it is not known. */
   accepted: number;
   seconds: number;
   perSecond: number;

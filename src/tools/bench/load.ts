@@ -14,7 +14,7 @@ export interface Load {
   read?: ReadShape | undefined;
   warmup: number;
   seconds: number;
-  /** This is the broker's process, if its CPU time can be read here, and otherwise 0. */
+  /** The broker's process, if its CPU time can be read here, and otherwise 0. */
   pid: number;
 }
 
@@ -30,7 +30,7 @@ export interface LoadDependencies {
 export interface LoadResult {
   sends: LoadRun;
   reads: LoadRun;
-  /** Says why the load broke off. The counts then hold what was done until then. */
+  /** Why the load broke off. The counts then hold what was done until then. */
   failure: Error | undefined;
 }
 

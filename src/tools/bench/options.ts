@@ -1,6 +1,6 @@
 import type { ClusterOptions } from '../cluster.ts';
 
-/** These are the options of `gantry bench`. Its help explains them. */
+/** The options of `gantry bench`. Its help explains them. */
 export interface BenchOptions extends ClusterOptions {
   size: number;
   connections: number;

@@ -47,7 +47,7 @@ export interface ReadShape extends Topics {
   tags: boolean;
 }
 
-/** Says where a connection goes, and how it is secured. */
+/** Where a connection goes, and how it is secured. */
 export interface Peer {
   address: string;
   credentials: Credentials | undefined;

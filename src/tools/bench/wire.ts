@@ -7,10 +7,10 @@
 
 import { type Credentials, MQ_VERSION, signedFields } from '../../remoting/index.ts';
 
-/** This is the lowest opaque. Adding a slot below a billion keeps ten digits. */
+/** The lowest opaque. Adding a slot below a billion keeps ten digits. */
 export const OPAQUE_BASE = 1_000_000_000;
 
-/** Says where a hole begins in its frame, and how many bytes it has. */
+/** Where a hole begins in its frame, and how many bytes it has. */
 export interface Hole {
   at: number;
   width: number;

@@ -25,7 +25,7 @@ export interface Forecast {
   readonly roomBytes: number;
   /** The fraction of the disk at which messages are removed early, or sends refused. */
   readonly limit: number;
-  /** This is undefined if retention keeps the store below the limit. */
+  /** Undefined if retention keeps the store below the limit. */
   readonly daysUntilFull: number | undefined;
   readonly hoursThatFit: number | undefined;
   /** For a log in several folders, this lists the partitions that get new files, and their bytes below the limit. */

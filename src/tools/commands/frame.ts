@@ -21,7 +21,7 @@ export function clientCommand(parent: Command, name: string, description: string
 
 export interface Help {
   readonly notes?: string;
-  /** Says when the exit code is 1. */
+  /** When the exit code is 1. */
   readonly failsIf: string;
   readonly examples: readonly string[];
 }

@@ -78,7 +78,7 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * This is false on a slave that acts as master. Such a slave sends its records to other brokers, and leaves its rows
+   * False on a slave that acts as master. Such a slave sends its records to other brokers, and leaves its rows
    * alone.
    */
   get isMaster(): boolean {

@@ -13,7 +13,7 @@ export interface PopRow {
   retryFlag: number;
   invisibleTime: number;
   offset: number;
-  /** Says how often reviving has failed. */
+  /** How often reviving has failed. */
   attemptTimes: number;
   attemptId: string | undefined;
   suspend: boolean;

@@ -14,7 +14,7 @@ import { offsetByIndex, type PopCheckPoint, reviveTimeOf } from '../../../messag
 /** One check point with unfinished messages. */
 export interface OpenPoint {
   readonly ck: PopCheckPoint;
-  /** This is the wall-clock time in ms at which the pop's time is up. */
+  /** The wall-clock time in ms at which the pop's time is up. */
   readonly reviveMs: number;
   /** The position of its record in the CommitLog. */
   readonly physicalOffset: number;
@@ -31,7 +31,7 @@ export interface OpenEntry {
   readonly points: OpenPoint[];
   /** Acknowledged offsets that wait for their check point. */
   early: number[] | undefined;
-  /** This is the wall-clock time in ms at which such an acknowledgement was due. */
+  /** The wall-clock time in ms at which such an acknowledgement was due. */
   earlyMs: number;
 }
 

@@ -31,7 +31,7 @@ import type { ReviveState } from './revive-state.ts';
  */
 export const LATER = -1;
 export const NEVER = -2;
-/** These are the waits after failed tries. RocketMQ calls them ckRewriteIntervalsInSeconds. */
+/** The waits after failed tries. RocketMQ calls them ckRewriteIntervalsInSeconds. */
 const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 /** The capacity of the Java map in which RocketMQ puts the properties. It determines their order. */
 const MAP_CAPACITY = 16;
