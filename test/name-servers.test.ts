@@ -40,6 +40,7 @@ function world(t: TestContext) {
     stops,
     logger,
     dns,
+    client,
     ask,
     set: (broker: Broker, text: string) => ask(broker.address, RequestCode.UPDATE_BROKER_CONFIG, null, text),
     async nameServer(...lines: string[]) {
@@ -148,11 +149,35 @@ test('after a change of namesrvAddr, the broker and its proxy use the new name s
   assert.equal(await proxy.topic('broker-b'), undefined);
 
   await w.set(broker, `namesrvAddr=${second}`);
-  await until(() => broker.context.reach.nameServers().join() === `${own},${second}`);
+  await until(() => broker.context.reach.nameServers().join() === `${second},${own}`);
   assert.equal(await brokersOf(await w.admin({ namesrvAddr: second })), 'broker-a,broker-b');
   const left = await w.admin({ namesrvAddr: first });
   await until(async () => (await brokersOf(left)) === '');
   await until(async () => (await proxy.topic('broker-b')) !== undefined);
+});
+
+test('a broker with a name server of its own finds the other brokers at the configured one', async (t) => {
+  const w = world(t);
+  const [own, shared] = [await w.nameServer(), await w.nameServer()];
+  const a = await w.broker([`namesrvAddr=${shared}`], { ownNamesrvAddr: own });
+  const b = await w.broker([`namesrvAddr=${shared}`, 'brokerName=broker-b']);
+  // The queue of a static topic has moved from broker-b to broker-a, and the group's offset has stayed behind.
+  const parts = [
+    { gen: 0, bname: 'broker-b', queueId: 0, logicOffset: 0, endOffset: 10 },
+    { gen: 1, bname: 'broker-a', queueId: 0, logicOffset: 10_000 },
+  ];
+  const topic = { topic: 'T', defaultTopic: 'TBW102', topicFilterType: 'SINGLE_TAG', perm: 6 };
+  const header = { ...topic, readQueueNums: 1, writeQueueNums: 1 };
+  for (const { address, context } of [a, b]) {
+    const mapping = { topic: 'T', bname: context.config.brokerName, epoch: 1, totalQueues: 1, scope: '__global__' };
+    const body = JSON.stringify({ ...mapping, hostedQueues: { 0: parts } });
+    await w.ask(address, RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, header, body);
+  }
+  b.context.offsets.commit(HOST, 'G', 'T', 0, 7);
+
+  const query = { topic: 'T', queueId: 0, consumerGroup: 'G' };
+  const { remark, ext } = await w.client.invoke(a.address, RequestCode.QUERY_CONSUMER_OFFSET, query, null, 10_000);
+  assert.equal(ext['offset'], '7', remark);
 });
 
 test('a broker without a name server says so, gets one by a request, and keeps it after a wrong value', async (t) => {

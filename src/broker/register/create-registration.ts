@@ -14,7 +14,9 @@ export function createRegistration(
   haAddress: () => string | undefined,
 ): NameServerRegistration {
   const { config, logger, mappings, peerClock, topics } = context;
-  const nameServers = (): string => [ownNamesrvAddr ?? '', ...list.addresses].join(';');
+  // The broker asks for other brokers in this order and believes the first answer. The name server of its own process
+  // comes last, because the other brokers may not register there.
+  const nameServers = (): string => [...list.addresses, ownNamesrvAddr ?? ''].join(';');
   const registration = new NameServerRegistration(
     {
       identity: {
