@@ -525,6 +525,8 @@ export class LogDispatcher {
   #catchUpIndex(log: CommitLog): void {
     if (this.#deps.clock.monotonic() < this.#indexRetryAt) return;
     this.#indexRetryAt = 0;
+    // Retention does not wait for a failed index, so the records that it lacks may have left the log.
+    this.indexed = Math.max(this.indexed, log.minimum);
     while (this.indexed < this.dispatched) {
       const chunk = this.#indexWindow.at(log, this.indexed);
       if (chunk === undefined) return;

@@ -81,8 +81,8 @@ export class ReadLane {
 
   /** Reads bytes of a file; it is kept open until `done`, which never runs before this returns. */
   read(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes): void {
-    file.pin();
     const logger = this.#logger;
+    file.pin();
     this.#waiting.push({ file, target, length, position, done: logger === undefined ? done : guarded(logger, done) });
     this.#pump();
   }

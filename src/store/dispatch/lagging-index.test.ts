@@ -1,0 +1,27 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { GantryError } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
+import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
+import { IndexService } from '../index-file/index.ts';
+
+test('an index that has failed goes on behind the files that retention has removed meanwhile', async (t) => {
+  const b = new Bench(1_700_000_000_000);
+  const store = await b.open();
+  const fault = t.mock.method(IndexService.prototype, 'beginMessage', () => {
+    throw new GantryError('DISK_FULL', 'no space is left');
+  });
+  for (let i = 0; i < 5; i++) await b.put('T', { KEYS: 'k' }, 5000);
+  await store.whenDispatched(store.watermarks.wrote);
+  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  store.retention.request();
+  await until(() => store.watermarks.minimum > 0);
+  assert.equal(store.watermarks.indexed, 0);
+
+  fault.mock.restore();
+  b.clock.advance(1000);
+  await b.put('T', { KEYS: 'k' });
+  await until(() => store.watermarks.indexed === store.watermarks.wrote);
+  assert.equal(store.unwritableReason, undefined);
+  await store.close();
+});
