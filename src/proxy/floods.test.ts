@@ -10,6 +10,7 @@ import { Code } from './protocol/codes.ts';
 import type { ReceiveMessageResponse, SendMessageResponse } from './protocol/types.ts';
 import { openProxyWorld } from './proxy-world.test.support.ts';
 import { framed } from './transport/message-reader.ts';
+import { systemClock } from '../common/index.ts';
 
 const topic = { name: 'topic' };
 const receive = {
@@ -53,12 +54,16 @@ test('a flood of cancelled calls ends its own connection', async (t) => {
   world.clients.push(flood, other);
   const closed = new Promise<void>((resolve) => flood.session.once('close', resolve));
   const bytes = framed(codecOf('ReceiveMessageRequest').encode(receive));
+  // The allowance grows with time, so on a busy machine the flood could be too slow to exceed it.
+  const start = systemClock.monotonic();
+  const frozen = t.mock.method(systemClock, 'monotonic', () => start);
   for (let i = 0; i < 5000 && !flood.session.destroyed && !flood.session.closed; i++) {
     const stream = flood.open('ReceiveMessage');
     stream.write(bytes, () => stream.close(8));
     if (i % 100 === 0) await new Promise((resolve) => setImmediate(resolve));
   }
   await closed;
+  frozen.mock.restore();
   const { messages } = await other.call<SendMessageResponse>('SendMessage', sendOf(Buffer.from('x')));
   assert.equal(messages[0]!.status.code, Code.OK);
 });
