@@ -4,13 +4,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
+import { systemClock } from '../common/index.ts';
 import { outcomeOf, RawClient } from './grpc-client.test.support.ts';
 import { codecOf } from './protocol/codec.ts';
 import { Code } from './protocol/codes.ts';
 import type { ReceiveMessageResponse, SendMessageResponse } from './protocol/types.ts';
 import { openProxyWorld } from './proxy-world.test.support.ts';
 import { framed } from './transport/message-reader.ts';
-import { systemClock } from '../common/index.ts';
 
 const topic = { name: 'topic' };
 const receive = {

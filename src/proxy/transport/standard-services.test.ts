@@ -109,7 +109,19 @@ test('reflection describes every message, enumeration and method as the files of
   official.loadSync('apache/rocketmq/v2/service.proto', { keepCase: true });
   const wanted = factsOf(official);
   assert.ok(wanted.length > 300);
-  assert.deepEqual(factsOf(ours), wanted);
+  // The current definitions have these too, which that client's files lack.
+  const newer = [
+    '.apache.rocketmq.v2.Code INVALID_CLIENT_PROPERTIES,40021',
+    '.apache.rocketmq.v2.Settings.client_properties 9,string,false,true,',
+  ];
+  assert.deepEqual(
+    factsOf(ours).filter((fact) => !wanted.includes(fact)),
+    newer,
+  );
+  assert.deepEqual(
+    factsOf(ours).filter((fact) => !newer.includes(fact)),
+    wanted,
+  );
 });
 
 /** One line for each field, value and method of RocketMQ's package. */

@@ -62,6 +62,9 @@ final class Starts {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("G-" + topic);
         consumer.setNamesrvAddr(args.need("namesrv"));
         consumer.setInstanceName(topic);
+        // Java's client drops the heartbeat that follows a rebalance if its periodic one is under way. Any broker then
+        // refuses its pulls until the next, which by default comes after 30 s.
+        consumer.setHeartbeatBrokerInterval(2000);
         consumer.setConsumeThreadMin(1);
         consumer.setConsumeThreadMax(1);
         consumer.subscribe(topic, "*");
