@@ -5,6 +5,7 @@ import type { Done } from '../../io/index.ts';
 import {
   type Block,
   type Chunk,
+  type Piece,
   type ReadCache,
   ReadLane,
   type Ready,
@@ -54,16 +55,22 @@ export class LogReads {
   }
 
   /** Works like `copy`, for bytes that are not in memory. */
-  copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
+  copyStored(offset: number, length: number, target: Uint8Array, at: number, ready: Ready, isDense = true): number {
     const file = this.#fileOf(offset, length);
     const limit = Math.min(this.#log.committed, file.end) - file.base;
     const cache = this.#cache;
-    const copied = cache.copy(file, offset - file.base, length, limit, target, at, ready);
+    const copied = cache.copy(file, offset - file.base, length, limit, target, at, ready, isDense);
     if (copied === length) {
       this.lastBlock = cache.lastBlock;
       this.lastStart = file.base + cache.lastStart;
     }
     return copied;
+  }
+
+  /** Works as ReadCache.piece, for committed bytes of one file. */
+  piece(offset: number, length: number, isEarly: boolean): Piece | undefined {
+    const file = this.#fileOf(offset, length);
+    return this.#cache.piece(file, offset - file.base, length, isEarly);
   }
 
   /**

@@ -1,7 +1,8 @@
 // Copies the records that a pull has chosen straight into its answer.
 //
 // The newest records come from the log's memory. Recent long ones come straight from the system's page cache. All
-// others come through the read cache, whose blocks a thread reads, and old ones are checked first.
+// others come through the read cache, and old ones are checked first. A thread reads whole blocks for it, or single
+// records if those of the pull lie far apart.
 
 import { peekI64, setBytes, viewOf } from '../../common/index.ts';
 import {
@@ -15,7 +16,7 @@ import {
   Verify,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { Chunk, Ready } from '../segment/index.ts';
+import type { Chunk, Piece, Ready } from '../segment/index.ts';
 import { type DamageNotes, NOT_NAMED } from './damage-notes.ts';
 import { GetMessageStatus, type GetResult } from './get.ts';
 import { Look } from './record-look.ts';
@@ -25,6 +26,8 @@ import { removed, removeRecord } from './result-records.ts';
 const MIN_RECORD_BYTES = 68;
 /** From this length on, a system call for one piece of the log costs less than its way through the read cache. */
 const MIN_DIRECT_BYTES = 2048;
+/** Records are read singly if on average at least this many other bytes lie between them. */
+const MIN_GAP_BYTES = 32 * 1024;
 
 export class RecordCopy {
   readonly #log: CommitLog;
@@ -172,11 +175,34 @@ export class RecordCopy {
       return Look.FAILS;
     }
     const part = result.copiedPart;
-    const got = this.#log.reads.copyStored(position + part, size - part, target, to + part, ready);
+    const isDense = !liesFarApart(result);
+    const piece = isDense || part > 0 ? undefined : this.#piece(result, index, false);
+    if (piece !== undefined) {
+      if (piece.waiters === undefined) {
+        setBytes(target, piece.bytes, to);
+        return Look.PASSES;
+      }
+      piece.waiters.push(ready);
+      // The later records are asked for now, so that the disk works on several at once.
+      for (let next = index + 1; next < result.count; next++) this.#piece(result, next, true);
+      result.copied = index;
+      return Look.WAIT;
+    }
+    const got = this.#log.reads.copyStored(position + part, size - part, target, to + part, ready, isDense);
     if (part + got === size) return Look.PASSES;
     result.copied = index;
     result.copiedPart = part + got;
     return Look.WAIT;
+  }
+
+  /** Works as ReadCache.piece. It also returns undefined for a record that is in memory, or is not in the files. */
+  #piece({ positions, sizes }: GetResult, index: number, isEarly: boolean): Piece | undefined {
+    const log = this.#log;
+    const position = positions[index]!;
+    const size = sizes[index]!;
+    if (size < MIN_RECORD_BYTES || position < log.minimum || position + size > log.committed) return undefined;
+    if (!log.isInOneFile(position, size) || log.chunkAt(position) !== undefined) return undefined;
+    return log.reads.piece(position, size, isEarly);
   }
 
   /**
@@ -209,6 +235,13 @@ export class RecordCopy {
     );
     return false;
   }
+}
+
+/** Returns whether the records of a pull lie far apart. One record alone says nothing about its queue. */
+function liesFarApart({ positions, sizes, count, totalBytes }: GetResult): boolean {
+  if (count < 2) return false;
+  const span = positions[count - 1]! + sizes[count - 1]! - positions[0]!;
+  return span - totalBytes >= (count - 1) * MIN_GAP_BYTES;
 }
 
 /** Returns whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */

@@ -1,3 +1,4 @@
+export type { Piece } from './piece-cache.ts';
 export { type Block, ReadCache, type Ready } from './read-cache.ts';
 export { ReadLane } from './read-lane.ts';
 export {

@@ -8,6 +8,7 @@
 // a block's `valid` never change in the file. Call `forget` when a file is cut.
 
 import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
+import { type Piece, PieceCache } from './piece-cache.ts';
 import type { ReadLane } from './read-lane.ts';
 import { type SegmentFile, shortRead } from './segment-directory.ts';
 
@@ -51,6 +52,7 @@ export class ReadCache {
   readonly #maxBlocks: number;
   readonly #lane: ReadLane;
   readonly #blocks = new Map<number, Block>();
+  readonly #pieces: PieceCache;
   readonly #numbers = new Map<SegmentFile, number>();
   #nextNumber = 1;
   /** The block that was used last is remembered, so that neighbouring reads cost no look-up. */
@@ -71,6 +73,7 @@ export class ReadCache {
     this.#lane = lane;
     this.blockBytes = blockBytes;
     this.#maxBlocks = Math.max(4, Math.floor(budgetBytes / blockBytes));
+    this.#pieces = new PieceCache(lane, blockBytes, 2 * this.#maxBlocks);
   }
 
   get size(): { bytes: number; limitBytes: number } {
@@ -79,7 +82,8 @@ export class ReadCache {
 
   /**
    * Copies file bytes to `target[at...]`, and returns how many. Bytes below `limit` are final. If a block is missing,
-   * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed.
+   * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed. No block is
+   * read ahead for a reader that is not `isDense`.
    */
   copy(
     file: SegmentFile,
@@ -89,6 +93,7 @@ export class ReadCache {
     target: Uint8Array,
     at: number,
     ready: Ready,
+    isDense = true,
   ): number {
     assert(position + length <= limit, 'a read goes beyond what is committed');
     const last = this.#lastBlock;
@@ -105,12 +110,18 @@ export class ReadCache {
       const index = Math.floor(from / this.blockBytes);
       const inBlock = from - index * this.blockBytes;
       const take = Math.min(length - copied, this.blockBytes - inBlock);
-      const block = this.#block(file, index, inBlock + take, limit, ready);
+      const block = this.#block(file, index, inBlock + take, limit, ready, isDense);
       if (block === undefined) break;
       setBytes(target, new Uint8Array(block.buffer, inBlock, take), at + copied);
       copied += take;
     }
     return copied;
+  }
+
+  /** Works as `PieceCache.get`, for final bytes. It also returns undefined if their block is cached or being read. */
+  piece(file: SegmentFile, position: number, length: number, isEarly: boolean): Piece | undefined {
+    const key = this.#keyOf(file, Math.floor(position / this.blockBytes));
+    return this.#blocks.has(key) ? undefined : this.#pieces.get(key, file, position, length, isEarly);
   }
 
   /**
@@ -123,7 +134,7 @@ export class ReadCache {
     return this.#lastStart;
   }
 
-  /** Drops all blocks of a file; call it before a file is cut or removed. */
+  /** Drops all blocks and pieces of a file; call it before a file is cut or removed. */
   forget(file: SegmentFile): void {
     const number = this.#numbers.get(file);
     if (number === undefined) return;
@@ -132,18 +143,30 @@ export class ReadCache {
       this.#blocks.delete(key);
       block.valid = 0;
     }
+    this.#pieces.drop(number * KEY_BLOCKS, (number + 1) * KEY_BLOCKS);
     this.#numbers.delete(file);
     this.#lastKey = -1;
     this.#lastBlock = undefined;
   }
 
-  #block(file: SegmentFile, index: number, needed: number, limit: number, ready: Ready): Block | undefined {
+  #keyOf(file: SegmentFile, index: number): number {
     let number = this.#numbers.get(file);
     if (number === undefined) {
       number = this.#nextNumber++;
       this.#numbers.set(file, number);
     }
-    const key = number * KEY_BLOCKS + index;
+    return number * KEY_BLOCKS + index;
+  }
+
+  #block(
+    file: SegmentFile,
+    index: number,
+    needed: number,
+    limit: number,
+    ready: Ready,
+    isDense: boolean,
+  ): Block | undefined {
+    const key = this.#keyOf(file, index);
     const block = key === this.#lastKey ? this.#lastBlock : this.#blocks.get(key);
     if (block !== undefined && !block.loading) {
       if (block.valid >= needed) {
@@ -156,7 +179,7 @@ export class ReadCache {
           block.lastVisit = ++this.#visits;
           if (++block.visits === 1) block.firstVisit = this.#visits;
           else if (block.visits === 2) this.#warm(block);
-          if (this.#lane.isSlow || (block.visits === 1 && this.#leads(key)))
+          if (isDense && (this.#lane.isSlow || (block.visits === 1 && this.#leads(key))))
             this.#fetch(file, key + 1, index + 1, limit);
         }
         return block;
@@ -198,6 +221,7 @@ export class ReadCache {
 
   #load(file: SegmentFile, key: number, index: number, limit: number): Block {
     this.#evict();
+    this.#pieces.drop(key, key + 1);
     const start = index * this.blockBytes;
     const valid = Math.min(this.blockBytes, limit - start);
     const bytes = this.#free.pop() ?? new Uint8Array(this.blockBytes);

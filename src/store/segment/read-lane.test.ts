@@ -105,6 +105,20 @@ test('a file that cannot be opened fails its own read and no other', async () =>
   assert.equal(lane.inFlight, 0);
 });
 
+test('a file that is closed while a read of it waits is closed after that read', async () => {
+  const { file, lane, read, release, done } = rig();
+  lane.yieldTo(true);
+  read('a', 10);
+  read('b', 10);
+  file.close();
+  while (file.isPinned) {
+    release();
+    await turn();
+  }
+  assert.deepEqual(done, ['a 10', 'b 10']);
+  assert.equal(file.openHandle, undefined);
+});
+
 test('who wants a block of a file that cannot be opened is told so', async () => {
   const { fs, lane } = rig();
   const cache = new ReadCache(lane, 100, 0);

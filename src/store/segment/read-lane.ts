@@ -32,6 +32,7 @@ interface WaitingRead {
   length: number;
   position: number;
   done: DoneBytes;
+  cost: number;
 }
 
 export class ReadLane {
@@ -79,11 +80,22 @@ export class ReadLane {
     return this.#meanMs > SLOW_MS;
   }
 
-  /** Reads bytes of a file; it is kept open until `done`, which never runs before this returns. */
-  read(file: SegmentFile, target: Uint8Array, length: number, position: number, done: DoneBytes): void {
-    const logger = this.#logger;
+  /**
+   * Reads bytes of a file; it is kept open until `done`, which never runs before this returns. The read counts as
+   * `cost` bytes against both limits.
+   */
+  read(
+    file: SegmentFile,
+    target: Uint8Array,
+    length: number,
+    position: number,
+    done: DoneBytes,
+    cost: number = length,
+  ): void {
     file.pin();
-    this.#waiting.push({ file, target, length, position, done: logger === undefined ? done : guarded(logger, done) });
+    const logger = this.#logger;
+    const ended = logger === undefined ? done : guarded(logger, done);
+    this.#waiting.push({ file, target, length, position, done: ended, cost });
     this.#pump();
   }
 
@@ -96,8 +108,8 @@ export class ReadLane {
   #pump(): void {
     while (this.#head < this.#waiting.length && !this.#resting) {
       const next = this.#waiting[this.#head]!;
-      if (this.#reads > 0 && (this.#yielding || this.inFlight + next.length > this.#maxBytes)) return;
-      if (this.#mustRest(next.length)) return;
+      if (this.#reads > 0 && (this.#yielding || this.inFlight + next.cost > this.#maxBytes)) return;
+      if (this.#mustRest(next.cost)) return;
       this.#head++;
       if (this.#head === this.#waiting.length || this.#head > 1024) {
         this.#waiting = this.#waiting.slice(this.#head);
@@ -127,21 +139,22 @@ export class ReadLane {
     return true;
   }
 
-  #start({ file, target, length, position, done }: WaitingRead): void {
+  #start({ file, target, length, position, done, cost }: WaitingRead): void {
     this.#reads++;
-    this.inFlight += length;
+    this.inFlight += cost;
     this.count++;
     const begun = this.#clock.monotonic();
     const ended: DoneBytes = (error, bytes) => {
       this.#meanMs += (this.#clock.monotonic() - begun - this.#meanMs) / 4;
       file.unpin();
       this.#reads--;
-      this.inFlight -= length;
+      this.inFlight -= cost;
       done(error, bytes);
       this.#pump();
     };
     try {
-      const handle = file.handle();
+      // The file may have been removed while this read waited. Left open, it would keep its room on the disk.
+      const handle = file.handle(false);
       handle.readNoMore();
       handle.read(target, 0, length, position, ended);
     } catch (error) {

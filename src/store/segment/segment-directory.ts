@@ -57,10 +57,10 @@ export class SegmentFile {
     this.#handle = handle;
   }
 
-  /** Returns the open file, and opens it at the first use. */
-  handle(): FileHandle {
+  /** Returns the open file, and opens it at the first use. If it `staysOpen`, a close that waits is called off. */
+  handle(staysOpen = true): FileHandle {
     assert(this.ready, 'a segment file is used before it exists');
-    this.#closeWhenFree = false;
+    if (staysOpen) this.#closeWhenFree = false;
     this.#handle ??= this.#fs.open(this.path, 'write');
     return this.#handle;
   }
