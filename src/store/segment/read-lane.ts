@@ -92,9 +92,9 @@ export class ReadLane {
     done: DoneBytes,
     cost: number = length,
   ): void {
-    file.pin();
     const logger = this.#logger;
     const ended = logger === undefined ? done : guarded(logger, done);
+    file.pin();
     this.#waiting.push({ file, target, length, position, done: ended, cost });
     this.#pump();
   }
