@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import * as client from '../client/index.ts';
 import { GantryError, isRecord, shown, silentLogger } from '../common/index.ts';
-import * as testing from './index.ts';
+import * as client from '../entry/client.ts';
+import * as testing from '../entry/testing.ts';
 
 const RUNS = 25;
 const circular: Record<string, unknown> = {};
