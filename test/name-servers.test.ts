@@ -17,6 +17,7 @@ import { NameServer } from '../src/namesrv/index.ts';
 import { zoneIn } from '../src/protocol/index.ts';
 import { localBrokers } from '../src/proxy/index.ts';
 import { type ExtFields, RemotingClient, RequestCode, ResponseCode } from '../src/remoting/index.ts';
+import { Gantry } from './monitoring/gantry.ts';
 
 const HOST = '127.0.0.1';
 const file = (lines: string[]) => ({ file: { path: '/test.conf', text: lines.join('\n') } });
@@ -255,4 +256,13 @@ test('a name server that deletes what a registration lacks gets it in one part',
   const broker = await w.broker([`namesrvAddr=${namesrvAddr}`, ...SPLIT]);
   const { topicList } = JSON.parse(await w.ask(namesrvAddr, RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, null));
   assert.equal(topicList.length, [...broker.context.topics.all()].length);
+});
+
+test('commands that change name servers find them through an address server', async (t) => {
+  const w = world(t);
+  const nameServer = await w.nameServer();
+  const gantry = new Gantry(`http://${await w.addressServer(() => nameServer)}/rocketmq/east`);
+  assert.deepEqual(await gantry.json('kv set space key value'), { changed: [nameServer], failed: [] });
+  assert.match(await gantry.run('config get clusterTest --namesrv'), /clusterTest +false/);
+  assert.match(await gantry.run('writes stop nobody', 1), /no route to a broker named nobody/);
 });

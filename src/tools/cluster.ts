@@ -82,13 +82,14 @@ export class Cluster extends AdminRequests {
     return this.options.broker?.includes(':') ? this.options.broker : undefined;
   }
 
-  get nameServers(): readonly string[] {
-    return this.#client.nameServers.addresses;
+  /** Returns at least one address. A DNS name or an address server is asked first. */
+  nameServers(): Promise<readonly string[]> {
+    return this.#client.nameServers.known();
   }
 
   /** Returns the chosen brokers, as the first name server that answers knows them. */
   async routes(): Promise<Routes> {
-    const addresses = await this.#client.nameServers.known();
+    const addresses = await this.nameServers();
     const { brokers, lost, stopped } = await Promise.any(addresses.map((address) => routesAt(this, address))).catch(
       (failure: AggregateError) => Promise.reject(failure.errors[0]),
     );
@@ -110,7 +111,7 @@ export class Cluster extends AdminRequests {
    */
   async survey(): Promise<Survey> {
     const broker = this.onlyAddress;
-    const start = broker === undefined ? { nameServers: await this.#client.nameServers.known() } : { broker };
+    const start = broker === undefined ? { nameServers: await this.nameServers() } : { broker };
     const covers = (place: BrokerPlace): boolean => this.#covers(place);
     const survey = await surveyCluster({ requests: this, clock: systemClock, start, covers });
     if (survey.members.length === 0) throw this.noneKnown('broker');

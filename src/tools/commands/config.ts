@@ -57,13 +57,13 @@ Examples:
 }
 
 /** Returns the name servers or controllers that a command is about, or undefined if it is about brokers. */
-function otherServers(cluster: Cluster, { controller, namesrv }: ServerChoice) {
+async function otherServers(cluster: Cluster, { controller, namesrv }: ServerChoice) {
   if (controller !== undefined) return { kind: 'CONTROLLER', addresses: controller.split(/[;,]/) } as const;
-  return namesrv ? ({ kind: 'NAMESRV', addresses: cluster.nameServers } as const) : undefined;
+  return namesrv ? ({ kind: 'NAMESRV', addresses: await cluster.nameServers() } as const) : undefined;
 }
 
 async function get(cluster: Cluster, only: string | undefined, choice: ServerChoice): Promise<void> {
-  const others = otherServers(cluster, choice);
+  const others = await otherServers(cluster, choice);
   if (others !== undefined) {
     const found = await askAll(cluster, others.addresses, async (address) =>
       [...(await cluster.settings(address, `GET_${others.kind}_CONFIG`))]
@@ -99,7 +99,7 @@ async function set(cluster: Cluster, key: string, value: string, choice: ServerC
   if (!/^[\w.]+$/.test(key)) throw new CommandFailure(`${key} is not a setting`);
   const { escapeValue } = await import('../../common/config/index.ts');
   const body = `${key}=${escapeValue(value)}\n`;
-  const others = otherServers(cluster, choice);
+  const others = await otherServers(cluster, choice);
   if (others !== undefined) {
     return changeAll(cluster, others.addresses, `${key} is changed`, (address) =>
       cluster.ask(address, `UPDATE_${others.kind}_CONFIG`, null, { body }),

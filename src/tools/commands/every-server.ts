@@ -1,7 +1,7 @@
 // These helpers serve the commands for things of which each server keeps its own copy, such as users. A server that
 // fails does not keep the others from being asked. Each failure is named, and the command then ends with exit code 1.
 
-import { withHint } from '../client-side.ts';
+import { clientAddress, withHint } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
 import { type Column, print, printJson, safeText } from '../output/index.ts';
 import { type Cluster, grouped, printRows } from './cluster-command.ts';
@@ -22,7 +22,8 @@ export async function askAll<T>(
   for (const [i, result] of (await Promise.allSettled(addresses.map(ask))).entries()) {
     const address = addresses[i]!;
     if (result.status === 'fulfilled') answers.push({ address, value: result.value });
-    else failed.push({ address, error: failureLine(withHint(cluster.nameServers.join(';'), result.reason)) });
+    else
+      failed.push({ address, error: failureLine(withHint(clientAddress(cluster.options.namesrvAddr), result.reason)) });
   }
   return { answers, failed };
 }

@@ -28,8 +28,8 @@ export function addKv(program: Command): void {
     'Save a value.',
     "gantry kv set ORDER_TOPIC_CONFIG orders 'broker-a:4;broker-b:4'",
   ).action(
-    onCluster((cluster, namespace: string, key: string, value: string) =>
-      changeAll(cluster, cluster.nameServers, `${key} is saved`, (address) =>
+    onCluster(async (cluster, namespace: string, key: string, value: string) =>
+      changeAll(cluster, await cluster.nameServers(), `${key} is saved`, (address) =>
         cluster.ask(address, 'PUT_KV_CONFIG', { namespace, key, value }),
       ),
     ),
@@ -40,8 +40,8 @@ export function addKv(program: Command): void {
     'Delete a value.',
     'gantry kv delete ORDER_TOPIC_CONFIG orders',
   ).action(
-    onCluster((cluster, namespace: string, key: string) =>
-      changeAll(cluster, cluster.nameServers, `${key} is deleted`, (address) =>
+    onCluster(async (cluster, namespace: string, key: string) =>
+      changeAll(cluster, await cluster.nameServers(), `${key} is deleted`, (address) =>
         cluster.ask(address, 'DELETE_KV_CONFIG', { namespace, key }),
       ),
     ),
@@ -67,7 +67,7 @@ its topics change. "gantry config set brokerPermission 4" lasts beyond that.`,
 }
 
 async function get(cluster: Cluster, namespace: string, only: string | undefined): Promise<void> {
-  const found = await askAll(cluster, cluster.nameServers, async (address) => {
+  const found = await askAll(cluster, await cluster.nameServers(), async (address) => {
     const body = await cluster.find(address, 'GET_KVLIST_BY_NAMESPACE', { namespace });
     const { table = {} } = (body === undefined ? {} : parseJson(body)) as { table?: Record<string, string> };
     const rows = Object.entries(table).map(([key, value]) => ({ key, value }));
@@ -79,9 +79,9 @@ async function get(cluster: Cluster, namespace: string, only: string | undefined
   ]);
 }
 
-function setWrites(cluster: Cluster, brokerName: string, isOn: boolean): Promise<void> {
+async function setWrites(cluster: Cluster, brokerName: string, isOn: boolean): Promise<void> {
   const done = `producers ${isOn ? 'may write' : 'are no longer sent'} to ${brokerName}`;
-  return changeAll(cluster, cluster.nameServers, done, async (address) => {
+  return changeAll(cluster, await cluster.nameServers(), done, async (address) => {
     const request = isOn ? 'ADD_WRITE_PERM_OF_BROKER' : 'WIPE_WRITE_PERM_OF_BROKER';
     const { ext } = await cluster.ask(address, request, { brokerName });
     if (Number(ext[isOn ? 'addTopicCount' : 'wipeTopicCount']) > 0) return;
