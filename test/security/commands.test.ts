@@ -85,3 +85,13 @@ test('explain names the entry that decides a real request, and copy makes the br
   await ok(world.asker(b.address, SHOP)('GET_ALL_TOPIC_CONFIG'));
   assert.match(await gantry.run('acl explain shop Topic:orders', 1), /--from/);
 });
+
+test('callers cannot lock themselves out, and an entry that would match nothing is refused', async (t) => {
+  const { gantry, admin } = await twoBrokers(t);
+  await createShop(admin);
+  for (const words of [`set ${ADMIN.accessKey} --enabled false`, `delete ${ADMIN.accessKey}`]) {
+    assert.match(await gantry.run(`users ${words}`, 1), /would lock itself out/);
+  }
+  assert.match(await gantry.run('acl set shop Topic:a,Topic:b --deny Pub', 2), /has a comma/);
+  assert.match(await gantry.run('acl explain User:shop Group:shop --action Sub'), /allowed/);
+});

@@ -3,7 +3,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AccessExplanation, Action, Need, PolicyEntry } from '../../auth/index.ts';
 import { systemClock } from '../../common/index.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
-import type { Column } from '../output/index.ts';
+import { type Column, safeText } from '../output/index.ts';
 import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
 import { command } from './frame.ts';
@@ -143,12 +143,17 @@ async function set(cluster: Cluster, username: string, resources: string[], opti
   const actions = options.allow ?? options.deny ?? usage('name the actions with --allow or --deny');
   const sourceIps = options.from ?? [];
   for (const range of sourceIps) if (!auth.isAddressRange(range)) usage(`${range} is not an IP address or range`);
+  // mqadmin takes resources with commas. A broker would save such a list as one name, which matches nothing.
+  for (const text of resources) if (text.includes(',')) usage(`${text} has a comma; put spaces between resources`);
   const decision = options.allow === undefined ? 'Deny' : 'Allow';
   const entries = resources.map((text) => ({ resource: resourceIn(auth, text), actions, sourceIps, decision }));
   const subject = auth.subjectOf(username);
   const body = JSON.stringify({ subject, policies: [{ policyType: options.default ? 'Default' : 'Custom', entries }] });
   const addresses = await brokersToChange(cluster);
-  await expectUser(cluster, addresses, username);
+  const users = await expectUser(cluster, addresses, username);
+  if (users.some(({ userType }) => userType === 'Super')) {
+    process.stderr.write(`gantry: ${safeText(username)} is a super user, for whom no entry counts\n`);
+  }
   await changeAll(cluster, addresses, `the ACL of ${username} is saved`, (address) =>
     cluster.ask(address, 'AUTH_UPDATE_ACL', { subject }, { body }),
   );
@@ -186,11 +191,13 @@ async function remove(
 
 async function explain(
   cluster: Cluster,
-  username: string,
+  userOrSubject: string,
   text: string,
   options: { action?: Action[]; from?: string },
 ): Promise<void> {
   const auth = await loadAuth();
+  // A refusal writes "User:shop".
+  const username = auth.usernameOf(userOrSubject) ?? userOrSubject;
   const actions = options.action === undefined || options.action.includes('All') ? ACTIONS : options.action;
   const needs = actions.map((action) => needOf(auth, text, action));
   const found = await askAll(cluster, await cluster.addresses('broker'), async (address) => {

@@ -91,11 +91,25 @@ export async function userAt(cluster: Cluster, address: string, username: string
   return user && withoutPassword(user);
 }
 
-/** @throws CommandFailure if all these brokers say that they have no such user. */
-export async function expectUser(cluster: Cluster, addresses: readonly string[], username: string): Promise<void> {
+/** Returns the user as each broker has it. @throws CommandFailure if all of them say that they have no such user. */
+export async function expectUser(
+  cluster: Cluster,
+  addresses: readonly string[],
+  username: string,
+): Promise<PublicUser[]> {
   const { answers, failed } = await askAll(cluster, addresses, (address) => userAt(cluster, address, username));
-  if (failed.length > 0 || answers.some(({ value }) => value !== undefined)) return;
+  const users = answers.flatMap(({ value }) => value ?? []);
+  if (failed.length > 0 || users.length > 0) return users;
   throw new CommandFailure(`there is no user ${username}; see "gantry users"`);
+}
+
+function isCaller(username: string): boolean {
+  return username === process.env['ROCKETMQ_ACCESS_KEY'];
+}
+
+/** Callers who take their own rights away cannot undo that, and may leave nobody who can. */
+function refuseLockOut(username: string): void {
+  if (isCaller(username)) throw new CommandFailure(`${username} would lock itself out; do this as another super user`);
 }
 
 async function list(cluster: Cluster): Promise<void> {
@@ -136,6 +150,7 @@ async function set(cluster: Cluster, username: string, options: UserOptions): Pr
   if (!hasPassword && options.super === undefined && options.enabled === undefined) {
     throw new CommandFailure('name a change: --new-password, --password-file, --super or --enabled', ExitCode.USAGE);
   }
+  if (options.enabled === false || options.super === false) refuseLockOut(username);
   const addresses = await brokersToChange(cluster);
   await expectUser(cluster, addresses, username);
   const { readPassword } = await import('../password.ts');
@@ -151,6 +166,7 @@ async function set(cluster: Cluster, username: string, options: UserOptions): Pr
 }
 
 async function remove(cluster: Cluster, username: string): Promise<void> {
+  refuseLockOut(username);
   const addresses = await brokersToChange(cluster);
   await expectUser(cluster, addresses, username);
   await changeAll(cluster, addresses, `user ${username} is deleted`, (address) =>
@@ -166,7 +182,7 @@ async function copy(cluster: Cluster, source: string): Promise<void> {
   const acls = (await accountJson<Array<{ subject: string }>>(cluster, source, 'AUTH_LIST_ACL', {})) ?? [];
   if (users.some(({ password }) => !password)) throw new CommandFailure('only a super user can copy passwords');
   // The caller's own user comes last, because a new password would lock the caller out of the remaining requests.
-  const own = users.filter(({ username }) => username === process.env['ROCKETMQ_ACCESS_KEY']);
+  const own = users.filter(({ username }) => isCaller(username));
   await changeAll(cluster, addresses, `${users.length} users and ${acls.length} ACLs are copied`, async (address) => {
     const save = async (user: User): Promise<void> => {
       const exists = (await userAt(cluster, address, user.username)) !== undefined;
