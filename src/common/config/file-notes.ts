@@ -11,6 +11,7 @@ const KINDS = {
   partOfValue: 'the text behind # belongs to the value: put remarks on lines of their own',
   quotes: 'the quotation marks belong to the value: leave them out if they should not',
   letters: 'the file is not UTF-8, so these values may be misread: save it as UTF-8',
+  semicolon: 'a semicolon is taken as a part of the path: put commas between the folders of the log',
   home: '~ is taken as the home folder, which RocketMQ does not do: write the whole path before you go back to it',
   backslash: 'a single backslash is left out of the value: write two',
 } as const;

@@ -242,3 +242,16 @@ test('quotation marks and letters of an unknown encoding in a text are named', (
     'broker.conf: the file is not UTF-8, so these values may be misread: save it as UTF-8: regionId (line 2)',
   ]);
 });
+
+test('each folder in a list may begin with ~, and a semicolon between folders is pointed out', () => {
+  const expandHome = (path: string): string => path.replace('~', '/home');
+  const file = {
+    path: '/b.conf',
+    text: 'storePathCommitLog=~/a, ~/b,/c~\nreadOnlyCommitLogStorePaths=/d,~/e',
+    expandHome,
+  };
+  const settings = readBrokerSettings({ file });
+  assert.equal(settings.text('storePathCommitLog'), '/home/a, /home/b,/c~');
+  assert.equal(settings.text('readOnlyCommitLogStorePaths'), '/d,/home/e');
+  assert.match(read('storePathCommitLog=/a;/b').warnings.join(), /put commas between the folders/);
+});

@@ -332,7 +332,10 @@ export class Settings {
       notes.add('backslash', `${key} (line ${line})`);
     }
     if (isText && setting.state === 'honoured' && NAMES_A_PATH.test(key)) {
-      const path = file.expandHome?.(text.trim()) ?? text;
+      const { expandHome } = file;
+      // The log's folders are a list with commas, and each of them may begin with ~.
+      const path = expandHome ? text.trim().replace(/(?<=^|,\s*)~[^,]*/g, (one) => expandHome(one.trimEnd())) : text;
+      if (/;\s*[/~]/.test(text)) notes.add('semicolon', `${key} (line ${line})`);
       if (path.trim() !== text.trim()) notes.add('home', `${key} (line ${line})`);
       text = path;
     }
