@@ -334,7 +334,7 @@ export class NamesrvProcessor {
         const remark =
           name === undefined
             ? ` request type ${request.code} not supported`
-            : `${name} is not supported: Gantry has no controller yet`;
+            : `${name} is for a controller, and this is the port of a name server`;
         return request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED, remark);
       }
     }

@@ -53,7 +53,8 @@ export function reportOf(options: BenchOptions, brokers: readonly string[], { se
     warnings.push('The generator used a whole core, so the broker may be faster than this. Run several at once.');
   }
   if (rate !== undefined && (perSecond + 1 / seconds) / rate < MIN_SHARE_OF_RATE) {
-    warnings.push(`The rate of ${rateText(rate)} was not reached. A larger --window may help.`);
+    const advice = errorsOf('send', sends).length > 0 ? 'Failed sends do not count.' : 'A larger --window may help.';
+    warnings.push(`The rate of ${rateText(rate)} was not reached. ${advice}`);
   }
   return {
     brokers,
