@@ -28,7 +28,7 @@ import { Replication, type ReplicationDependencies } from './replication/replica
 import { Retention, TopicDeletion } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import { openRows } from './rows/open-rows.ts';
-import { segmentMemory, warmFiles } from './segment/index.ts';
+import { segmentAt, segmentMemory, warmFiles } from './segment/index.ts';
 import { isConfirmedByOthers } from './store-config.ts';
 import { TimeSurvey } from './time-order/index.ts';
 
@@ -105,6 +105,7 @@ export class Engine {
       ...base,
       folders: deps.folders.list.writable,
       storedBytes: () => storedBytes(log, kinds, index),
+      fileToWrite: () => log.files.find(({ ready }) => !ready) ?? segmentAt(log.files, log.committed),
     });
     this.derived = new DerivedFlush({
       ...base,
@@ -171,6 +172,7 @@ export class Engine {
       warm: warmFiles(config, fs, logger),
       // The pool keeps the messages and tries again, since their senders already have their answers.
       onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
+      onNoFile: (error) => this.disk.writeFailed(cannotWrite(error)),
       lane: this.#lane,
       // A stop or a cut must not wait for a checkpoint that may never come.
       mayCommitInto: (base) =>

@@ -240,3 +240,50 @@ test('seeded power cuts on three folders lose nothing, with cuts, retention and 
   }
   assert.ok(total.logCuts > 5 && total.removedFiles > 5, JSON.stringify(total));
 });
+
+test('a file that cannot be made in its folder is made in another', async () => {
+  const small = await storeOf(1);
+  await small.stop();
+  small.fs.fail({ operation: 'createSized', path: B, times: Number.POSITIVE_INFINITY });
+  await small.start();
+  await fill(small, 4);
+  await small.stop();
+  assert.deepEqual(places(small), [[0, 3, 4], [], [1, 2]]);
+  await small.start();
+  await small.expectQueue(0, 5);
+});
+
+test('while no folder takes the next file, sends are refused with the reason', async () => {
+  const small = await storeOf(1);
+  await small.stop();
+  const fault = small.fs.fail({ operation: 'createSized', path: '/log/', times: Number.POSITIVE_INFINITY });
+  await small.start();
+  const waiting = small.put({ body: Buffer.alloc(LOG_FILE_BYTES * 0.6, 'x') });
+  await small.world.until(() => small.store.unwritableReason !== undefined, 'the failure is noticed');
+  await small.world.advance(1500);
+  assert.match(small.put().reason, /cannot be written.*create/);
+  fault.clear();
+  await small.acknowledged(waiting);
+  await small.world.until(() => small.store.unwritableReason === undefined, 'sends are taken again');
+});
+
+test('sends stay refused while the disk of the newest file is full, although the others have room', async () => {
+  const small = await storeOf(1);
+  small.fs.partitionBytes = () => 1e9;
+  setUsed(small, { [A]: 1 });
+  small.fs.fail({ operation: 'write', path: A, code: 'DISK_FULL' });
+  small.put();
+  await small.world.until(() => small.store.unwritableReason !== undefined, 'the write fails');
+  await small.world.advance(3000);
+  assert.match(small.put().reason, /cannot be written/);
+  setUsed(small, { [A]: 0.99 });
+  await small.world.until(() => small.store.unwritableReason === undefined, 'sends are taken again');
+});
+
+test('a folder that the list reaches by two paths is named as such', async () => {
+  const small = await storeOf(3);
+  await small.stop();
+  const stat = small.fs.stat.bind(small.fs);
+  small.fs.stat = (path) => ([A, C].includes(path) ? { ...stat(A)!, device: 1, id: 7 } : stat(path));
+  await assertRefused(small, /^\/c\/log is the same folder as \/a\/log/);
+});

@@ -89,8 +89,14 @@ export class LogFiles {
     this.files = files;
     const { missing, warnings } = surveyFolders(fs, root, this.folders, this.fileBytes);
     this.warnings = warnings;
+    // Files that seem to be there twice may only follow from the wrong folder, so they are not named.
     if (missing)
-      this.folderFaults.unshift({ of: 'log', file: missing.folder, byte: 0, reason: `it ${missing.reason}` });
+      this.folderFaults.splice(0, this.folderFaults.length, {
+        of: 'log',
+        file: missing.folder,
+        byte: 0,
+        reason: `it ${missing.reason}`,
+      });
     this.faults.unshift(...this.folderFaults);
     this.#checkFiles();
   }

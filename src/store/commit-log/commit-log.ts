@@ -63,6 +63,8 @@ export interface CommitLogDependencies {
    * then reported here and repeated at the next commit. Without it, a failed write goes to `onWriteFailed`.
    */
   onWriteDelayed?: ((error: GantryError) => void) | undefined;
+  /** Called while the log waits for a file that cannot be made. */
+  onNoFile?: ((error: GantryError) => void) | undefined;
   /** Whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
   mayCommitInto: (base: number) => boolean;
   /** Called from the event loop, never within an append. */

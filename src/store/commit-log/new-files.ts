@@ -25,6 +25,8 @@ export interface NewFilesDependencies {
    * start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
    */
   usesDrafts: boolean;
+  /** Called after each failed attempt to make a file that the log already waits for. */
+  onNoFile?: ((error: GantryError) => void) | undefined;
 }
 
 export class NewFiles {
@@ -103,8 +105,9 @@ export class NewFiles {
     return file;
   }
 
-  #createNext(): void {
-    const { clock, logger, warm } = this.#deps;
+  /** `untried` holds the folders in which the file has not failed since the last pause. */
+  #createNext(untried: readonly string[] = this.#deps.folders.list.writable): void {
+    const { warm } = this.#deps;
     const file = this.#creating[0];
     if (file === undefined) return;
     if (this.#unwanted.delete(file)) {
@@ -114,12 +117,26 @@ export class NewFiles {
     if (this.#closed) return;
     this.#createSized(file, (error) => {
       if (error !== undefined && !this.#unwanted.has(file)) {
-        if (this.#closed) return;
-        logger.error(`${file.path} cannot be created (${error.message}); trying again in 1 s`);
-        clock.after(RETRY_MS, () => this.#createNext());
+        if (!this.#closed) this.#tryAgain(file, error, untried);
       } else if (warm !== undefined && file === this.#ahead) warm.fill(file, () => this.#created(file));
       else this.#created(file);
     });
+  }
+
+  /** Goes on at once in another folder, as when a disk has become read-only, or else after a pause. */
+  #tryAgain(file: SegmentFile, error: GantryError, untried: readonly string[]): void {
+    const { fs, clock, logger, folders, onNoFile } = this.#deps;
+    const others = untried.filter((folder) => folder !== file.folder);
+    const failure = `${file.path} cannot be created (${error.message})`;
+    // Nothing of the file may stay behind, since a start refuses a log that has a file twice.
+    if (others.length > 0 && succeeds(() => fs.stat(file.path) && this.#remove(file))) {
+      file.placeIn(folders.folderFor(file.base, others));
+      logger.error(`${failure}; trying ${file.folder} instead`);
+      return this.#createNext(others);
+    }
+    logger.error(`${failure}; trying again in 1 s`);
+    if (file !== this.#ahead) onNoFile?.(error);
+    clock.after(RETRY_MS, () => this.#createNext());
   }
 
   #createSized(file: SegmentFile, done: Done): void {

@@ -54,6 +54,8 @@ export interface DiskGuardDependencies {
   >;
   /** Returns the bytes of this store's files. */
   storedBytes: () => number;
+  /** Returns the file that the log waits for, or else the one that gets the next write. */
+  fileToWrite: () => { readonly folder: string; readonly ready: boolean } | undefined;
 }
 
 export class DiskGuard {
@@ -103,18 +105,33 @@ export class DiskGuard {
 
   #tryWrite(): void {
     if (this.#closed) return;
-    const { fs, root, clock, logger } = this.#deps;
-    const path = `${root}/gantry/probe`;
-    try {
-      writeWhole(fs, path, new Uint8Array(PROBE_BYTES), true);
-      fs.remove(path);
-    } catch {
+    const { clock, logger } = this.#deps;
+    if (!this.#takesWrites()) {
       clock.after(RETRY_WRITE_MS, () => this.#tryWrite());
       return;
     }
     this.#writeFault = undefined;
     logger.info('the disk takes writes again; sends are accepted');
     this.probe();
+  }
+
+  /**
+   * The log's file may lie on another disk than the root. That disk is only measured, because RocketMQ would not start
+   * on a folder of the log in which a crash has left a trial file.
+   */
+  #takesWrites(): boolean {
+    const { fs, root, fileToWrite } = this.#deps;
+    const { folder = root, ready = true } = fileToWrite() ?? {};
+    const path = `${root}/gantry/probe`;
+    try {
+      const [used, bytes] = [fs.usedFraction(folder), fs.partitionBytes(folder)];
+      if (!ready || (bytes > 0 && (1 - used) * bytes < PROBE_BYTES)) return false;
+      writeWhole(fs, path, new Uint8Array(PROBE_BYTES), true);
+      fs.remove(path);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /** Measures the disk and returns what it allows. */

@@ -14,6 +14,7 @@ function levelAt(config: Partial<MessageStoreConfig>, used: number, ownGib: numb
   fs.reportedUsedFraction = used;
   fs.reportedBytes = partition;
   const guard = new DiskGuard({
+    fileToWrite: () => undefined,
     fs,
     clock,
     logger: new CollectingLogger(),

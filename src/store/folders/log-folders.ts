@@ -66,10 +66,10 @@ export class LogFolders {
   /**
    * Returns the folder for a new file. As in RocketMQ, full folders are left out unless all are full. Unlike RocketMQ,
    * Gantry then still avoids those at which sends would be refused, and it leaves out a folder that has vanished.
+   * `writable` narrows the choice.
    */
-  folderFor(base: number): string {
+  folderFor(base: number, writable: readonly string[] = this.list.writable): string {
     const { fs, fileSize, limits } = this.#deps;
-    const { writable } = this.list;
     if (writable.length === 1) return writable[0]!;
     const { forced, full } = limits();
     const present = writable.filter((folder) => statFolder(fs, folder)?.isDirectory);

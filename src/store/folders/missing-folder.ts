@@ -28,6 +28,8 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
   const note = readFolderNote(fs, root);
   if (note === undefined && !hasSeveralFolders(list)) return { warnings: [] };
   const all = allFolders(list);
+  const alias = sameFolderTwice(fs, all);
+  if (alias !== undefined) return { missing: alias, warnings: [] };
   const paths = new Map<number, string>();
   const empty: string[] = [];
   for (const folder of all) {
@@ -77,6 +79,21 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
   const warning = (folder: string): string =>
     `${folder}, a folder of the log, ${stateOf(folder)}. No file is known to be missing; check that its disk is mounted`;
   return { warnings: doubted.map(warning) };
+}
+
+/** Finds a folder that the list reaches by two paths, as through a link. Each of its files would seem to have a copy. */
+function sameFolderTwice(fs: FileSystem, folders: readonly string[]): FolderFindings['missing'] {
+  const seen = new Map<string, string>();
+  for (const folder of new Set(folders)) {
+    const stat = fs.stat(folder);
+    // Some systems have no ids, and those of Windows may be too large for a number.
+    if (stat?.device === undefined || stat.id <= 0 || !Number.isSafeInteger(stat.id)) continue;
+    const key = `${stat.device} ${stat.id}`;
+    const other = seen.get(key);
+    if (other !== undefined) return { folder, reason: `is the same folder as ${other}. Name only one in the settings` };
+    seen.set(key, folder);
+  }
+  return undefined;
 }
 
 /** Tells whether no other broker has used the store since the note was saved. It may have removed any file. */

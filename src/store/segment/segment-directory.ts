@@ -28,7 +28,7 @@ export class SegmentFile {
   #pins = 0;
   #closeWhenFree = false;
   readonly #fs: FileSystem;
-  readonly #folder: string | InFolder;
+  #folder: string | InFolder;
 
   constructor(fs: FileSystem, folder: string | InFolder, base: number, size: number, ready: boolean) {
     this.#fs = fs;
@@ -49,6 +49,12 @@ export class SegmentFile {
 
   get end(): number {
     return this.base + this.size;
+  }
+
+  /** Gives a file that does not exist yet another folder. */
+  placeIn(folder: string): void {
+    assert(!this.ready, 'a file that exists gets another folder');
+    this.#folder = folder;
   }
 
   /** Takes over a handle that is already open. */
