@@ -36,7 +36,7 @@ export interface Row {
   readonly fixed?: true;
   /** Whether the option `-m` prints the setting. That option lists only the most important ones. */
   readonly important?: boolean;
-  /** Whether the value holds a password. Such a value is never listed. */
+  /** Whether the value holds a password. Such a value is listed only while it is the default. */
   readonly secret?: boolean;
   /**
    * The object that gets the setting as a field, if it is not the one that the table is named after. With `none`, the

@@ -161,16 +161,16 @@ export class Settings {
     return result;
   }
 
-  /** Returns every key with its value, in the order of the tables. Secrets and keys without a value are left out. */
+  /** Returns every key with its value, in the order of the tables. Secrets that are set, and keys without a value, are left out. */
   entries(which: 'all' | 'important' = 'all'): Array<[key: string, value: string]> {
     const result: Array<[string, string]> = [];
     const seen = new Set<string>();
     for (const table of this.#tables) {
-      for (const { key, important, secret } of table.settings) {
-        if (secret || seen.has(key) || (which === 'important' && important !== true)) continue;
+      for (const { key, important, secret, default: initial } of table.settings) {
+        if (seen.has(key) || (which === 'important' && important !== true)) continue;
         seen.add(key);
         const value = this.value(key);
-        if (value !== null) result.push([key, String(value)]);
+        if (value !== null && (!secret || value === initial)) result.push([key, String(value)]);
       }
     }
     return result;
