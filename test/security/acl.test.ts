@@ -33,7 +33,8 @@ test('no request is served without a signature, and few without a permission', a
   const { nobody, shop } = await setUp(t);
   const fields = { topic: 'secret', b: 'secret', group: 'other', consumerGroup: 'other', groupName: 'other' };
   const lists = ['consumerDataSet', 'subscriptionSet', 'acks', 'topicConfigList', 'groupConfigList'];
-  const body = { ...fields, ...Object.fromEntries(lists.map((name) => [name, [fields]])) };
+  const names = { topicList: ['secret'], groupNameList: ['other'] };
+  const body = { ...fields, ...names, ...Object.fromEntries(lists.map((name) => [name, [fields]])) };
   const open: string[] = [];
   for (const [name, code] of Object.entries({ ...RequestCode, ADDED_LATER: 987_654 })) {
     await refused(nobody(code, fields, body), /^username cannot be null.$/);
