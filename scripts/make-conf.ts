@@ -1,6 +1,6 @@
 // Writes what is derived from the tables of settings: conf/broker.conf and conf/namesrv.conf, which explain every setting
 // that works, and the list in docs/compatibility.md of those that don't.
-// Run it after a change of a table: node dist/scripts/make-conf.js
+// Run it after a change of a table: npm run conf
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import {

@@ -9,7 +9,7 @@ import { readBrokerSettings, readNamesrvSettings } from '../../src/common/config
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/conf$/, '');
 
 for (const [path, text] of Object.entries(renderConfFiles())) {
-  test(`${path} is what the tables say (node dist/scripts/make-conf.js makes it anew)`, () => {
+  test(`${path} is what the tables say (npm run conf makes it anew)`, () => {
     assert.equal(readFileSync(`${root}/${path}`, 'utf8'), text);
   });
 
@@ -22,7 +22,7 @@ for (const [path, text] of Object.entries(renderConfFiles())) {
   });
 }
 
-test(`${COMPATIBILITY_PAGE} lists the missing settings (node dist/scripts/make-conf.js makes the list anew)`, () => {
+test(`${COMPATIBILITY_PAGE} lists the missing settings (npm run conf makes the list anew)`, () => {
   const page = readFileSync(`${root}/${COMPATIBILITY_PAGE}`, 'utf8');
   assert.equal(page, withMissingSettings(page));
   assert.match(page, /^\| `messageStorePlugIn` \|.*stops the start/m);
