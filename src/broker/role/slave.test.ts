@@ -44,6 +44,8 @@ test('a slave serves pulls, moves no consumer, and refuses what would write', as
   await group.send(master);
   const slave = await group.startSlave();
   await group.copied(master, slave);
+  // Topics are copied apart from the log.
+  await group.until(() => slave.context.topics.has(TOPIC));
   assert.deepEqual((await group.pull(slave, 0)).body, (await group.pull(master, 0)).body);
   const { code, ext } = await group.pull(slave, 7);
   assert.deepEqual(
