@@ -251,8 +251,9 @@ export class Settings {
         responseCode: 1,
       });
     }
-    // The answer must not tell whether a secret was guessed.
-    const isSame = value === this.#running(key) && setting.secret !== true;
+    // The answer must not tell whether a secret was guessed. A default that `entries` lists is no secret.
+    const isListed = setting.secret !== true || (value !== null && value === setting.default);
+    const isSame = value === this.#running(key) && isListed;
     const danger = setting.live === true ? undefined : dangerOf(setting, this.#tables);
     if (danger !== undefined && isSame) return undefined;
     if (danger !== undefined) {
