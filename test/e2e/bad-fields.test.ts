@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { CollectingLogger } from '../../src/common/index.ts';
 import { RequestCode, ResponseCode } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
-import { askAll, badRequests, prepare, type RecordedAnswer, SOUND } from './bad-fields.ts';
+import { askAll, badRequests, prepare, type RecordedAnswer, SOUND, UNKNOWN_TO_JAVA } from './bad-fields.ts';
 import { WirePeer } from './wire-peer.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/e2e$/, '');
@@ -23,7 +23,7 @@ test('no request is served that the table of broken requests does not know', asy
     const peer = await WirePeer.open(address);
     let opaque = 1;
     for (const [name, code] of Object.entries(RequestCode)) {
-      const known = SOUND[name as keyof typeof RequestCode];
+      const known = { ...SOUND, ...UNKNOWN_TO_JAVA }[name as keyof typeof RequestCode];
       if (known?.at === at) continue;
       const { code: answer } = await peer.call(code, opaque++);
       // What a broker asks of clients is in no table here; neither are requests that both serve, and are asked of one.
@@ -61,6 +61,30 @@ test('each field missing, mistyped or too long, and each body that is none, is a
   );
   assert.deepEqual(wrong, []);
 });
+
+test('broken forms of the requests that Java 5.5.0 does not know are refused with a reason', async () => {
+  const logger = new CollectingLogger();
+  const server = await startBroker({ logger });
+  // Without fields, a request that has none is still sound.
+  const broken = badRequests(UNKNOWN_TO_JAVA).filter(
+    ({ name }) => !name.endsWith(' without fields') || Object.keys(soundFieldsOf(name)).length > 0,
+  );
+  const answers = await askAll({ broker: server.address, namesrv: server.namesrvAddress }, 20_000, broken);
+  await server.stop();
+  assert.ok(answers.size > 0);
+  assert.deepEqual(
+    [...answers].filter(([, { code, remark }]) => code === ResponseCode.SUCCESS || remark === null),
+    [],
+  );
+  assert.deepEqual(
+    logger.texts('error').filter((text) => text.startsWith('the handler of request')),
+    [],
+  );
+});
+
+function soundFieldsOf(brokenName: string): object {
+  return UNKNOWN_TO_JAVA[brokenName.split(' ', 1)[0] as keyof typeof RequestCode]!.fields;
+}
 
 /** Where our answer differs on purpose. */
 const OTHERWISE: ReadonlyArray<[request: RegExp, ours: number, java: number]> = [

@@ -358,14 +358,20 @@ export const SOUND: Readonly<Partial<Record<keyof typeof RequestCode, Sound>>> =
   GET_HAS_UNIT_SUB_UNUNIT_TOPIC_LIST: namesrv(),
 };
 
+/** RocketMQ 5.5.0 does not know these requests, so there are no answers of Java to compare ours with. */
+export const UNKNOWN_TO_JAVA: typeof SOUND = {
+  DELETE_TOPIC_IN_BROKER_LIST: broker({}, '{"topicList":["BadGone"]}'),
+  DELETE_SUBSCRIPTION_GROUP_LIST: broker({}, '{"groupNameList":["BadGone"],"cleanOffset":false}'),
+};
+
 /** No number; too long for 64 bits; nothing; beyond 32 bits. */
 const BAD_NUMBERS = ['x1', '99999999999999999999', '', '2147483648'] as const;
 const BAD_BODIES = ['', '{', 'null', '[]', '"x"', '7', '{"a":1e999}', '{"$ref":"$"}'] as const;
 
 /** All of them, in an order that both sides keep. */
-export function badRequests(): BadRequest[] {
+export function badRequests(table: typeof SOUND = SOUND): BadRequest[] {
   const all: BadRequest[] = [];
-  for (const [name, { at, fields, body }] of Object.entries(SOUND)) {
+  for (const [name, { at, fields, body }] of Object.entries(table)) {
     const code = RequestCode[name as keyof typeof RequestCode];
     const sound = Object.fromEntries(Object.entries(fields).map(([field, [, value]]) => [field, value]));
     const bytes = Buffer.from(body ?? '');
@@ -399,11 +405,12 @@ export async function prepare(peer: WirePeer): Promise<void> {
 export async function askAll(
   addresses: { broker: string; namesrv: string },
   timeoutMs: number,
+  requests: BadRequest[] = badRequests(),
 ): Promise<Map<string, RecordedAnswer>> {
   const peers = new Map<string, WirePeer>();
   const answers = new Map<string, RecordedAnswer>();
   let opaque = 1;
-  for (const { name, at, code, fields, body } of badRequests()) {
+  for (const { name, at, code, fields, body } of requests) {
     let peer = peers.get(at);
     if (peer === undefined || peer.closed) {
       peer = await WirePeer.open(addresses[at]);
