@@ -6,6 +6,7 @@ import { addAcl } from './commands/acl.ts';
 import { addBench } from './commands/bench.ts';
 import { addBroker } from './commands/broker.ts';
 import { addCapacity } from './commands/capacity.ts';
+import { addCluster } from './commands/cluster.ts';
 import { addCompletion } from './commands/completion.ts';
 import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
@@ -47,7 +48,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Messages:': [addProduce, addConsume, addFind, addTrace, addDeadLetters, addReplay, addTransactions],
   'Topics and groups:': [addTopics, addGroups, addLag, addReset],
   'Access:': [addUsers, addAcl],
-  'Cluster:': [addReplicas, addControllers, addWrites, addKv],
+  'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
   'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity, addBench],
   'Files and settings:': [addStore, addMaintain, addMigrate, addConfig],
   'Other:': [addCompletion, addMqadminNames, addHelp],
