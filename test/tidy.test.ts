@@ -19,6 +19,7 @@ const LAYERS = [
   'store',
   'tables',
   'offline',
+  'bucket',
   'raft',
   'remoting',
   'discovery',

@@ -13,6 +13,7 @@ export const ErrorCode = {
   REMOVED: 'a message was removed by retention while it was being read',
   STORE_CLOSED: 'the store is closed',
   STORE_UNWRITABLE: 'the store directory cannot be written',
+  BUCKET: 'the bucket is away, full or refusing, or an object in it is missing or damaged',
   CONFIG_FILE: 'a configuration or state file cannot be read',
   CONFIG_VALUE: 'a setting has a value that is not allowed',
   CONFIG_UNSUPPORTED: 'a setting asks for something that is not supported and may not be ignored',

@@ -1,0 +1,133 @@
+// All that Gantry asks of a bucket. A key is a path below the bucket's prefix, with `/` between its parts.
+//
+// Every target promises that an object appears whole or not at all, that it is durable once `put` has resolved, and
+// that `get` and `list` see it from then on. A `put` or `delete` that fails may have taken effect all the same, even
+// after the failure was reported.
+
+import { GantryError } from '../../common/index.ts';
+
+/**
+ * `away`: no answer, a broken one, or "try later". `refusing`: credentials, rights or the address are wrong, which a
+ * person has to mend. `full`: no space or quota is left. `missing`: the bucket answered that it has no such object.
+ */
+export type BucketFault = 'away' | 'refusing' | 'full' | 'missing';
+
+/** Every failure of a bucket is one of these. Its text names the object and the cause, and never holds a secret. */
+export class BucketError extends GantryError {
+  readonly fault: BucketFault;
+
+  constructor(fault: BucketFault, message: string, options: { cause?: unknown } = {}) {
+    super('BUCKET', message, options);
+    this.fault = fault;
+  }
+}
+
+/** Returns what kind of failure of a bucket `error` is, or undefined if it is something else. */
+export function faultOf(error: unknown): BucketFault | undefined {
+  return error instanceof BucketError ? error.fault : undefined;
+}
+
+/** Counts since the bucket was opened. Every attempt is a request, as it is on the bill. */
+export interface BucketCounts {
+  gets: number;
+  puts: number;
+  lists: number;
+  deletes: number;
+  /** Counts the requests that failed. The answer that an object is missing, or exists already, is no failure. */
+  failures: number;
+  bytesRead: number;
+  bytesWritten: number;
+}
+
+export function zeroCounts(): BucketCounts {
+  return { gets: 0, puts: 0, lists: 0, deletes: 0, failures: 0, bytesRead: 0, bytesWritten: 0 };
+}
+
+export interface ByteRange {
+  readonly start: number;
+  /** It is at least 1. */
+  readonly length: number;
+}
+
+export interface PutOptions {
+  /** Leaves an object that exists as it is. Of two such puts at once, one wins. */
+  readonly ifAbsent?: boolean;
+}
+
+export interface ListedObject {
+  readonly key: string;
+  readonly size: number;
+}
+
+export interface ListPage {
+  /** The objects are in ascending order of their keys. A page may be empty although more follow. */
+  readonly objects: readonly ListedObject[];
+  /** Pass it to `list` for the next page. It is undefined on the last page. */
+  readonly next: string | undefined;
+}
+
+export interface ListOptions {
+  /** Lists only keys that sort after this one. */
+  readonly after?: string | undefined;
+  /** The `next` of the page before. */
+  readonly page?: string | undefined;
+}
+
+export interface Bucket {
+  /** Names the bucket and prefix for people. It holds no secret. */
+  readonly url: string;
+  readonly counts: Readonly<BucketCounts>;
+  /** Returns an object or a part of it. A range that reaches past the end gives fewer bytes, or none. */
+  get(key: string, range?: ByteRange): Promise<Uint8Array>;
+  /**
+   * Stores an object, which may be given in parts. They must not change until the promise settles. The result is false
+   * if `ifAbsent` found an object, and that may be the caller's own, from an attempt whose answer was lost.
+   */
+  put(key: string, body: Uint8Array | readonly Uint8Array[], options?: PutOptions): Promise<boolean>;
+  /** Returns one page of the objects whose keys begin with `prefix`. */
+  list(prefix: string, options?: ListOptions): Promise<ListPage>;
+  /** Removes an object. Nothing happens if it is not there. */
+  delete(key: string): Promise<void>;
+  /** Frees connections. Requests that are under way may fail as `away`. */
+  close(): void;
+}
+
+/** Goes through all pages of a listing. */
+export async function* listAll(bucket: Bucket, prefix: string, after?: string): AsyncGenerator<ListedObject> {
+  let page: string | undefined;
+  do {
+    const answer: ListPage = await bucket.list(prefix, { after, page });
+    yield* answer.objects;
+    page = answer.next;
+  } while (page !== undefined);
+}
+
+export function partsOf(body: Uint8Array | readonly Uint8Array[]): readonly Uint8Array[] {
+  return body instanceof Uint8Array ? [body] : body;
+}
+
+/** S3 gives at most this many objects on a page, and the other targets do the same. */
+export const MAX_PAGE_OBJECTS = 1000;
+
+/** Cuts one page out of `keys`, for targets that know all their keys. The last key of a page leads to the next. */
+export function pageOf(
+  keys: Iterable<string>,
+  prefix: string,
+  options: ListOptions,
+  pageObjects: number,
+): { keys: string[]; next: string | undefined } {
+  const after = options.page ?? options.after ?? '';
+  const matching = [...keys].filter((key) => key.startsWith(prefix) && key > after).sort();
+  const page = matching.slice(0, pageObjects);
+  return { keys: page, next: matching.length > page.length ? page.at(-1) : undefined };
+}
+
+/** No part of a key is empty or begins with a dot, so a key from a damaged manifest can't lead out of the prefix. */
+const KEY = /^[\w%|=+-][\w%|=+.-]*(\/[\w%|=+-][\w%|=+.-]*)*$/;
+const MAX_KEY_LENGTH = 700;
+
+export function checkKey(url: string, key: string): void {
+  if (key.length > MAX_KEY_LENGTH || !KEY.test(key)) {
+    throw new BucketError('refusing', `${JSON.stringify(key.slice(0, 100))} can't be the name of an object in ${url}`);
+  }
+}

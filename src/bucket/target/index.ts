@@ -1,0 +1,13 @@
+export {
+  type Bucket,
+  type BucketCounts,
+  BucketError,
+  type BucketFault,
+  type ByteRange,
+  faultOf,
+  type ListedObject,
+  listAll,
+} from './bucket.ts';
+export { DirectoryBucket } from './directory-bucket.ts';
+export { type BucketOperation, MemoryBucket, type SeededFaults } from './memory-bucket.ts';
+export { type BucketAccess, type BucketDependencies, openBucket } from './open-bucket.ts';

@@ -1,0 +1,118 @@
+// A bucket in memory, for tests and simulations. It fails on demand, or by a seed. It uses no timer: a request
+// settles within a few promise turns, unless `before` holds it.
+
+import type { Random } from '../../common/index.ts';
+import {
+  type Bucket,
+  type BucketCounts,
+  BucketError,
+  type BucketFault,
+  type ByteRange,
+  checkKey,
+  type ListOptions,
+  type ListPage,
+  MAX_PAGE_OBJECTS,
+  type PutOptions,
+  pageOf,
+  partsOf,
+  zeroCounts,
+} from './bucket.ts';
+
+export type BucketOperation = 'get' | 'put' | 'list' | 'delete';
+
+/** Each chance is a fraction from 0 to 1, and is drawn for every request. */
+export interface SeededFaults {
+  readonly random: Random;
+  /** The request fails as `away`, and has no effect. */
+  readonly fails?: number;
+  /** A put or delete takes effect, and then fails as `away`. */
+  readonly losesAnswer?: number;
+  /** A put or delete fails as `away`, and takes effect when `deliverLate` is called. */
+  readonly arrivesLate?: number;
+}
+
+const COUNT_OF = { get: 'gets', put: 'puts', list: 'lists', delete: 'deletes' } as const;
+
+export class MemoryBucket implements Bucket {
+  readonly url = 'memory://bucket';
+  readonly counts: BucketCounts = zeroCounts();
+  /** A test may remove, cut or alter objects here. */
+  readonly objects: Map<string, Uint8Array>;
+  /** While it is set, every request fails so. A bucket that is `full` fails only puts. */
+  outage: Exclude<BucketFault, 'missing'> | undefined;
+  faults: SeededFaults | undefined;
+  pageObjects: number = MAX_PAGE_OBJECTS;
+  /** Runs before each request takes effect. It may throw, or return a promise to make the request slow. */
+  before: ((operation: BucketOperation, key: string) => void | Promise<void>) | undefined;
+  #late: Array<() => unknown> = [];
+
+  /** Buckets that are given the same `objects` are clients of one bucket, each with faults and counts of its own. */
+  constructor(objects: Map<string, Uint8Array> = new Map()) {
+    this.objects = objects;
+  }
+
+  get(key: string, range?: ByteRange): Promise<Uint8Array> {
+    return this.#request('get', key, () => {
+      const whole = this.objects.get(key);
+      if (whole === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
+      const bytes = Buffer.from(range === undefined ? whole : whole.subarray(range.start, range.start + range.length));
+      this.counts.bytesRead += bytes.length;
+      return bytes;
+    });
+  }
+
+  put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {
+    const bytes = Buffer.concat(partsOf(body));
+    return this.#request('put', key, () => {
+      if (options.ifAbsent && this.objects.has(key)) return false;
+      this.objects.set(key, bytes);
+      this.counts.bytesWritten += bytes.length;
+      return true;
+    });
+  }
+
+  list(prefix: string, options: ListOptions = {}): Promise<ListPage> {
+    return this.#request('list', prefix, () => {
+      const { keys, next } = pageOf(this.objects.keys(), prefix, options, this.pageObjects);
+      return { objects: keys.map((key) => ({ key, size: this.objects.get(key)!.length })), next };
+    });
+  }
+
+  delete(key: string): Promise<void> {
+    return this.#request('delete', key, () => void this.objects.delete(key));
+  }
+
+  close(): void {}
+
+  /** Lets the requests that `arrivesLate` held back take effect. Returns how many there were. */
+  deliverLate(): number {
+    const late = this.#late.splice(0);
+    for (const effect of late) effect();
+    return late.length;
+  }
+
+  async #request<T>(operation: BucketOperation, key: string, effect: () => T): Promise<T> {
+    if (operation !== 'list') checkKey(this.url, key);
+    this.counts[COUNT_OF[operation]]++;
+    await this.before?.(operation, key);
+    const failure = (fault: BucketFault): BucketError => {
+      this.counts.failures++;
+      return new BucketError(fault, `cannot ${operation} ${this.url}/${key}: the bucket is ${fault}`);
+    };
+    if (this.outage !== undefined && (this.outage !== 'full' || operation === 'put')) throw failure(this.outage);
+    if (this.#draws('fails')) throw failure('away');
+    const changes = operation === 'put' || operation === 'delete';
+    if (changes && this.#draws('arrivesLate')) {
+      this.#late.push(effect);
+      throw failure('away');
+    }
+    const result = effect();
+    if (changes && this.#draws('losesAnswer')) throw failure('away');
+    return result;
+  }
+
+  #draws(kind: 'fails' | 'losesAnswer' | 'arrivesLate'): boolean {
+    const chance = this.faults?.[kind] ?? 0;
+    return chance > 0 && this.faults!.random.fraction() < chance;
+  }
+}
