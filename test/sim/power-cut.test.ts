@@ -105,6 +105,10 @@ describe('seeded power cuts', () => {
     for (const seed of [540, 451215, 451606]) await replayable(seed, { retention: true });
   });
 
+  it('a failed save of the durable mark does not bring back the mark from before a cut', async () => {
+    await replayable(30016);
+  });
+
   it('zeros that a cut left in a queue are no units: a queue whose log is all gone begins at 0', async () => {
     await replayable(910005, { retention: true });
   });

@@ -110,3 +110,29 @@ test('a log that was cut to nothing has a mark: that none of it is durable', () 
   checkpoint.flush(true);
   assert.equal(load(fs).found, 0);
 });
+
+function flushLater(checkpoint: StoreCheckpoint): Promise<unknown> {
+  return new Promise((resolve) => checkpoint.flushAsync(resolve));
+}
+
+test('after a failed save, the next one does not overwrite the slot that was lowered', async () => {
+  const fs = disk();
+  const { checkpoint } = load(fs);
+  write(checkpoint, 300);
+  checkpoint.mark!.follow(() => ({ flushed: 120, newest: 1 }));
+  checkpoint.flush(true);
+  fs.fail({ operation: 'write', path: 'durable' });
+  assert.equal(await flushLater(checkpoint), undefined);
+  // The power goes between this save and its checkpoint.
+  checkpoint.mark!.saveSync([1, 2, 3, 4, 5, 6]);
+  assert.equal(load(fs).found, 120);
+});
+
+test('a checkpoint fails if the mark was to be lowered and could not be saved', async () => {
+  const fs = disk();
+  const { checkpoint } = load(fs);
+  write(checkpoint, 300);
+  checkpoint.mark!.lower(120);
+  fs.fail({ operation: 'write', path: 'durable' });
+  assert.match(String(await flushLater(checkpoint)), /durable/);
+});

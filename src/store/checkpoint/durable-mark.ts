@@ -7,7 +7,8 @@
 //   a slot: crc32 of what follows, 8 hex digits | ' ' | JSON, padded with spaces | '\n'
 //
 // The slots are written in turn, each before its checkpoint. So after a power cut, one of them fits the checkpoint that
-// is there. A start that cuts the log below the mark lowers it first. A mark that is too low does no harm, except that
+// is there. A slot whose save has failed is written again, because the other one is then the only one that is sure to
+// be current. Whoever cuts the log below the mark lowers it first. A mark that is too low does no harm, except that
 // some damage passes for a torn end.
 
 import { type Clock, crc32, type GantryError } from '../../common/index.ts';
@@ -39,6 +40,7 @@ export class DurableMark {
   readonly #clock: Clock;
   readonly #path: string;
   readonly #folder: string;
+  /** The number of the last save that is durable. */
   #sequence: number;
   #file: FileHandle | undefined;
   #last: Durable;
@@ -92,7 +94,10 @@ export class DurableMark {
     }
     file.write(slot, 0, SLOT_BYTES, this.#position(), (error) => {
       if (error !== undefined) return done(error);
-      file.sync(done);
+      file.sync((syncError) => {
+        if (syncError === undefined) this.#sequence++;
+        done(syncError);
+      });
     });
   }
 
@@ -102,6 +107,7 @@ export class DurableMark {
     const file = this.#open();
     file.writeSync(slot, 0, SLOT_BYTES, this.#position());
     file.syncSync();
+    this.#sequence++;
   }
 
   /** How far the last save, or the file, says that the log is durable. */
@@ -121,6 +127,11 @@ export class DurableMark {
     this.#last.flushed = Math.min(this.#last.flushed, offset);
   }
 
+  /** Whether a cut is under way, which must not go on before the lower mark is durable. */
+  get isLowered(): boolean {
+    return this.#cap !== Number.POSITIVE_INFINITY;
+  }
+
   release(): void {
     this.#cap = Number.POSITIVE_INFINITY;
   }
@@ -135,14 +146,14 @@ export class DurableMark {
       const { flushed, newest } = this.#known();
       this.#last = { flushed: Math.min(flushed, this.#cap), newest: Math.max(newest, this.#clock.now()) };
     }
-    const saved: Saved = { version: 1, sequence: ++this.#sequence, ...this.#last, checkpoint: [...checkpoint] };
+    const saved: Saved = { version: 1, sequence: this.#sequence + 1, ...this.#last, checkpoint: [...checkpoint] };
     const text = JSON.stringify(saved).padEnd(SLOT_BYTES - 10);
     const body = Buffer.from(`${text}\n`, 'latin1');
     return Buffer.concat([Buffer.from(`${sum(body)} `, 'latin1'), body]);
   }
 
   #position(): number {
-    return (this.#sequence % SLOTS) * SLOT_BYTES;
+    return ((this.#sequence + 1) % SLOTS) * SLOT_BYTES;
   }
 
   #open(): FileHandle {

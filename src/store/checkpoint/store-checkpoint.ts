@@ -168,9 +168,10 @@ export class StoreCheckpoint {
           finish(syncError);
         });
       });
-    // If the mark can't be saved, it doesn't fit this checkpoint, and the next start ignores it.
-    if (this.mark === undefined) write();
-    else this.mark.save(this.values, write);
+    const { mark } = this;
+    if (mark === undefined) return write();
+    // If the mark can't be saved, the next start finds an older one or none. That is only wrong if it was to be lowered.
+    mark.save(this.values, (error) => (error !== undefined && mark.isLowered ? finish(error) : write()));
   }
 
   #open(): FileHandle {
