@@ -308,10 +308,13 @@ class History {
   async #rest(): Promise<Machine> {
     for (let tries = 0; tries < 40; tries++) {
       for (const machine of this.#machines) {
+        if (this.#crashing.has(machine)) continue;
         // An operator restarts a broker that asks for it.
         if (machine.store?.unwritableReason?.includes('a sync of the CommitLog failed')) this.#crash(machine, 'kill');
-        // A master that lost its first unsynced bytes, and so all, looks like one on a new disk. An operator knows better.
-        const isEmptied = this.#mode === 'fixed' && machine.store?.replication.standing.stopped?.includes('offset 0 ');
+        // A master that lost its first unsynced bytes, and so all, looks like one on a new disk. So does any master to
+        // a slave whose own disk has lied about its first bytes. The slave waits for an operator, who knows better.
+        const mayDiffer = this.#mode === 'fixed' || this.#lies(machine);
+        const isEmptied = mayDiffer && machine.store?.replication.standing.stopped?.includes('offset 0 ');
         if (isEmptied) machine.store!.config.gantryUncleanElections = true;
       }
       await this.#time.until(() => this.#crashing.size === 0, 'all machines run');
