@@ -97,10 +97,12 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   #open(readOnly: boolean, use: (database: Database) => void): void {
-    const { config } = this.#options;
+    const { config, logger } = this.#options;
     try {
       this.#database = openQueueDatabase(this.#options, config, readOnly);
-      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, (error) => this.#note(error));
+      this.#reader = new RowReader(this.#database, config.gantryReadCacheBytes / 4, logger, (error) =>
+        this.#note(error),
+      );
       use(this.#database);
     } catch (error) {
       this.#note(error);

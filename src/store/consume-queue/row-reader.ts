@@ -1,7 +1,7 @@
 // Reads those units of queues from RocksDB that have left their tails. Pulls go through a cache of blocks of units.
 // A missing row reads as zeros, like a damaged unit in a file.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, guarded, type Logger } from '../../common/index.ts';
 import type { Database, Family, RowVisitor } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
@@ -22,6 +22,7 @@ interface Block {
 export class RowReader {
   readonly #database: Database;
   readonly #family: Family;
+  readonly #logger: Logger;
   readonly #onError: (error: unknown) => void;
   readonly #maxBlocks: number;
   /** The key is made of the numbers of queue and block. The least recently used block comes first. */
@@ -30,9 +31,10 @@ export class RowReader {
   readonly #numbers = new WeakMap<ConsumeQueue, number>();
   #nextNumber = 0;
 
-  constructor(database: Database, cacheBytes: number, onError: (error: unknown) => void) {
+  constructor(database: Database, cacheBytes: number, logger: Logger, onError: (error: unknown) => void) {
     this.#database = database;
     this.#family = database.family(UNIT_FAMILY);
+    this.#logger = logger;
     this.#onError = onError;
     this.#maxBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
   }
@@ -111,7 +113,7 @@ export class RowReader {
       block.waiters = undefined;
       if (error === undefined) this.#keep(key, block);
       else this.#blocks.delete(key);
-      for (const ready of waiters) ready(error);
+      for (const ready of waiters) guarded(this.#logger, ready)(error);
     };
     this.read(queue, from, end, block.bytes).then(() => wake(), wake);
     return block;
