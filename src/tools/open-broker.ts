@@ -1,0 +1,159 @@
+// Plans and opens one broker: the checks that change nothing, the store's lock, and the broker with its monitoring.
+
+import { mkdirSync, rmdirSync, statSync } from 'node:fs';
+import type { Broker } from '../broker/index.ts';
+import type { Settings } from '../common/config/index.ts';
+import { type Logger, systemClock, systemRandom } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
+import type { Monitoring } from '../metrics/index.ts';
+import { zoneIn } from '../protocol/index.ts';
+import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
+import {
+  type AdvertisedAddress,
+  chooseAdvertisedAddress,
+  formatAddress,
+  localAddresses,
+  resolveHost,
+} from './advertised-address.ts';
+import type { BrokerFacts } from './banner.ts';
+import { resolvedFolderSettings } from './log-folders.ts';
+import { checkPort, checkRocksDb, checkStoreDirectory } from './preflight.ts';
+import type { Running } from './running.ts';
+import { type BrokerOptions, configuredAddress, type EnvironmentVariables, storeDirectory } from './server-settings.ts';
+import { openMonitoring } from './start-monitoring.ts';
+import { brokerIdOf, haPortOption, roleText } from './start-replication.ts';
+import { lockStore } from './store-lock.ts';
+
+export function listenHost(settings: Settings): string {
+  return settings.text('bindAddress') ?? '0.0.0.0';
+}
+
+export async function checkListening(
+  settings: Settings,
+  host: string,
+  option: string,
+  key = 'listenPort',
+): Promise<void> {
+  const from = `${key}, ${settings.origin(key)}`;
+  await checkPort({ host, port: settings.number(key), from, option });
+}
+
+/** Everything that is known of a broker before anything is opened. */
+export interface BrokerPlan {
+  readonly settings: Settings;
+  readonly host: string;
+  readonly name: string;
+  readonly store: string;
+  readonly address: AdvertisedAddress;
+}
+
+export async function planBroker(
+  settings: Settings,
+  host: string,
+  options: Pick<BrokerOptions, 'store'>,
+  name: string,
+): Promise<BrokerPlan> {
+  const store = storeDirectory(settings);
+  const from = settings.isGiven('storePathRootDir')
+    ? `storePathRootDir, ${settings.origin('storePathRootDir')}`
+    : 'the default';
+  checkRocksDb(settings);
+  checkStoreDirectory(store, options.store === undefined ? from : '--store');
+  const address = await chooseAdvertisedAddress({
+    listen: host,
+    configured: configuredAddress(settings),
+    local: localAddresses(),
+    resolve: resolveHost,
+  });
+  if (address.warning !== undefined) settings.warnings.push(address.warning);
+  await checkListening(settings, host, '--port');
+  return { settings, host, name: settings.text('brokerName') ?? name, store, address };
+}
+
+/** Creates the directory and takes the lock. Until `keep` is called, a failed start removes what was created. */
+export function takeStore(store: string, running: Running): { keep(): void } {
+  const isNew = statSync(store, { throwIfNoEntry: false }) === undefined;
+  mkdirSync(store, { recursive: true });
+  let started = false;
+  if (isNew) running.push(() => void (started || removeIfEmpty(store)));
+  const lock = lockStore(store);
+  running.push(() => lock.release(!started));
+  return {
+    keep: () => {
+      started = true;
+    },
+  };
+}
+
+function removeIfEmpty(folder: string): void {
+  try {
+    rmdirSync(folder);
+  } catch {
+    // The directory is not empty, so it stays.
+  }
+}
+
+/** What differs for a broker that shares its machine and its ports for monitors with others. */
+export interface BrokerNeighbours {
+  readonly monitoring: Pick<Monitoring, 'count' | 'watchBroker' | 'unwatch'>;
+}
+
+export async function openBroker(
+  plan: BrokerPlan,
+  ownNamesrvAddr: string | undefined,
+  environment: EnvironmentVariables,
+  running: Running,
+  logger: Logger,
+  beside: Partial<BrokerNeighbours> = {},
+): Promise<{ broker: Broker; facts: BrokerFacts }> {
+  const { settings, host, name, store, address } = plan;
+  const { Broker, defaultBrokerConfig } = await import('../broker/index.ts');
+  const options = {
+    config: {
+      ...settings.fill(defaultBrokerConfig()),
+      brokerName: name,
+      brokerId: brokerIdOf(settings),
+      brokerIP1: address.ip,
+    },
+    storeConfig: {
+      ...settings.fill<MessageStoreConfig>(defaultStoreConfig(store)),
+      storePathRootDir: store,
+      ...resolvedFolderSettings((key) => settings.text(key)),
+    },
+    settings,
+    namesrvAddrs: settings.text('namesrvAddr') ?? '',
+    ownNamesrvAddr,
+    zone: zoneIn(environment).zone,
+    host,
+    ...advertisedPortOption(settings),
+    ...haPortOption(settings),
+    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
+  };
+  const monitoring = beside.monitoring ?? (await openMonitoring(settings, host, running, logger));
+  const broker = await Broker.start({ ...options, beforeServing: (starting) => monitoring.count(starting) });
+  running.push(
+    () => broker.stop(),
+    () => broker.stopState,
+  );
+  running.push(() => monitoring.unwatch());
+  await monitoring.watchBroker(broker);
+  const facts = {
+    name,
+    cluster: String(settings.value('brokerClusterName')),
+    listening: formatAddress(host, broker.port),
+    advertised: broker.address,
+    address,
+    store,
+    role: roleText(broker),
+    flush: String(settings.value('flushDiskType')),
+    namesrvAddrs: broker.nameServers.addresses.filter((other) => other !== ownNamesrvAddr),
+    whyUnregistered: broker.whyUnregistered,
+    zone: options.zone,
+  };
+  return { broker, facts };
+}
+
+function advertisedPortOption(settings: Settings): { advertisedPort?: number } {
+  const port = settings.number('gantryAdvertisedPort');
+  return port === 0 ? {} : { advertisedPort: port };
+}

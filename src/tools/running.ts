@@ -1,0 +1,55 @@
+// Remembers what a start has opened, and closes it again in reverse order.
+
+import type { Logger } from '../common/index.ts';
+import { ExitCode } from './exit.ts';
+import { STOP_TICK_MS, type StopState, StopWatch } from './stop-watch.ts';
+
+export class Running {
+  /** Each step closes one thing. They run in reverse order. */
+  readonly steps: Array<() => Promise<void> | void> = [];
+  #progress: (() => StopState) | undefined;
+  #ended = 0;
+
+  /** `progress` says how far the step has come. Only one step of a process takes long enough to need that. */
+  push(step: () => Promise<void> | void, progress?: () => StopState): void {
+    this.steps.push(step);
+    this.#progress ??= progress;
+  }
+
+  /** Runs all steps, even if some fail, and then throws the first failure. */
+  async undo(): Promise<void> {
+    const failures: unknown[] = [];
+    for (const step of this.steps.reverse()) {
+      try {
+        await step();
+      } catch (error) {
+        failures.push(error);
+      }
+      this.#ended++;
+    }
+    if (failures.length > 0) throw failures[0];
+  }
+
+  get state(): StopState {
+    const { moved, filesLeft } = this.#progress?.() ?? { moved: 0, filesLeft: 0 };
+    return { moved: moved + this.#ended, filesLeft };
+  }
+}
+
+/** Closes everything. If that stalls, the process ends. `onTick` is called a few times a second meanwhile. */
+export async function stopInOrder(running: Running, logger: Logger, onTick?: () => void): Promise<void> {
+  const watch = new StopWatch(() => running.state, logger);
+  const timer = setInterval(() => {
+    onTick?.();
+    if (!watch.tick()) process.exit(ExitCode.FAILED);
+  }, STOP_TICK_MS);
+  await running.undo();
+  clearInterval(timer);
+}
+
+/** Call this once the servers of a process have started. */
+export function tuneForServing(): void {
+  // V8 may mistake the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU.
+  // The flag is set after the start, because a changed flag makes Node compile its own modules anew.
+  process.getBuiltinModule('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
+}
