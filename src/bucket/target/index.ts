@@ -10,4 +10,5 @@ export {
 } from './bucket.ts';
 export { DirectoryBucket } from './directory-bucket.ts';
 export { type BucketOperation, MemoryBucket, type SeededFaults } from './memory-bucket.ts';
-export { type BucketAccess, type BucketDependencies, openBucket } from './open-bucket.ts';
+export { type BucketDependencies, openBucket } from './open-bucket.ts';
+export type { BucketAccess } from './s3-address.ts';

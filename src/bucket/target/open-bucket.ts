@@ -1,25 +1,31 @@
 // Turns the address of a bucket into a target.
 
+import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { GantryError } from '../../common/index.ts';
 import type { Bucket } from './bucket.ts';
 import { DirectoryBucket, type DirectoryBucketDependencies } from './directory-bucket.ts';
-
-/** Says how an S3 bucket is reached. What is empty or absent comes from AWS's environment variables. */
-export interface BucketAccess {
-  readonly endpoint?: string | undefined;
-  readonly region?: string | undefined;
-  /** It is `path`, `host` or `auto`. */
-  readonly addressing?: string | undefined;
-  readonly credentialsFile?: string | undefined;
-}
+import type { BucketAccess, Environment } from './s3-address.ts';
+import { S3Bucket } from './s3-bucket.ts';
 
 export interface BucketDependencies extends DirectoryBucketDependencies {
-  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly env: Environment;
 }
 
-/** Makes no request. An address that can't be used is refused with CONFIG_VALUE. */
-export function openBucket(url: string, _access: BucketAccess, deps: BucketDependencies): Bucket {
-  if (url.startsWith('file:///')) return new DirectoryBucket(fileURLToPath(url).replaceAll('\\', '/'), deps);
-  throw new GantryError('CONFIG_VALUE', 'the address of a bucket is file:///DIRECTORY');
+/** Makes no request. @throws GantryError CONFIG_VALUE for an address that can't be used. */
+export function openBucket(url: string, access: BucketAccess, deps: BucketDependencies): Bucket {
+  if (url.startsWith('s3://')) return new S3Bucket(url, access, deps);
+  const directory = directoryOf(url);
+  if (directory !== undefined) return new DirectoryBucket(directory, deps);
+  throw new GantryError('CONFIG_VALUE', 'the address of a bucket is s3://NAME/PREFIX or file:///DIRECTORY');
+}
+
+function directoryOf(url: string): string | undefined {
+  // A URL's path would end at these signs, and another directory would be used in silence.
+  if (!/^file:\/\/\/[^?#\0]+$/.test(url)) return undefined;
+  try {
+    return fileURLToPath(url).replaceAll(sep, '/');
+  } catch {
+    return undefined;
+  }
 }

@@ -1,0 +1,109 @@
+// One HTTP request with its whole answer. It follows no redirect, so a signature goes to no other host.
+
+import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
+import { bytesText, type Clock, durationText } from '../../common/index.ts';
+
+export interface HttpServer {
+  readonly isTls: boolean;
+  readonly hostname: string;
+  readonly port: number;
+}
+
+export interface HttpRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: readonly Uint8Array[];
+  readonly maxAnswerBytes: number;
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+/** A request is given up if it moves less than one slice in this time. So a large object may take as long as it needs. */
+export const STALL_MS = 20_000;
+const SLICE_BYTES = 128 * 1024;
+
+export class HttpConnections {
+  readonly #server: HttpServer;
+  readonly #clock: Clock;
+  readonly #agent: HttpAgent;
+
+  constructor(server: HttpServer, clock: Clock) {
+    this.#server = server;
+    this.#clock = clock;
+    this.#agent = new (server.isTls ? HttpsAgent : HttpAgent)({ keepAlive: true, maxFreeSockets: 16 });
+  }
+
+  /** Rejects if no whole answer comes. The body is no longer read once the promise has settled. */
+  exchange({ method, path, headers, body, maxAnswerBytes }: HttpRequest): Promise<HttpAnswer> {
+    const { isTls, hostname, port } = this.#server;
+    return new Promise((resolve, reject) => {
+      const send = isTls ? httpsRequest : httpRequest;
+      const request = send({ hostname, port, method, path, headers, agent: this.#agent });
+      let moved = 0;
+      const watch = this.#clock.every(STALL_MS, () => {
+        if (moved < SLICE_BYTES) fail(new Error(`no answer for ${durationText(STALL_MS)}`));
+        moved = 0;
+      });
+      const fail = (error: Error): void => {
+        watch.cancel();
+        request.destroy();
+        reject(error);
+      };
+      request.on('error', fail);
+      request.on('response', (response) => {
+        const tooLarge = (): void => fail(new Error(`the answer is larger than ${bytesText(maxAnswerBytes)}`));
+        const announced = Number(response.headers['content-length']);
+        response.on('error', () => fail(new Error('the connection broke in the middle of the answer')));
+        if (announced > maxAnswerBytes) return tooLarge();
+        // With a known length, each chunk is copied at once, and memory holds the object only once.
+        const whole = announced >= 0 ? Buffer.allocUnsafeSlow(announced) : undefined;
+        const chunks: Buffer[] = [];
+        let size = 0;
+        response.on('data', (chunk: Buffer) => {
+          if (whole === undefined) chunks.push(chunk);
+          else chunk.copy(whole, size);
+          size += chunk.length;
+          moved += chunk.length;
+          if (size > maxAnswerBytes) tooLarge();
+        });
+        response.on('end', () => {
+          watch.cancel();
+          // A server may refuse before it has read the body.
+          if (!request.writableEnded) request.destroy();
+          const bytes = whole?.subarray(0, size) ?? Buffer.concat(chunks);
+          resolve({ status: response.statusCode ?? 0, headers: response.headers, body: bytes });
+        });
+      });
+      writeSlices(request, slicesOf(body), (bytes) => {
+        moved += bytes;
+      });
+    });
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+function* slicesOf(parts: readonly Uint8Array[]): Generator<Uint8Array> {
+  for (const part of parts) {
+    for (let at = 0; at < part.length; at += SLICE_BYTES) yield part.subarray(at, at + SLICE_BYTES);
+  }
+}
+
+/** Writes one slice after the other, since only the end of a write shows that a slow upload still moves. */
+function writeSlices(request: ClientRequest, slices: Iterator<Uint8Array>, wrote: (bytes: number) => void): void {
+  const { done, value } = slices.next();
+  if (done) return void request.end();
+  request.write(value, (error) => {
+    if (error || request.destroyed) return;
+    wrote(value.length);
+    writeSlices(request, slices, wrote);
+  });
+}

@@ -1,0 +1,87 @@
+// Works out where the requests for `s3://NAME/PREFIX` go.
+
+import { isIP } from 'node:net';
+import { GantryError } from '../../common/index.ts';
+
+/** Says how an S3 bucket is reached. What is empty or absent comes from AWS's environment variables. */
+export interface BucketAccess {
+  readonly endpoint?: string | undefined;
+  readonly region?: string | undefined;
+  /** It is `path`, `host` or `auto`. */
+  readonly addressing?: string | undefined;
+  readonly credentialsFile?: string | undefined;
+}
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface S3Address {
+  readonly url: string;
+  readonly isTls: boolean;
+  readonly hostname: string;
+  readonly port: number;
+  /** The header Host. */
+  readonly host: string;
+  /** The path of the bucket itself. It is empty if the host names the bucket. */
+  readonly bucketPath: string;
+  /** It is empty, or ends with a slash. */
+  readonly prefix: string;
+  readonly region: string;
+  /** The header that tells this provider not to replace an object. */
+  readonly ifAbsent: Readonly<Record<string, string>>;
+}
+
+const S3_URL = /^s3:\/\/([A-Za-z0-9][\w.-]{1,253})((?:\/[\w=+-][\w=+.-]*)*)\/?$/;
+const MAX_PREFIX_LENGTH = 256;
+/** These providers want the bucket in the host's name. Other servers mostly have one name only. */
+const NAMES_IN_HOST = /\.(amazonaws\.com(\.cn)?|aliyuncs\.com|myqcloud\.com)$/;
+
+/** No refusal repeats an address, as someone may have put a secret into it. @throws GantryError CONFIG_VALUE */
+export function s3AddressOf(url: string, access: BucketAccess, env: Environment): S3Address {
+  const [, name, path = ''] = S3_URL.exec(url) ?? [];
+  if (name === undefined || path.length > MAX_PREFIX_LENGTH) {
+    const rule = `letters, digits and _ - . = + /, at most ${MAX_PREFIX_LENGTH} in the prefix`;
+    throw wrong(`the address of an S3 bucket is s3://NAME/PREFIX, of ${rule}; credentials have no place in it`);
+  }
+  const region = access.region || env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1';
+  if (!/^[\w-]{1,64}$/.test(region)) throw wrong("the bucket's region is a name such as eu-west-1");
+  const ofAws = `https://s3.${region}.amazonaws.com${region.startsWith('cn-') ? '.cn' : ''}`;
+  const endpoint = endpointOf(access.endpoint || env['AWS_ENDPOINT_URL_S3'] || env['AWS_ENDPOINT_URL'] || ofAws);
+  const server = endpoint.hostname.replace(/^\[|\]$/g, '');
+  const inHost = isInHost(access.addressing || 'auto', name, server);
+  const isTls = endpoint.protocol === 'https:';
+  return {
+    url: `s3://${name}${path}`,
+    isTls,
+    hostname: inHost ? `${name}.${server}` : server,
+    port: Number(endpoint.port || (isTls ? 443 : 80)),
+    host: inHost ? `${name}.${endpoint.host}` : endpoint.host,
+    bucketPath: inHost ? '' : `/${name}`,
+    prefix: path === '' ? '' : `${path.slice(1)}/`,
+    region,
+    ifAbsent: ifAbsentHeader(server),
+  };
+}
+
+function endpointOf(text: string): URL {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url !== undefined && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`) return url;
+  throw wrong("the bucket's endpoint is https://HOST[:PORT] or http://HOST[:PORT], without a path or credentials");
+}
+
+function isInHost(addressing: string, name: string, server: string): boolean {
+  // A certificate for *.HOST does not cover a name with a dot.
+  if (addressing === 'auto') return NAMES_IN_HOST.test(server) && /^[a-z0-9-]+$/.test(name);
+  if (addressing !== 'host' && addressing !== 'path') throw wrong("the bucket's addressing is auto, host or path");
+  if (addressing === 'host' && isIP(server) !== 0) throw wrong('the addressing host needs an endpoint with a name');
+  return addressing === 'host';
+}
+
+function ifAbsentHeader(server: string): Record<string, string> {
+  if (server.endsWith('.aliyuncs.com')) return { 'x-oss-forbid-overwrite': 'true' };
+  if (server.endsWith('.myqcloud.com')) return { 'x-cos-forbid-overwrite': 'true' };
+  return { 'If-None-Match': '*' };
+}
+
+function wrong(text: string): GantryError {
+  return new GantryError('CONFIG_VALUE', text);
+}

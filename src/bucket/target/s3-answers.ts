@@ -1,0 +1,82 @@
+// Reads what an S3 server answers: the XML of a listing, and what an error means for the caller.
+
+import { XMLParser } from 'fast-xml-parser';
+import { isRecord } from '../../common/index.ts';
+import type { BucketFault, ListPage } from './bucket.ts';
+import type { HttpAnswer } from './http-exchange.ts';
+
+export interface S3Failure {
+  readonly fault: BucketFault;
+  /** S3's name for the error. It is empty if the answer has none. */
+  readonly code: string;
+  readonly text: string;
+  readonly isAboutCredentials: boolean;
+}
+
+const parser = new XMLParser({ parseTagValue: false, removeNSPrefix: true, isArray: (name) => name === 'Contents' });
+
+const FULL = /Quota|StorageFull|InsufficientStorage|CapExceeded/i;
+const TRY_LATER = /^(RequestTimeout|ConditionalRequestConflict|OperationAborted|SlowDown|IncompleteBody|BadDigest)$/;
+const MAX_MESSAGE_LENGTH = 200;
+
+/** Returns the element `root`, or undefined if the body is not such XML. S3 never declares entities of its own. */
+function elementOf(body: Buffer, root: string): Record<string, unknown> | undefined {
+  const text = body.toString();
+  if (text.includes('<!DOCTYPE') || !text.trimEnd().endsWith(`${root}>`)) return undefined;
+  try {
+    const element: unknown = parser.parse(text)[root];
+    return isRecord(element) ? element : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : '';
+}
+
+/** `secrets` are taken out of the server's words. */
+export function failureOf({ status, headers, body }: HttpAnswer, secrets: readonly string[]): S3Failure {
+  const error = elementOf(body, 'Error');
+  const said = (value: unknown): string =>
+    secrets
+      .reduce((text, secret) => text.replaceAll(secret, '***'), textOf(value))
+      .replace(/\p{Cc}+/gu, ' ')
+      .slice(0, MAX_MESSAGE_LENGTH)
+      .replace(/\.$/, '');
+  const [code, message] = [said(error?.['Code']), said(error?.['Message'])];
+  const region = said(headers['x-amz-bucket-region'] ?? error?.['Region']);
+  const isMisplaced = status < 400 || code === 'AuthorizationHeaderMalformed';
+  const parts = [`HTTP ${status}`, code && ` ${code}`, message && ` (${message})`];
+  if (isMisplaced && region !== '') parts.push(`; the bucket is in the region ${region}`);
+  if (code === 'RequestTimeTooSkewed') parts.push("; set this machine's clock");
+  const fault = faultOfAnswer(status, code);
+  const isAboutCredentials = fault === 'refusing' && (status === 401 || status === 403 || code.includes('Token'));
+  return { fault, code, text: parts.join(''), isAboutCredentials };
+}
+
+/** A bare 404 may come from a proxy or from the wrong server, so only S3's own word makes an object missing. */
+function faultOfAnswer(status: number, code: string): BucketFault {
+  if (code === 'NoSuchKey') return 'missing';
+  if (status === 507 || FULL.test(code)) return 'full';
+  if (status === 408 || status === 429 || TRY_LATER.test(code)) return 'away';
+  return status >= 500 && status !== 501 ? 'away' : 'refusing';
+}
+
+/** Returns undefined unless the body is a whole page, since a part of a listing would make objects seem absent. */
+export function listPageOf(body: Buffer, prefix: string): ListPage | undefined {
+  const result = elementOf(body, 'ListBucketResult');
+  if (result === undefined) return undefined;
+  const objects = [];
+  for (const entry of (result['Contents'] as unknown[] | undefined) ?? []) {
+    if (!isRecord(entry)) return undefined;
+    const [key, size] = [textOf(entry['Key']), textOf(entry['Size'])];
+    if (!key.startsWith(prefix) || !/^\d{1,15}$/.test(size)) return undefined;
+    // Folders that a console has made, and the objects that test a server, are nobody's data.
+    const name = key.slice(prefix.length);
+    if (!/(^|\/)(\.|$)/.test(name)) objects.push({ key: name, size: Number(size) });
+  }
+  if (result['IsTruncated'] !== 'true') return { objects, next: undefined };
+  const next = textOf(result['NextContinuationToken']);
+  return next === '' ? undefined : { objects, next };
+}

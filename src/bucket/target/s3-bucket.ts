@@ -1,0 +1,67 @@
+// A bucket in S3, or in a server that speaks its protocol. The client and its libraries are loaded by the first
+// request, so that a broker without such a bucket pays nothing for them.
+
+import {
+  type Bucket,
+  type BucketCounts,
+  BucketError,
+  type ByteRange,
+  checkKey,
+  type ListOptions,
+  type ListPage,
+  type PutOptions,
+  partsOf,
+  zeroCounts,
+} from './bucket.ts';
+import { type BucketAccess, type S3Address, s3AddressOf } from './s3-address.ts';
+import type { S3Client, S3Dependencies } from './s3-client.ts';
+
+export class S3Bucket implements Bucket {
+  readonly url: string;
+  readonly counts: BucketCounts = zeroCounts();
+  readonly #address: S3Address;
+  readonly #credentialsFile: string | undefined;
+  readonly #deps: S3Dependencies;
+  #client: S3Client | undefined;
+  #isClosed = false;
+
+  /** @throws GantryError CONFIG_VALUE */
+  constructor(url: string, access: BucketAccess, deps: S3Dependencies) {
+    this.#address = s3AddressOf(url, access, deps.env);
+    this.url = this.#address.url;
+    this.#credentialsFile = access.credentialsFile;
+    this.#deps = deps;
+  }
+
+  async get(key: string, range?: ByteRange): Promise<Uint8Array> {
+    checkKey(this.url, key);
+    return (await this.#loaded()).get(key, range);
+  }
+
+  async put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {
+    checkKey(this.url, key);
+    return (await this.#loaded()).put(key, partsOf(body), options.ifAbsent ?? false);
+  }
+
+  async list(prefix: string, options: ListOptions = {}): Promise<ListPage> {
+    return (await this.#loaded()).list(prefix, options);
+  }
+
+  async delete(key: string): Promise<void> {
+    checkKey(this.url, key);
+    return (await this.#loaded()).delete(key);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#client?.close();
+  }
+
+  async #loaded(): Promise<S3Client> {
+    if (this.#client !== undefined) return this.#client;
+    const { S3Client } = await import('./s3-client.ts');
+    if (this.#isClosed) throw new BucketError('away', `${this.url} was closed`);
+    this.#client ??= new S3Client(this.#address, this.#credentialsFile, this.counts, this.#deps);
+    return this.#client;
+  }
+}
