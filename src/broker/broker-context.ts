@@ -185,7 +185,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const shared = { config, clock, peerClock, logger, random, store, topics, groups, offsets, reach };
   const pop = new PopState({ ...shared, fs, timer, storeHost, arrivals, orders });
   const revive = new PopReviveService({ ...shared, timer, storeHost, checkPoints: pop.revive, queues: pop.queues });
-  for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor);
+  for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const context = {
     reach,

@@ -24,6 +24,7 @@ import type { StoreParts } from './load-store.ts';
 import { markBoot } from './notes/boot.ts';
 import { MessageAppender, PutMessageStatus, StageTimes } from './put/index.ts';
 import { MessageReader } from './read/message-reader.ts';
+import { OlderReads } from './read/older-reads.ts';
 import { Replication, type ReplicationDependencies } from './replication/replication.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
@@ -66,6 +67,7 @@ export class Engine {
   readonly pool: PoolCommit | undefined;
   readonly appender: MessageAppender;
   readonly reader: MessageReader;
+  readonly older: OlderReads;
   readonly compaction: CompactionStore | undefined;
   readonly disk: DiskGuard;
   readonly guard: PutGuard;
@@ -115,9 +117,10 @@ export class Engine {
     const writing = { ...base, appender: this.appender, disk: this.disk, derived: this.derived, times: this.times };
     this.guard = new PutGuard(writing);
     this.turns = new Turns(writing);
-    this.retention = new Retention(writing);
     this.#survey = new TimeSurvey(dispatcher.times, log, deps);
     this.reader = new MessageReader({ ...base, survey: this.#survey });
+    this.older = new OlderReads({ ...base, reader: this.reader });
+    this.retention = new Retention({ ...writing, older: this.older });
     const all = { ...writing, guard: this.guard, turns: this.turns, reader: this.reader };
     this.deletion = new TopicDeletion({ ...all, onDeleted: (topic) => this.#topicDeleted(topic) });
     const cutting: ReplicationDependencies = {

@@ -36,7 +36,9 @@ export { loadQueueBounds, noBounds, type QueueBounds } from './notes/queue-bound
 export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
 export { isStored, type LongBatch, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
 export * from './read/get.ts';
-export type { QueryResult } from './read/message-reader.ts';
+export { hasKey, type QueryResult } from './read/message-reader.ts';
+export type { KeyQuery, OlderMessages, OlderRecord, OlderRun } from './read/older-messages.ts';
+export type { TopicLimit } from './read/older-reads.ts';
 export { QueueUnits } from './read/queue-units.ts';
 export type { RawRead } from './read/raw-reader.ts';
 export { type Placeholder, placeholderBytes, placeholdersFor } from './recovery/placeholders.ts';

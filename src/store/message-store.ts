@@ -35,6 +35,7 @@ import {
 } from './put/index.ts';
 import type { GetRequest, GetResult } from './read/get.ts';
 import type { MessageReader, QueryResult } from './read/message-reader.ts';
+import type { OlderReads } from './read/older-reads.ts';
 import type { QueueUnits } from './read/queue-units.ts';
 import { type RawRead, RawReader } from './read/raw-reader.ts';
 import type { RecoveryReport } from './recovery/report.ts';
@@ -64,6 +65,8 @@ export class MessageStore {
   readonly recovery: RecoveryReport;
   /** Removes old files. Others register here what they still need, and their listener for removals. */
   readonly retention: Retention;
+  /** Sources of messages that have left the log are added here. All reads then reach them. */
+  readonly older: OlderReads;
   /** Measures how long appends, syncs, dispatch and waking take. */
   readonly times: StageTimes;
   /** Offers the confirm offset, and what else masters and slaves need. */
@@ -103,6 +106,7 @@ export class MessageStore {
     const hasFolders = queueLayout(deps.config).sides.includes(FILES);
     this.names = new QueueNames(hasFolders ? nameRulesOf(deps.fs) : ANY_NAME, deps.kinds);
     this.retention = engine.retention;
+    this.older = engine.older;
     this.times = engine.times;
     this.replication = engine.replication;
     this.ledger = engine.ledger;
@@ -369,7 +373,12 @@ export class MessageStore {
     if (queue !== undefined) queue.watched = on;
   }
 
+  get #readers(): MessageReader | OlderReads {
+    return this.older.isUsed ? this.older : this.#reader;
+  }
+
   minOffsetInQueue(topic: string, queueId: number): QueueOffset {
+    if (this.older.isUsed) return queueOffset(this.older.minOffset(topic, queueId));
     return queueOffset(this.#kinds.find(topic, queueId)?.minOffset ?? 0);
   }
 
@@ -392,17 +401,18 @@ export class MessageStore {
     timestamp: number,
     boundary: 'LOWER' | 'UPPER',
   ): Promise<QueueOffset> {
+    if (this.older.isUsed) return this.older.offsetByTime(topic, queueId, timestamp, boundary).then(queueOffset);
     return this.#reader.offsetByTime(topic, queueId, timestamp, boundary);
   }
 
   /** Returns the store time of the message at a queue offset, or -1 if there is none. */
   messageStoreTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
-    return this.#reader.storeTimestamp(topic, queueId, offset);
+    return this.#readers.storeTimestamp(topic, queueId, offset);
   }
 
   /** Returns the store time of the queue's first message, or -1 if there is none. */
   earliestMessageTime(topic: string, queueId: number): Promise<number> {
-    return this.#reader.storeTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
+    return this.#readers.storeTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
   }
 
   /**
@@ -412,7 +422,7 @@ export class MessageStore {
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     const { compaction } = this;
     if (compaction?.has(request.topic)) return compaction.select(request, result, ready);
-    return this.#reader.select(request, result, ready);
+    return this.#readers.select(request, result, ready);
   }
 
   /**
@@ -430,7 +440,7 @@ export class MessageStore {
    * Reads up to `count` units of a plain queue, from `offset` on. It returns false and calls `ready` as `select` does.
    */
   unitsOf(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
-    return this.#reader.units(topic, queueId, offset, count, units, ready);
+    return this.#readers.units(topic, queueId, offset, count, units, ready);
   }
 
   /** Tells whether a physical offset lies so far back that its data counts as old (`accessMessageInMemoryHotRatio`). */
@@ -443,7 +453,7 @@ export class MessageStore {
    * does.
    */
   recordAt(offset: number): Promise<Uint8Array | undefined> {
-    return this.#reader.recordAt(offset);
+    return this.#readers.recordAt(offset);
   }
 
   /**
@@ -469,7 +479,7 @@ export class MessageStore {
    * Finds messages by key. `indexType` is K, U or T. Unlike RocketMQ, which compares only hashes, it compares the key
    * itself.
    */
-  queryMessage(
+  async queryMessage(
     topic: string,
     key: string,
     maxMessages: number,
@@ -478,11 +488,17 @@ export class MessageStore {
     indexType: string,
     lastKey?: string,
   ): Promise<QueryResult> {
-    if (this.rows?.answersQueries) {
-      const type = indexType === 'T' || indexType === 'U' ? indexType : 'K';
-      return this.rows.query({ topic, key, type, begin, end, lastKey }, maxMessages);
-    }
-    return this.#reader.query(topic, key, maxMessages, begin, end, indexType);
+    const type = indexType === 'T' || indexType === 'U' ? indexType : 'K';
+    const found = this.rows?.answersQueries
+      ? await this.rows.query({ topic, key, type, begin, end, lastKey }, maxMessages)
+      : await this.#reader.query(topic, key, maxMessages, begin, end, type);
+    // A query that continues behind `lastKey` would get the same old messages on each page.
+    if (!this.older.isUsed || lastKey) return found;
+    const maxCount = Math.min(maxMessages, this.config.maxMsgsNumBatch);
+    return {
+      ...found,
+      records: await this.older.completeQuery(found.records, { topic, key, type, begin, end, maxCount }),
+    };
   }
 
   hasQueue(topic: string, queueId: number): boolean {

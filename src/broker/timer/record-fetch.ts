@@ -86,12 +86,17 @@ export class RecordFetch {
     const { minimum, committed } = this.#store.watermarks;
     const fetched = new Fetched(due, from);
     const wanted: number[] = [];
+    const older: number[] = [];
     let bytes = 0;
     for (let i = from; i < due.count && fetched.length < Math.min(maxCount, MAX_MESSAGES); i++) {
       const offset = due.offsets[i]!;
       const size = due.sizes[i]!;
-      if (wanted.length > 0 && bytes + size > MAX_BYTES) break;
-      if (offset < minimum) fetched.push(gone('the CommitLog begins behind it'));
+      if (bytes > 0 && bytes + size > MAX_BYTES) break;
+      if (offset < minimum && this.#store.older.isUsed) {
+        older.push(i);
+        bytes += size;
+        fetched.push({ isLater: true, reason: '' });
+      } else if (offset < minimum) fetched.push(gone('the CommitLog begins behind it'));
       else if (offset + size > committed) fetched.push(gone('the CommitLog ends before it'));
       else {
         wanted.push(i);
@@ -99,6 +104,7 @@ export class RecordFetch {
         fetched.push({ isLater: true, reason: '' });
       }
     }
+    if (older.length > 0) await Promise.all(older.map((i) => this.#fetchOlder(due.offsets[i]!, fetched, i - from)));
     if (wanted.length === 0) return fetched;
     if (this.#bytes.length < bytes || this.#bytes.length > KEPT_BYTES) {
       this.#bytes = new Uint8Array(Math.max(bytes, MAX_BYTES));
@@ -112,6 +118,17 @@ export class RecordFetch {
       if (alone !== undefined) fetched.lacks(i - from, { isLater: true, reason: alone });
     }
     return fetched;
+  }
+
+  /** Reads the record of unit `k`, which has left the log. */
+  async #fetchOlder(offset: number, fetched: Fetched, k: number): Promise<void> {
+    try {
+      const record = await this.#store.recordAt(offset);
+      if (record === undefined) fetched.lacks(k, gone('the CommitLog begins behind it'));
+      else fetched.lies(k, record, 0);
+    } catch (error) {
+      fetched.lacks(k, { isLater: true, reason: errorText(error) });
+    }
   }
 
   /** Reads the wanted records. Returns the reason if that fails. */

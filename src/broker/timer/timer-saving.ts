@@ -104,7 +104,7 @@ export class TimerSaving implements TimerProgress {
       } else this.#pending = mark;
     }
     await this.#write();
-    state.log.removeBelow(state.store.watermarks.minimum, this.#unit);
+    state.log.removeBelow(state.store.older.minimum, this.#unit);
     this.#saved();
   }
 

@@ -28,6 +28,7 @@ import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
 import { type DiskGuard, DiskLevel } from '../flush/disk-guard.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { OlderReads } from '../read/older-reads.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { isTimeToDelete } from './hours.ts';
@@ -56,6 +57,7 @@ export interface RetentionDependencies {
   disk: DiskGuard;
   derived: DerivedFlush;
   dispatcher: LogDispatcher;
+  older: OlderReads;
 }
 
 type Lane = 'log' | 'derived';
@@ -74,6 +76,8 @@ export class Retention {
   readonly #deps: RetentionDependencies;
   readonly #seldom: SeldomWarning;
   readonly #floors: RetentionFloor[] = [];
+  /** These floors don't keep a file that a source of older messages holds. */
+  readonly #olderReaders = new Set<RetentionFloor>();
   #listener: RemovalListener = () => {};
   #timer: { cancel(): void } | undefined;
   #stopped = false;
@@ -121,9 +125,33 @@ export class Retention {
     this.#look();
   }
 
-  /** Adds somebody whose needs keep files until the disk is too full. */
-  addFloor(floor: RetentionFloor): void {
+  /**
+   * Adds somebody whose needs keep files until the disk is too full. With `readsOlder` it can read its messages from a
+   * source of older messages as well, and then keeps them there instead.
+   */
+  addFloor(floor: RetentionFloor, readsOlder = false): void {
     this.#floors.push(floor);
+    if (readsOlder) this.#olderReaders.add(floor);
+  }
+
+  /** Returns the name of a floor that still needs what a source of older messages wants to remove, if there is one. */
+  async whoNeedsOlder(removal: Removal): Promise<string | undefined> {
+    for (const floor of this.#olderReaders) {
+      await floor.prepare?.(removal);
+      if (floor.needed(removal) > 0) return floor.name;
+    }
+    return undefined;
+  }
+
+  /** Tells the listener of messages that a source of older messages removes. */
+  announce(removal: Removal): void {
+    this.#listener(removal);
+  }
+
+  #floorsOf(start: number, end: number): RetentionFloor[] {
+    return this.#deps.older.holds(start, end)
+      ? this.#floors.filter((floor) => !this.#olderReaders.has(floor))
+      : this.#floors;
   }
 
   /** Sets the listener for removals; a second call replaces it. */
@@ -145,7 +173,7 @@ export class Retention {
       const { topic, queueId, maxPhysicalEnd } = queue;
       const isEmpty = queue.minOffset === queue.maxOffset && queue.nextOffset === queue.maxOffset;
       if (!isEmpty || queue.maxOffset === 0 || maxPhysicalEnd > log.minimum || queue.watched) continue;
-      if (!mayGo(topic, queueId)) continue;
+      if (this.#deps.older.minOffset(topic, queueId) < queue.minOffset || !mayGo(topic, queueId)) continue;
       kinds.removeQueue(queue);
       dispatcher.forgetQueues();
       removed++;
@@ -184,13 +212,27 @@ export class Retention {
       return;
     this.obstacle = undefined;
     const reason = requested || disk.probe() >= DiskLevel.EXPIRED || isTimeToDelete(config.deleteWhen, clock.now());
-    if (!reason) return await this.#forecast();
+    if (!reason && !this.#goesAtAnyHour()) return await this.#forecast();
     for (let n = 0; n < config.deleteFileBatchMax; n++) {
       if (n > 0) await this.#pause(config.deleteCommitLogFilesInterval);
+      if (!reason && !this.#goesAtAnyHour()) return;
       if (this.#stopped || !(await this.#removeFirst())) return;
       // Queue and index files are removed while the next log file is considered.
       this.#run('derived', () => this.#cleanDerived());
     }
+  }
+
+  /** Tells whether the oldest file need not wait for `deleteWhen`: the log is too long, or nothing is lost with it. */
+  #goesAtAnyHour(): boolean {
+    const { log, older } = this.#deps;
+    const file = log.files[0]!;
+    return this.#isSurplus(file) || older.holds(file.base, file.end);
+  }
+
+  /** Tells whether the log has `gantryLocalReservedBytes` even without this file. */
+  #isSurplus(file: SegmentFile): boolean {
+    const { log, config } = this.#deps;
+    return config.gantryLocalReservedBytes > 0 && log.committed - file.end >= config.gantryLocalReservedBytes;
   }
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
@@ -202,14 +244,15 @@ export class Retention {
     const expired = this.#isExpired(file);
     if (log.files.length < 2 || !(expired || forced)) return false;
     if (!(await derived.makeDurable(file.end))) return false;
-    for (const floor of this.#floors) await floor.prepare?.({ start: file.base, end: file.end, forced });
+    for (const floor of this.#floorsOf(file.base, file.end))
+      await floor.prepare?.({ start: file.base, end: file.end, forced });
     const starts = await this.#queueStarts(file.end);
     // From here to the end of this step there must be no `await`.
     if (this.#stopped || log.files.length < 2 || log.files[0] !== file || derived.durableTo < file.end) return false;
     const removal = removalOf(file, forced, starts, this.#batchMoves(file.end));
     if (!this.#mayGo(removal)) return false;
     assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', logger);
-    this.#listener(removal);
+    if (!this.#deps.older.holds(file.base, file.end)) this.#listener(removal);
     log.dropFirst();
     for (const { queue, start } of starts) moveMinimum(queue, start);
     this.#moveOtherKinds(log.minimum, starts);
@@ -234,7 +277,7 @@ export class Retention {
   }
 
   #isExpired(file: SegmentFile): boolean {
-    return this.#timeLeft(file) <= 0;
+    return this.#timeLeft(file) <= 0 || this.#isSurplus(file);
   }
 
   /**
@@ -305,7 +348,7 @@ export class Retention {
   /** Tells whether no floor needs the file. A forced removal happens in any case, and what was needed is counted. */
   #mayGo(removal: Removal): boolean {
     const where = `the CommitLog from ${removal.start} to ${removal.end}`;
-    for (const floor of this.#floors) {
+    for (const floor of this.#floorsOf(removal.start, removal.end)) {
       const needed = floor.needed(removal);
       if (needed <= 0) continue;
       if (!removal.forced) {

@@ -119,14 +119,28 @@ export class ReadLane {
     }
   }
 
-  /** Charges the read to the rate limit. If it must wait, schedules a retry and returns true. */
-  #mustRest(length: number): boolean {
+  /** Charges bytes that are read elsewhere to the rate limit. Returns the milliseconds that their read must wait. */
+  charge(length: number): number {
+    if (!this.#earn()) return 0;
+    const ms = Math.max(0, -this.#allowed / this.#bytesPerMs);
+    this.#allowed -= length;
+    return ms;
+  }
+
+  /** Adds the bytes that the time since the last call allows. Returns false if no rate limit applies now. */
+  #earn(): boolean {
     if (this.#bytesPerMs === 0) return false;
     const now = this.#clock.monotonic();
     if (now - this.wroteAt > WRITING_MS) return false;
     const earned = (now - this.#allowedAt) * this.#bytesPerMs;
     this.#allowed = Math.min(this.#allowed + earned, BURST_MS * this.#bytesPerMs);
     this.#allowedAt = now;
+    return true;
+  }
+
+  /** Charges the read to the rate limit. If it must wait, schedules a retry and returns true. */
+  #mustRest(length: number): boolean {
+    if (!this.#earn()) return false;
     if (this.#allowed > 0) {
       this.#allowed -= length;
       return false;

@@ -1,0 +1,53 @@
+// This is all that the store knows of a place that holds messages older than its log, such as a bucket.
+
+import type { IndexType } from '../index-file/index.ts';
+import type { GetRequest } from './get.ts';
+
+export interface OlderRecord {
+  /** The whole record, as it lay in the log. */
+  readonly bytes: Uint8Array;
+  /** The offset of its first message in the queue that was read. */
+  readonly queueOffset: number;
+  /** The number of its messages, which is above 1 only in a batch queue. */
+  readonly count: number;
+}
+
+export interface OlderRun {
+  readonly records: readonly OlderRecord[];
+  /** Where the reader continues, which is behind the offset asked for. It is infinite if nothing follows. */
+  readonly next: number;
+}
+
+export interface KeyQuery {
+  readonly topic: string;
+  readonly key: string;
+  readonly type: IndexType;
+  /** The range of store times, with both ends included. */
+  readonly begin: number;
+  readonly end: number;
+  readonly maxCount: number;
+  /** Only records below this physical offset are wanted, since the log has the others. */
+  readonly below: number;
+}
+
+/**
+ * A source of old messages. If it has a message but cannot deliver it now, it rejects with a GantryError, and the
+ * reader tries again later. An empty answer means that the message is gone for good, and the reader passes over it.
+ */
+export interface OlderMessages {
+  /** Returns the first offset that it holds of a queue, or undefined if it holds none. It must be cheap. */
+  firstOffset(topic: string, queueId: number): number | undefined;
+  /** Reads from `request.offset` on. It may leave out records whose tags don't match. The store filters again. */
+  read(request: Readonly<GetRequest>): Promise<OlderRun>;
+  /** Returns the offset of the queue's first message stored at `time` or later, or undefined if all are older. */
+  firstSince(topic: string, queueId: number, time: number): Promise<number | undefined>;
+  /** Returns the record that starts at a physical offset. */
+  recordAt(offset: number): Promise<Uint8Array | undefined>;
+  /** Returns the newest records that have a key, oldest first. */
+  query(query: KeyQuery): Promise<Uint8Array[]>;
+  /**
+   * A source that takes over whole files of the log says which physical offsets it has: every record in [from, to).
+   * Such a file can leave the disk although timers or consumers still need it.
+   */
+  readonly logRange?: { readonly from: number; readonly to: number } | undefined;
+}
