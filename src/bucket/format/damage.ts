@@ -1,0 +1,23 @@
+import { GantryError } from '../../common/index.ts';
+import { type Bucket, type ByteRange, faultOf } from '../target/index.ts';
+
+/** The bucket answers, but an object is missing, cut or altered. Unlike a `BucketError`, this does not pass with time. */
+export class BucketDamage extends GantryError {
+  readonly key: string;
+  readonly isMissing: boolean;
+
+  constructor(url: string, key: string, reason: string, isMissing = false) {
+    super('BUCKET', `${key} in ${url} ${reason}`);
+    this.key = key;
+    this.isMissing = isMissing;
+  }
+}
+
+/** Fetches an object that must be there. @throws BucketDamage if it is not, and BucketError. */
+export async function getNeeded(bucket: Bucket, key: string, range?: ByteRange): Promise<Uint8Array> {
+  try {
+    return await bucket.get(key, range);
+  } catch (error) {
+    throw faultOf(error) === 'missing' ? new BucketDamage(bucket.url, key, 'is missing', true) : error;
+  }
+}

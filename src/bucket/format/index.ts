@@ -1,0 +1,32 @@
+export { addSums, BLOCK_BYTES, objectBytes } from './blocks.ts';
+export { BucketLog, sharedEnd } from './bucket-log.ts';
+export { BucketDamage, getNeeded } from './damage.ts';
+export { earlierManifests, manifestNames, newestManifest } from './find-manifest.ts';
+export { LogIndex } from './log-index.ts';
+export {
+  type Entry,
+  encodeDocument,
+  type Fork,
+  isPiece,
+  type Manifest,
+  type Page,
+  type Piece,
+  readManifest,
+  type TableRef,
+  wholeFrom,
+} from './manifest.ts';
+export {
+  EPOCHS,
+  endOfKey,
+  epochOf,
+  type ManifestName,
+  manifestKey,
+  PAGES,
+  PIECES,
+  pageKey,
+  pieceKey,
+  writerId,
+  writerOfClaim,
+} from './names.ts';
+export { readStoreNote, type StoreNote, saveStoreNote } from './store-note.ts';
+export { decodeRows, encodeRow, QUEUE_ENDS, ROWS, readTable, SMALL_TABLE_BYTES } from './tables.ts';

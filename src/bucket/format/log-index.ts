@@ -1,0 +1,74 @@
+// Finds pieces. A manifest lists the newest pieces itself, and older ones through pages, which form a tree.
+//
+//   manifest:  [ page of level 2 ] [ page of level 1 ] [ page of level 1 ] [ piece ] [ piece ]
+//                 64 pages            64 pieces           64 pieces
+
+import { crc32 } from '../../common/index.ts';
+import type { Bucket } from '../target/index.ts';
+import { BucketDamage, getNeeded } from './damage.ts';
+import { decodeDocument, type Entry, isEntryList, isPiece, type Page, type Piece } from './manifest.ts';
+import { pageKey } from './names.ts';
+
+/** A page takes about 10 KB of memory. */
+const MAX_CACHED_PAGES = 128;
+
+export class LogIndex {
+  readonly #bucket: Bucket;
+  /** The page that was used last comes last. */
+  readonly #pages = new Map<string, Promise<readonly Entry[]>>();
+
+  constructor(bucket: Bucket) {
+    this.#bucket = bucket;
+  }
+
+  /** Yields the pieces that hold something of [from, to), in order. @throws BucketDamage, BucketError */
+  async *pieces(entries: readonly Entry[], from: number, to: number): AsyncGenerator<Piece> {
+    for (const entry of entries) {
+      if (entry.start >= to) return;
+      if (entry.end <= from) continue;
+      if (isPiece(entry)) yield entry;
+      else yield* this.pieces(await this.entriesOf(entry), from, to);
+    }
+  }
+
+  /** Returns the first piece from `from` on that has a record stored after `timeMs`. */
+  async firstAfter(entries: readonly Entry[], from: number, timeMs: number): Promise<Piece | undefined> {
+    for (const entry of entries) {
+      if (entry.end <= from || entry.newestMs <= timeMs) continue;
+      const piece = isPiece(entry) ? entry : await this.firstAfter(await this.entriesOf(entry), from, timeMs);
+      if (piece !== undefined) return piece;
+    }
+    return undefined;
+  }
+
+  /** Returns entries for the pieces that end by `end`. */
+  async below(entries: readonly Entry[], end: number): Promise<Entry[]> {
+    const kept = entries.filter((entry) => entry.end <= end);
+    const next = entries[kept.length];
+    if (next === undefined || next.start >= end || isPiece(next)) return kept;
+    return [...kept, ...(await this.below(await this.entriesOf(next), end))];
+  }
+
+  /** @throws BucketDamage, BucketError */
+  entriesOf(page: Page): Promise<readonly Entry[]> {
+    const key = pageKey(page);
+    let entries = this.#pages.get(key);
+    if (entries === undefined) {
+      entries = this.#fetch(key, page);
+      entries.catch(() => this.#pages.delete(key));
+    }
+    this.#pages.delete(key);
+    this.#pages.set(key, entries);
+    if (this.#pages.size > MAX_CACHED_PAGES) this.#pages.delete(this.#pages.keys().next().value!);
+    return entries;
+  }
+
+  async #fetch(key: string, page: Page): Promise<readonly Entry[]> {
+    const { url } = this.#bucket;
+    const bytes = await getNeeded(this.#bucket, key);
+    if (crc32(bytes) !== page.crc) throw new BucketDamage(url, key, 'is cut or altered: its checksum is wrong');
+    const entries = decodeDocument(url, key, bytes);
+    if (!isEntryList(entries, page.level)) throw new BucketDamage(url, key, 'is no valid page');
+    return entries;
+  }
+}

@@ -1,0 +1,195 @@
+// What a manifest says, and its bytes (docs/formats/bucket.md).
+//
+//   [ magic | version | length | CRC ][ the manifest, as deflated JSON ][ the tables that are stored here, deflated ]
+
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import { crc32, errorText, GantryError, isRecord, viewOf } from '../../common/index.ts';
+import type { Bucket } from '../target/index.ts';
+import { BucketDamage, getNeeded } from './damage.ts';
+import { type ManifestName, manifestKey, parseManifestKey, WRITER } from './names.ts';
+
+export const FORMAT_VERSION = 1;
+/** These are the letters GBKT. */
+const MAGIC = 0x47424b54;
+const HEAD_BYTES = 16;
+/** One GET of this many bytes brings nearly every manifest, and little of its tables. */
+const FIRST_READ_BYTES = 64 * 1024;
+const MAX_JSON_BYTES = 64 * 1024 * 1024;
+
+interface Stretch {
+  /** These are physical offsets. */
+  readonly start: number;
+  readonly end: number;
+  readonly writer: string;
+  /** No record in the stretch was stored later. */
+  readonly newestMs: number;
+}
+
+/** One object with bytes of the log. It holds whole records of one file. */
+export interface Piece extends Stretch {
+  readonly level: 0;
+  /** The object has this many bytes of the log. The rest up to `end` is the inside of a filler, and reads as zeros. */
+  readonly stored: number;
+  /** Where the last record begins, and the CRC of the stored bytes from there on. They tell two histories apart. */
+  readonly last: number;
+  readonly lastCrc: number;
+}
+
+/** One object that lists entries of lower levels. */
+export interface Page extends Stretch {
+  readonly level: number;
+  readonly crc: number;
+}
+
+export type Entry = Piece | Page;
+
+export function isPiece(entry: Entry): entry is Piece {
+  return entry.level === 0;
+}
+
+export interface TableRef {
+  /** This is a path in the store, or one of the names in `tables.ts`. */
+  readonly name: string;
+  /** The table tells how far somebody has come in the log, so it is valid only with the log up to `progressAt`. */
+  readonly isProgress: boolean;
+  /** This manifest holds the bytes. `at` counts from the end of its JSON. */
+  readonly key: string;
+  readonly at: number;
+  readonly length: number;
+  /** The length and the CRC after inflating. */
+  readonly size: number;
+  readonly crc: number;
+}
+
+/** The writer of `epoch` had another log from the physical offset `at` on, and the bucket has followed it. */
+export interface Fork {
+  readonly epoch: number;
+  readonly at: number;
+}
+
+export interface Manifest extends ManifestName {
+  /** It is drawn when the first manifest of a prefix is written, and never changes. */
+  readonly storeId: string;
+  readonly cluster: string;
+  readonly brokerName: string;
+  /** The number of the election that made the writer master, or 0 with fixed roles. */
+  readonly term: number;
+  /** The manifest from which this writer went on, and the physical offset up to which it kept that one's log. */
+  readonly parent?: { readonly key: string; readonly end: number } | undefined;
+  /** This is mappedFileSizeCommitLog. */
+  readonly fileSize: number;
+  /** From this physical offset on the log consists of DLedger entries. */
+  readonly entriesFrom?: number | undefined;
+  /** The settings that decide how the store's files are read, as they would stand in a broker's file. */
+  readonly settings: Readonly<Record<string, string>>;
+  /** The bucket has the log from `start`, where a file begins, to `end`, where a record ends, except for `gaps`. */
+  readonly start: number;
+  readonly end: number;
+  /** These ranges had left the broker's disk before they could be uploaded. Each ends where a file begins. */
+  readonly gaps: ReadonlyArray<readonly [from: number, to: number]>;
+  readonly forks: readonly Fork[];
+  /** The entries are in the order of the log. The first may begin before `start`. */
+  readonly log: readonly Entry[];
+  readonly tables: readonly TableRef[];
+  /** Where the log ended when the tables of progress were taken. It is never above `end`. */
+  readonly progressAt: number;
+  /** All that the broker had confirmed by this time is here. It is 0 until the first upload has caught up. */
+  readonly completeMs: number;
+}
+
+/** Returns the physical offset from which the bucket has the log without a gap. A restored log begins there. */
+export function wholeFrom(manifest: Manifest): number {
+  return Math.max(manifest.start, manifest.gaps.at(-1)?.[1] ?? 0);
+}
+
+/** Returns the head and the JSON of a manifest or a page. */
+export function encodeDocument(value: unknown): Uint8Array {
+  const json = deflateRawSync(JSON.stringify(value));
+  const bytes = Buffer.concat([Buffer.alloc(HEAD_BYTES), json]);
+  for (const [i, field] of [MAGIC, FORMAT_VERSION, json.length, crc32(json)].entries())
+    bytes.writeInt32BE(field, 4 * i);
+  return bytes;
+}
+
+/** Returns the length of head and JSON, given at least the head. @throws BucketDamage, GantryError CONFIG_UNSUPPORTED */
+export function documentBytes(url: string, key: string, bytes: Uint8Array): number {
+  const view = viewOf(bytes);
+  if (bytes.length < HEAD_BYTES || view.getInt32(0) !== MAGIC) throw new BucketDamage(url, key, 'has no valid head');
+  const [version, length] = [view.getInt32(4), view.getInt32(8)];
+  if (version !== FORMAT_VERSION) {
+    const text = `${key} in ${url} has version ${version} of the format, and this Gantry knows only ${FORMAT_VERSION}`;
+    throw new GantryError('CONFIG_UNSUPPORTED', text);
+  }
+  if (length < 0 || length > MAX_JSON_BYTES) throw new BucketDamage(url, key, 'has no valid head');
+  return HEAD_BYTES + length;
+}
+
+/** @throws BucketDamage, GantryError CONFIG_UNSUPPORTED */
+export function decodeDocument(url: string, key: string, bytes: Uint8Array): unknown {
+  const end = documentBytes(url, key, bytes);
+  if (bytes.length < end) throw new BucketDamage(url, key, `is cut: it ends before byte ${end}`);
+  const json = bytes.subarray(HEAD_BYTES, end);
+  if (crc32(json) !== viewOf(bytes).getInt32(12)) throw new BucketDamage(url, key, 'is altered: its checksum is wrong');
+  try {
+    return JSON.parse(inflateRawSync(json, { maxOutputLength: MAX_JSON_BYTES }).toString());
+  } catch (error) {
+    throw new BucketDamage(url, key, `cannot be read: ${errorText(error)}`);
+  }
+}
+
+/** Returns where the tables begin in the manifest `key`. @throws as `readManifest` */
+export async function tablesStart(bucket: Bucket, key: string): Promise<number> {
+  return documentBytes(bucket.url, key, await getNeeded(bucket, key, { start: 0, length: HEAD_BYTES }));
+}
+
+/** @throws BucketDamage, BucketError, GantryError CONFIG_UNSUPPORTED */
+export async function readManifest(bucket: Bucket, key: string): Promise<Manifest> {
+  let bytes = await getNeeded(bucket, key, { start: 0, length: FIRST_READ_BYTES });
+  const length = documentBytes(bucket.url, key, bytes);
+  if (length > FIRST_READ_BYTES) bytes = await getNeeded(bucket, key, { start: 0, length });
+  const value = decodeDocument(bucket.url, key, bytes);
+  if (!isManifest(value)) throw new BucketDamage(bucket.url, key, 'is no valid manifest');
+  if (manifestKey(value) !== key) throw new BucketDamage(bucket.url, key, `holds the manifest ${manifestKey(value)}`);
+  return value;
+}
+
+function hasCounts(value: unknown, ...names: string[]): value is Record<string, unknown> {
+  return isRecord(value) && names.every((name) => Number.isSafeInteger(value[name]) && (value[name] as number) >= 0);
+}
+
+/** Tells whether `value` is a list of entries in the order of the log, all below that level. */
+export function isEntryList(value: unknown, belowLevel: number): value is Entry[] {
+  let end = 0;
+  const isNext = (item: unknown): boolean => {
+    if (!hasCounts(item, 'start', 'end', 'level') || !WRITER.test(String(item['writer']))) return false;
+    const entry = item as unknown as Entry;
+    if (entry.start < end || entry.end <= entry.start || entry.level >= belowLevel) return false;
+    end = entry.end;
+    return !isPiece(entry) || (hasCounts(item, 'stored', 'last') && entry.stored <= entry.end - entry.start);
+  };
+  return Array.isArray(value) && value.every(isNext);
+}
+
+/** No part of the path is empty or begins with a dot, so a table can't be written outside the store. */
+const TABLE_NAME = /^\w[\w.%|-]*(\/[\w%|-][\w.%|-]*)*$/;
+
+function isTableRef(value: unknown): boolean {
+  if (!hasCounts(value, 'at', 'length', 'size', 'crc')) return false;
+  return TABLE_NAME.test(String(value['name'])) && parseManifestKey(String(value['key'])) !== undefined;
+}
+
+function isManifest(value: unknown): value is Manifest {
+  const numbers = ['sequence', 'timeMs', 'term', 'fileSize', 'start', 'end', 'progressAt', 'completeMs'];
+  if (!hasCounts(value, ...numbers) || value['fileSize'] === 0 || !isRecord(value['settings'])) return false;
+  const { gaps, forks, log, tables } = value;
+  return (
+    ['writer', 'storeId', 'cluster', 'brokerName'].every((name) => typeof value[name] === 'string') &&
+    Array.isArray(gaps) &&
+    gaps.every((gap) => Array.isArray(gap) && gap.length === 2 && gap.every(Number.isSafeInteger)) &&
+    Array.isArray(forks) &&
+    forks.every((fork) => hasCounts(fork, 'epoch', 'at')) &&
+    isEntryList(log, Number.POSITIVE_INFINITY) &&
+    Array.isArray(tables) &&
+    tables.every(isTableRef)
+  );
+}

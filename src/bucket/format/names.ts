@@ -1,0 +1,87 @@
+// The names of the objects in a bucket (docs/formats/bucket.md). Each name holds the id of its writer, so no broker can
+// overwrite what another has stored. Numbers have a fixed width, so a listing comes in their order.
+
+export const EPOCHS = 'epochs/';
+export const MANIFESTS = 'manifests/';
+export const PIECES = 'log/';
+export const PAGES = 'index/';
+
+const MAX_COUNT = 9_999_999_999;
+const MAX_TOKEN = 99_999_999;
+export const WRITER: RegExp = /^\d{10}-\d{8}$/;
+
+function digits(value: number, width: number): string {
+  return String(value).padStart(width, '0');
+}
+
+/**
+ * Returns the id of a writer: its epoch, and a random token that decides between two who took the same epoch. Of two
+ * ids, the one that sorts later wins.
+ */
+export function writerId(epoch: number, randomFraction: number): string {
+  return `${digits(epoch, 10)}-${digits(Math.floor(randomFraction * MAX_TOKEN), 8)}`;
+}
+
+export function epochOf(writer: string): number {
+  return Number(writer.slice(0, 10));
+}
+
+/** Returns the writer that an object in `epochs/` names, or undefined if it is a stranger's object. */
+export function writerOfClaim(key: string): string | undefined {
+  const writer = key.slice(EPOCHS.length);
+  return WRITER.test(writer) ? writer : undefined;
+}
+
+export interface ManifestName {
+  readonly writer: string;
+  /** Counts the manifests of one writer. */
+  readonly sequence: number;
+  readonly timeMs: number;
+  /** A full manifest holds all its tables itself. The others refer to earlier manifests for unchanged tables. */
+  readonly isFull: boolean;
+}
+
+/** The numbers count down, so the first name of a listing is that of the newest manifest. */
+export function manifestKey({ writer, sequence, timeMs, isFull }: ManifestName): string {
+  const backwards = writerBackwards(writer);
+  return `${MANIFESTS}${backwards}-${digits(MAX_COUNT - sequence, 10)}-${timeMs}${isFull ? '-full' : ''}`;
+}
+
+export function parseManifestKey(key: string): ManifestName | undefined {
+  const found = /^manifests\/(\d{10}-\d{8})-(\d{10})-(\d{1,15})(-full)?$/.exec(key);
+  if (found === null) return undefined;
+  const [, backwards, sequence, timeMs, full] = found;
+  return {
+    writer: writerBackwards(backwards!),
+    sequence: MAX_COUNT - Number(sequence),
+    timeMs: Number(timeMs),
+    isFull: full !== undefined,
+  };
+}
+
+function writerBackwards(writer: string): string {
+  return writer.replace(/\d/g, (digit) => String(9 - Number(digit)));
+}
+
+interface Range {
+  readonly start: number;
+  readonly end: number;
+  readonly writer: string;
+}
+
+/** The pieces of one file of the log share a folder. */
+export function pieceKey({ start, end, writer }: Range, fileSize: number): string {
+  return `${PIECES}${digits(start - (start % fileSize), 20)}/${digits(start, 20)}-${end - start}-${writer}`;
+}
+
+export function pageKey({ start, end, writer, level }: Range & { readonly level: number }): string {
+  return `${PAGES}${digits(end, 20)}-${end - start}-${level}-${writer}`;
+}
+
+/** Returns the physical offset at which a piece or page ends, or undefined if the key names neither. */
+export function endOfKey(key: string): number | undefined {
+  const piece = /^log\/\d{20}\/(\d{20})-(\d+)-/.exec(key);
+  if (piece !== null) return Number(piece[1]) + Number(piece[2]);
+  const page = /^index\/(\d{20})-/.exec(key);
+  return page === null ? undefined : Number(page[1]);
+}

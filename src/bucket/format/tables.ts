@@ -1,0 +1,48 @@
+// The tables that go with a manifest. Most are files of the store, under their path. Two kinds are not.
+
+import { promisify } from 'node:util';
+import { inflateRaw, inflateRawSync } from 'node:zlib';
+import { crc32, viewOf } from '../../common/index.ts';
+import type { Bucket } from '../target/index.ts';
+import { BucketDamage, getNeeded } from './damage.ts';
+import { type TableRef, tablesStart } from './manifest.ts';
+
+/** This table is the JSON `{"TOPIC":{"QUEUE_ID":END}}`: the queue offset at which each queue goes on. */
+export const QUEUE_ENDS = 'queue-ends';
+/** A table `rows/DATABASE/FAMILY` has rows of a RocksDB database in the store, as `encodeRow` writes them. */
+export const ROWS = 'rows/';
+/** For a table of up to this length, a thread costs more than the work. */
+export const SMALL_TABLE_BYTES: number = 64 * 1024;
+
+/** Returns the checked content of a table. @throws BucketDamage, BucketError */
+export async function readTable(bucket: Bucket, table: TableRef): Promise<Uint8Array> {
+  const { key, name, length, size } = table;
+  const packed = await getNeeded(bucket, key, { start: (await tablesStart(bucket, key)) + table.at, length });
+  const limit = { maxOutputLength: size + 1 };
+  try {
+    const bytes =
+      size <= SMALL_TABLE_BYTES ? inflateRawSync(packed, limit) : await promisify(inflateRaw)(packed, limit);
+    if (bytes.length === size && crc32(bytes) === table.crc) return bytes;
+  } catch {
+    // Bytes that can't be inflated are damaged like those with a wrong checksum.
+  }
+  throw new BucketDamage(bucket.url, key, `is ${packed.length < length ? 'cut' : 'altered'} in the table ${name}`);
+}
+
+/** A row is the length of its key and of its value, each as i32, and then both. */
+export function encodeRow(key: Uint8Array, value: Uint8Array): Uint8Array {
+  const row = Buffer.concat([Buffer.alloc(8), key, value]);
+  row.writeInt32BE(key.length, 0);
+  row.writeInt32BE(value.length, 4);
+  return row;
+}
+
+export function* decodeRows(table: Uint8Array): Generator<[key: Uint8Array, value: Uint8Array]> {
+  const view = viewOf(table);
+  for (let at = 0; at + 8 <= table.length; ) {
+    const valueAt = at + 8 + view.getUint32(at);
+    const end = valueAt + view.getUint32(at + 4);
+    yield [table.subarray(at + 8, valueAt), table.subarray(valueAt, end)];
+    at = end;
+  }
+}
