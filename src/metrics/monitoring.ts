@@ -25,6 +25,7 @@ export class Monitoring {
   readonly #logger: Logger;
   readonly #servers: Server[] = [];
   #whyNotReady: () => string | undefined = () => 'starting';
+  #whyBehind: () => string | undefined = () => undefined;
   #source: MetricSource | undefined;
   #page: (() => Promise<string>) | undefined;
   /** Scrapes that come at the same time share one collection. */
@@ -72,6 +73,11 @@ export class Monitoring {
         ? 'no name server knows this broker'
         : undefined;
     };
+    const { config, replication } = broker.context.store;
+    this.#whyBehind = () =>
+      config.enableControllerMode && replication.standing.trust !== 'current'
+        ? 'this replica has not caught up with a master since its start'
+        : undefined;
   }
 
   /** Publishes the metrics of a server that is ready. With wrong settings it runs without them, as RocketMQ does. */
@@ -138,8 +144,9 @@ export class Monitoring {
 
   async #answer({ method, url = '' }: IncomingMessage, withMetrics: boolean): Promise<Answer> {
     if (method !== 'GET' && method !== 'HEAD') return [405, 'use GET\n'];
-    const [path] = url.split('?');
-    const why = this.#whyNotReady();
+    const [path, query] = url.split('?');
+    // A rolling restart asks for more than clients do: the next replica may only stop when this one can stand in.
+    const why = this.#whyNotReady() ?? (query === 'caughtUp' ? this.#whyBehind() : undefined);
     if (path === '/healthz') return [200, 'alive\n'];
     if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];
     if (path !== '/metrics' || !withMetrics)

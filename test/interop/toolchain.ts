@@ -21,6 +21,8 @@ export type Need =
   | 'h2spec'
   | 'chromium'
   | 'conda'
+  | 'helm'
+  | 'docker-compose'
   | 'wine'
   | 'exfat';
 
@@ -134,7 +136,24 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     tools.missing.conda = 'micromamba, which fetches other versions of Node, was not found';
     if (process.env['CI'] === 'true') throw new InteropError(tools.missing.conda);
   }
+  for (const need of ['helm', 'docker-compose'] as const) {
+    if (!needs.has(need)) continue;
+    try {
+      prepareProgram(need);
+    } catch {
+      tools.missing[need] = `${need} is not on the PATH, and micromamba could not fetch it from conda-forge`;
+    }
+  }
   return tools;
+}
+
+/** The program on the PATH, or else that of conda-forge. @throws InteropError if there is neither. */
+export function prepareProgram(name: 'helm' | 'docker-compose'): string {
+  if (hasCommand(name)) return name;
+  const folder = join(cacheDir(), name);
+  const wanted = name === 'helm' ? 'kubernetes-helm' : name;
+  once(folder, (part) => run('micromamba', ['create', '-qy', '-p', `${part}/env`, '-c', 'conda-forge', wanted], part));
+  return join(folder, 'env/bin', name);
 }
 
 /** The program of another version of Node from conda-forge, for this system or for Windows. */

@@ -9,6 +9,7 @@ import { configFiles } from './config-files.ts';
 import { controller } from './controller.ts';
 import { dashboard } from './dashboard.ts';
 import { delayRetry } from './delay-retry.ts';
+import { clusterInit, compose, helm } from './deployments.ts';
 import { divergence } from './divergence.ts';
 import { dledger, dledgerLong } from './dledger.ts';
 import { filters } from './filters.ts';
@@ -108,6 +109,9 @@ export const suites: readonly Suite[] = [
   controller,
   dledger,
   dledgerLong,
+  helm,
+  compose,
+  clusterInit,
   packedGit,
   node24,
   bun,

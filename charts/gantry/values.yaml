@@ -1,0 +1,72 @@
+image:
+  # No image is published. Build the repository's Dockerfile, and push it to a registry of your own.
+  repository: gantry
+  # The default is the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Groups of brokers. Each holds a share of the queues of a topic.
+brokers: 1
+# Brokers in each group. With three, one may be away.
+replicas: 3
+# Name servers, each with a controller inside. Changing their number takes the steps in docs/controller.md.
+controllers: 3
+# Proxies, which serve gRPC clients and all clients outside the cluster.
+proxies: 2
+
+# More settings, such as fileReservedTime: 168. Each goes to the servers that know it.
+settings: {}
+
+acl:
+  enabled: false
+  # A Secret with the keys adminPassword and clusterSecret. Without one, the chart makes it from the two values below.
+  existingSecret: ""
+  adminPassword: ""
+  clusterSecret: ""
+
+tls:
+  # A Secret with the keys tls.crt, tls.key and ca.crt. With it, all ports but those of metrics and dashboard demand TLS.
+  existingSecret: ""
+
+external:
+  # LoadBalancer or NodePort opens the proxies to clients outside. With NodePort, ports.proxy is the node's port too.
+  type: ""
+  # The name or address under which those clients reach the proxies. Clients of the remoting protocol are sent there.
+  host: ""
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# Each broker serves the dashboard on 127.0.0.1:8082 of its pod, for kubectl port-forward.
+dashboard: true
+
+ports:
+  namesrv: 9876
+  controller: 9878
+  # Replicas copy the log on the next port.
+  broker: 10911
+  proxy: 8081
+  # Brokers serve /metrics, /healthz and /readyz here, name servers on the next port, and proxies on the one after it.
+  metrics: 5557
+
+storage:
+  # The default is the cluster's default class.
+  className: ""
+  broker: 50Gi
+  controller: 1Gi
+
+resources:
+  broker:
+    requests: { cpu: 500m, memory: 1Gi }
+  namesrv:
+    requests: { cpu: 100m, memory: 128Mi }
+  proxy:
+    requests: { cpu: 250m, memory: 256Mi }
+
+# The replicas of a group must run on different nodes (required), or should (preferred). The same holds for the
+# controllers. Two replicas on one node can be lost together.
+antiAffinity: required
+topologyKey: kubernetes.io/hostname
+nodeSelector: {}
+tolerations: []
+clusterDomain: cluster.local

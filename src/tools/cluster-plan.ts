@@ -1,0 +1,212 @@
+// Plans a replicated cluster on several machines: which servers each runs, and with which settings. It reads and writes
+// nothing. `gantry cluster init` prints the plan as files, for machines, for compose and in each pod of the Helm chart.
+
+import { isIP } from 'node:net';
+import {
+  BROKER_TABLES,
+  NAMESRV_TABLES,
+  nearestName,
+  PROXY_TABLES,
+  replicaSettings,
+  type SettingTexts,
+} from '../common/config/index.ts';
+import { formatAddress, isWildcard } from './advertised-address.ts';
+import { CommandFailure, ExitCode } from './exit.ts';
+
+export interface ClusterWish {
+  /** The machines of the brokers. Neighbours in this list form a group. */
+  readonly hosts: readonly string[];
+  /** The machines of the name servers, each with a controller inside. The default is the first three of `hosts`. */
+  readonly controllers?: readonly string[] | undefined;
+  readonly replicas: number;
+  /** The folder on each machine below which its servers keep their data. */
+  readonly store: string;
+  /** The default is each machine's own address. */
+  readonly listen?: string | undefined;
+  /** `metrics` is the first of three ports: those of broker, name server and proxy. */
+  readonly ports: Readonly<Record<ServerKind | 'controller', number>> & { readonly metrics?: number | undefined };
+  readonly secrets?: { readonly admin: string; readonly cluster: string } | undefined;
+  /** The folder on each machine that holds tls.crt, tls.key and ca.crt. */
+  readonly tls?: string | undefined;
+  /** Each of these goes to the servers that know it. */
+  readonly settings: SettingTexts;
+}
+
+export type ServerKind = 'namesrv' | 'broker' | 'proxy';
+
+export interface PlannedServer {
+  readonly kind: ServerKind;
+  readonly host: string;
+  readonly listen: string;
+  readonly port: number;
+  readonly settings: SettingTexts;
+}
+
+export interface ClusterPlan {
+  readonly servers: readonly PlannedServer[];
+  readonly namesrvAddr: string;
+  readonly warnings: readonly string[];
+}
+
+export const ADMIN_USER = 'admin';
+const GROUP_LETTERS = 'abcdefghijklmnopqrstuvwxyz';
+const MAX_CONTROLLERS = 15;
+const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)[a-z\d]([\w-]*[a-z\d])?(\.[a-z\d]([\w-]*[a-z\d])?)*$/i;
+const TABLES = { namesrv: NAMESRV_TABLES, broker: BROKER_TABLES, proxy: PROXY_TABLES };
+/** These say which server is which, and where it is. One value for all servers would break the cluster. */
+const PLACES =
+  /^(broker(Name|Id|Role|IP\d)|(ha)?listenPort|bindAddress|namesrvAddr|controller(Addr|DLeger\w+|StorePath)|enableController\w+|storePathRootDir|grpcServerPort|metricsPromExporterPort)$/i;
+
+function refuse(text: string): never {
+  throw new CommandFailure(text, ExitCode.USAGE);
+}
+
+/** @throws CommandFailure if such a cluster could not work. */
+export function planCluster(wish: ClusterWish): ClusterPlan {
+  const { hosts, ports, replicas, store } = wish;
+  const controllers = wish.controllers ?? hosts.slice(0, hosts.length < 3 ? 1 : 3);
+  checkMachines(wish, controllers);
+  checkPorts(ports);
+  checkKeys(wish.settings);
+  const safe = replicaSettings({ controllers: controllers.map((at) => formatAddress(at, ports.controller)), replicas });
+  const namesrvAddr = controllers.map((host) => formatAddress(host, ports.namesrv)).join(';');
+  const server = (kind: ServerKind, host: string, own: SettingTexts): PlannedServer => {
+    const listen = wish.listen ?? host;
+    const place = kind === 'proxy' ? {} : { bindAddress: listen, listenPort: String(ports[kind]) };
+    const given = Object.entries(wish.settings).filter(([key]) => keysOf(kind).includes(key));
+    const shared = { ...accessSettings(kind, wish), ...metricsSettings(kind, ports.metrics) };
+    return {
+      kind,
+      host,
+      listen,
+      port: ports[kind],
+      settings: { ...place, ...own, ...shared, ...Object.fromEntries(given) },
+    };
+  };
+  const servers = [
+    ...controllers.map((host, at) =>
+      server('namesrv', host, {
+        kvConfigPath: `${store}/namesrv/kvConfig.json`,
+        enableControllerInNamesrv: 'true',
+        controllerStorePath: `${store}/controller`,
+        ...safe.controllers[at],
+      }),
+    ),
+    ...hosts.flatMap((host, at) => [
+      server('broker', host, {
+        brokerName: `broker-${GROUP_LETTERS[Math.floor(at / replicas)]}`,
+        brokerIP1: host,
+        haListenPort: String(ports.broker + 1),
+        storePathRootDir: `${store}/broker`,
+        namesrvAddr,
+        ...safe.broker,
+      }),
+      server('proxy', host, {
+        namesrvAddr,
+        rocketMQClusterName: wish.settings['brokerClusterName'] ?? 'DefaultCluster',
+        grpcServerPort: String(ports.proxy),
+        remotingListenPort: String(ports.proxy),
+      }),
+    ]),
+  ];
+  return { servers, namesrvAddr, warnings: warningsOf(wish, controllers, { ...safe.controllers[0], ...safe.broker }) };
+}
+
+function checkMachines({ hosts, listen, replicas }: ClusterWish, controllers: readonly string[]): void {
+  for (const [option, list] of [['--hosts', hosts] as const, ['--controllers', controllers] as const]) {
+    if (list.length === 0) refuse(`${option} names no machine`);
+    for (const [at, host] of list.entries()) {
+      if (!isHost(host) || isWildcard(host)) refuse(`${option}: ${host} is not the address or name of a machine`);
+      const first = list.findIndex((other) => other.toLowerCase() === host.toLowerCase());
+      if (first < at) refuse(`${option} names ${host} twice`);
+    }
+  }
+  if (listen !== undefined && !isHost(listen)) refuse(`--listen: ${listen} is not an address`);
+  if (hosts.length % replicas !== 0) {
+    refuse(`--hosts names ${hosts.length}, which makes no whole groups of ${replicas}; --replicas sets another size`);
+  }
+  if (hosts.length / replicas > GROUP_LETTERS.length) refuse(`at most ${GROUP_LETTERS.length} groups are possible`);
+  if (controllers.length > MAX_CONTROLLERS) refuse(`at most ${MAX_CONTROLLERS} controllers are possible`);
+}
+
+function isHost(text: string): boolean {
+  return (isIP(text) !== 0 && !text.includes('%')) || HOST_NAME.test(text);
+}
+
+/** A broker also listens two below its port, for old clients, and one above it, for its replicas. */
+function checkPorts({ broker, controller, metrics, namesrv, proxy }: ClusterWish['ports']): void {
+  const uses = {
+    '--port': [broker, broker - 2, broker + 1],
+    '--namesrv-port': [namesrv],
+    '--controller-port': [controller],
+    '--proxy-port': [proxy],
+    '--metrics-port': metrics === undefined ? [] : [metrics, metrics + 1, metrics + 2],
+  };
+  const users = new Map<number, string>();
+  for (const [option, ports] of Object.entries(uses)) {
+    for (const port of ports) {
+      if (port < 1 || port > 65_535) refuse(`${option} needs the port ${port}, but ports go from 1 to 65535`);
+      if (users.has(port)) refuse(`${users.get(port)} and ${option} both need the port ${port}`);
+      users.set(port, option);
+    }
+  }
+}
+
+function keysOf(kind: ServerKind): string[] {
+  return TABLES[kind].flatMap((table) => table.settings.map(({ key }) => key));
+}
+
+function checkKeys(settings: SettingTexts): void {
+  const known = [...keysOf('broker'), ...keysOf('namesrv'), ...keysOf('proxy')];
+  for (const key of Object.keys(settings)) {
+    if (!known.includes(key)) {
+      const near = nearestName(key, known);
+      refuse(`--set: no server has the setting ${key}${near === undefined ? '' : `; did you mean ${near}?`}`);
+    }
+    if (PLACES.test(key)) refuse(`--set: ${key} follows from the other options, and cannot be set for all servers`);
+  }
+}
+
+function accessSettings(kind: ServerKind, { secrets, tls }: ClusterWish): SettingTexts {
+  const checks = { authenticationEnabled: 'true', authorizationEnabled: 'true' };
+  const admin = { initAuthenticationUser: JSON.stringify({ username: ADMIN_USER, password: secrets?.admin }) };
+  const guards = {
+    namesrv: { gantrySignatureRequired: 'true', ...admin },
+    broker: { ...checks, gantryHaLoginRequired: 'true', ...admin },
+    proxy: checks,
+  };
+  return {
+    ...(secrets !== undefined && {
+      ...guards[kind],
+      innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'cluster', secretKey: secrets.cluster }),
+    }),
+    ...(tls !== undefined && {
+      'tls.server.mode': 'enforcing',
+      'tls.server.certPath': `${tls}/tls.crt`,
+      'tls.server.keyPath': `${tls}/tls.key`,
+      'tls.client.trustCertPath': `${tls}/ca.crt`,
+    }),
+  };
+}
+
+/** The port for Prometheus answers /healthz and /readyz too. A broker's health port keeps it open without metrics. */
+function metricsSettings(kind: ServerKind, first: number | undefined): SettingTexts {
+  if (first === undefined) return {};
+  const port = String(first + { broker: 0, namesrv: 1, proxy: 2 }[kind]);
+  return {
+    metricsExporterType: 'PROM',
+    metricsPromExporterPort: port,
+    ...(kind === 'broker' && { gantryHealthPort: port }),
+  };
+}
+
+function warningsOf(wish: ClusterWish, controllers: readonly string[], safe: SettingTexts): string[] {
+  const warnings = Object.entries(wish.settings)
+    .filter(([key, value]) => Object.hasOwn(safe, key) && safe[key] !== value)
+    .map(([key, value]) => `${key}=${value} replaces ${safe[key]}, one of the settings with which nothing is lost`);
+  if (wish.replicas === 1) warnings.push('each message has one copy, and is lost with its disk');
+  if (wish.replicas === 2) warnings.push('a group of two refuses sends while one of them is away');
+  if (controllers.length < 3) warnings.push('no master is elected while a controller is away; three can spare one');
+  if (wish.secrets === undefined) warnings.push('whoever reaches these ports can read and change all; see --acl');
+  return warnings;
+}
