@@ -10,11 +10,13 @@ import { inConstantScope } from './constant-scope.ts';
 
 const SRC = 'dist/src';
 const ENTRY_POINTS = ['index', 'client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];
+/** The scripts of threads and of child processes. */
 const THREADS = [
   'io/sync-lane-worker',
   'store/index-file/scan-worker',
   'store/scan/share-worker',
   'offline/verify/crc-worker',
+  'tools/container/member-main',
 ];
 
 const shared: BuildOptions = {

@@ -14,6 +14,8 @@ export interface ChangeGuardOptions {
   readonly settings: Settings;
   /** The address that the server listens on. */
   readonly host: string;
+  /** What a warning calls the server, if it is neither a name server nor a controller. */
+  readonly name?: string;
   /** A controller gives the code of the requests that its peers send. */
   readonly raftCode?: number;
   readonly clock: Clock;
@@ -56,7 +58,8 @@ export function guardChanges(server: RemotingServer, options: ChangeGuardOptions
   if (isRequired && trust.credentials === undefined) {
     throw notAllowed(settings, REQUIRED, 'set innerClientAuthenticationCredentials as on the brokers, too');
   }
-  const exposure = changeExposureWarning(host, raftCode === undefined ? 'name server' : 'controller', isRequired);
+  const name = options.name ?? (raftCode === undefined ? 'name server' : 'controller');
+  const exposure = changeExposureWarning(host, name, isRequired);
   if (exposure !== undefined) logger.warn(exposure);
   if (!isRequired && !trust.namesCertificates) return;
 

@@ -1,7 +1,7 @@
 export { AccessControl } from './access-control.ts';
 export { readAclInfo } from './account-info.ts';
 export { isAddressRange } from './address-ranges.ts';
-export { type AuthConfig, authConfigOf, innerCredentials } from './auth-config.ts';
+export { type AuthConfig, authConfigOf, credentialsIn, innerCredentials } from './auth-config.ts';
 export { protectBroker } from './broker-access.ts';
 export { guardChanges } from './change-guard.ts';
 export { type AccessExplanation, explainAccess } from './explain-access.ts';

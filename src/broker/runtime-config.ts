@@ -104,9 +104,10 @@ export class RuntimeConfig {
       throw refusal('popConsumerKVServiceEnable=true needs a start with popConsumerKVServiceInit=true');
     }
     const later = changes.filter(({ effect }) => effect === 'nextStart');
-    if (later.length > 0 && settings.file === undefined) {
+    if (later.length > 0 && (settings.file === undefined || settings.file.isShared === true)) {
       const names = later.map(({ key }) => key).join(', ');
-      throw refusal(`only a start reads ${names}, and the broker has no configuration file to save the change in`);
+      const file = settings.file === undefined ? 'configuration file' : 'configuration file of its own';
+      throw refusal(`only a start reads ${names}, and the broker has no ${file} to save the change in`);
     }
     const atOnce = changes.filter(({ effect }) => effect !== 'nextStart');
     settings.apply(atOnce);
@@ -145,6 +146,10 @@ export class RuntimeConfig {
   #save(changes: readonly Change[], ifFailed: string): void {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
+    if (settings.file?.isShared === true) {
+      logger.warn(`several brokers share ${path}, so the change is not saved there: it lasts until this one stops`);
+      return;
+    }
     if (path === undefined) {
       logger.warn('the broker was started without a file of settings: the change lasts until it stops');
       return;

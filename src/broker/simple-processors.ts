@@ -4,8 +4,8 @@ import { RequestCode, withBodyLimit } from '../remoting/index.ts';
 import { registerBrokerAdmin } from './admin/broker-admin.ts';
 import { registerClientAdmin } from './admin/client-admin.ts';
 import { registerColdDataAdmin } from './admin/cold-data-admin.ts';
+import { refuseContainerRequests } from './admin/container-requests.ts';
 import { registerListRemoval } from './admin/list-removal.ts';
-import { registerMissingAdmin } from './admin/missing-admin.ts';
 import { registerOffsetAdmin } from './admin/offset-admin.ts';
 import { registerQueryMessage } from './admin/query-message.ts';
 import { registerReplicaAdmin } from './admin/replica-admin.ts';
@@ -65,7 +65,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerReplicaAdmin(registry, context);
   new ChangeFeed(context).register(registry);
   registerRocksDbAdmin(registry, context);
-  registerMissingAdmin(registry);
+  refuseContainerRequests(registry);
   registerResumeCheck(registry, context);
   registerLite(registry, context);
 }

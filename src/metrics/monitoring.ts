@@ -63,6 +63,11 @@ export class Monitoring {
     this.#source ??= (await import('./broker-source.ts')).brokerSource(broker, this.#config);
   }
 
+  /** The metrics of the broker that was given to `count`, unless metrics are off. */
+  get source(): MetricSource | undefined {
+    return this.#source;
+  }
+
   /** A broker that refuses sends is still ready: consumers must reach it. */
   async watchBroker(broker: Broker): Promise<void> {
     await this.count(broker);
@@ -81,8 +86,8 @@ export class Monitoring {
   }
 
   /** Publishes the metrics of a server that is ready. With wrong settings it runs without them, as RocketMQ does. */
-  async watch(source: MetricSource): Promise<void> {
-    this.#whyNotReady = () => undefined;
+  async watch(source: MetricSource, whyNotReady: () => string | undefined = () => undefined): Promise<void> {
+    this.#whyNotReady = whyNotReady;
     const type = this.#config.metricsExporterType;
     if (type === 'DISABLE') return;
     try {

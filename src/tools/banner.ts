@@ -21,13 +21,26 @@ export interface BrokerFacts {
   readonly zone?: string | undefined;
 }
 
+/** A server that runs in a child process. */
+export interface MemberLine {
+  readonly name: string;
+  readonly kind: 'broker' | 'controller';
+  readonly pid: number;
+  readonly address: string;
+  readonly store: string;
+}
+
 export interface ServerFacts {
   readonly version: string;
   readonly seconds: number;
   /** The host:port of the name server in this process. */
   readonly namesrv: string | undefined;
   readonly controller?: string | undefined;
+  /** The only broker, or the first of `members`. */
   readonly broker: BrokerFacts | undefined;
+  readonly members?: readonly MemberLine[];
+  /** The host:port of a broker container. */
+  readonly container?: string;
   /** The host:port for gRPC clients. */
   readonly grpc?: string | undefined;
   readonly dashboard?: DashboardFacts | undefined;
@@ -41,11 +54,14 @@ export function banner(facts: ServerFacts, gantry: string): string {
   const add = (label: string, text: string): void => void lines.push(`  ${label.padEnd(14)}${text}`);
   if (namesrv !== undefined) add('name server', namesrv);
   if (facts.controller !== undefined) add('controller', facts.controller);
+  if (facts.container !== undefined) add('container', facts.container);
+  for (const { address, kind, name, pid } of facts.members ?? []) add(kind, `${name} at ${address}, process ${pid}`);
   if (broker !== undefined) {
-    add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);
-    if (broker.role !== undefined) add('role', broker.role);
+    const isAlone = facts.members === undefined;
+    if (isAlone) add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);
+    if (isAlone && broker.role !== undefined) add('role', broker.role);
     if (broker.zone !== undefined) add('zone', broker.zone);
-    add('clients', `connect to ${broker.advertised}, ${broker.address.why}`);
+    add('clients', `connect to ${isAlone ? broker.advertised : broker.address.ip}, ${broker.address.why}`);
     add('store', `${broker.store} (${broker.flush})`);
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
@@ -60,7 +76,8 @@ export function banner(facts: ServerFacts, gantry: string): string {
 }
 
 /** Returns the banner's facts as one line of JSON, for a program that has started the server. */
-export function readyLine({ version, controller, dashboard, namesrv, broker, grpc }: ServerFacts): string {
+export function readyLine(server: ServerFacts): string {
+  const { version, container, controller, dashboard, namesrv, broker, grpc, members } = server;
   const { advertised, store, whyUnregistered } = broker ?? {};
   const facts = {
     version,
@@ -73,11 +90,14 @@ export function readyLine({ version, controller, dashboard, namesrv, broker, grp
     dashboardPassword: dashboard?.password,
     store,
     whyUnregistered,
+    containerAddr: container,
+    members,
   };
   return `${JSON.stringify(facts)}\n`;
 }
 
-function suggestion({ controller, namesrv, broker, grpc }: ServerFacts, gantry: string): string {
+function suggestion({ container, controller, namesrv, broker, grpc }: ServerFacts, gantry: string): string {
+  if (container !== undefined) return `mqadmin addBroker -c ${container} -b FILE`;
   if (controller !== undefined && namesrv === undefined) {
     return `brokers with enableControllerMode=true and controllerAddr=${controller}`;
   }

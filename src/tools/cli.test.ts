@@ -232,7 +232,7 @@ describe('settings on the command line', () => {
     );
     const run = new Run(['start', '-c', conf, '--port', '0', '--namesrv-port', '0']);
     await run.until(/unknown settings, ignored: brokerIp1 \(line 1; did you mean brokerIP1\?\)/);
-    await run.until(/not supported yet, ignored: isolateLogEnable \(line/);
+    await run.until(/only RocketMQ needs them, ignored: isolateLogEnable \(line/);
     await run.until(/Ctrl-C stops it/);
     assert.equal(await run.stop(), 0);
   });

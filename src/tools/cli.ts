@@ -10,6 +10,7 @@ import { addCluster } from './commands/cluster.ts';
 import { addCompletion } from './commands/completion.ts';
 import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
+import { addContainer } from './commands/container.ts';
 import { addController } from './commands/controller.ts';
 import { addControllers } from './commands/controllers.ts';
 import { addDeadLetters } from './commands/dead-letters.ts';
@@ -44,7 +45,7 @@ import { packageVersion } from './package-version.ts';
 
 /** The commands are grouped by their headings in the help. */
 const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
-  'Servers:': [addStart, addNamesrv, addBroker, addProxy, addController],
+  'Servers:': [addStart, addNamesrv, addBroker, addProxy, addController, addContainer],
   'Messages:': [addProduce, addConsume, addFind, addTrace, addDeadLetters, addReplay, addTransactions],
   'Topics and groups:': [addTopics, addGroups, addLag, addReset],
   'Access:': [addUsers, addAcl],

@@ -93,9 +93,11 @@ function removeIfEmpty(folder: string): void {
   }
 }
 
-/** What differs for a broker that shares its machine and its ports for monitors with others. */
-export interface BrokerNeighbours {
-  readonly monitoring: Pick<Monitoring, 'count' | 'watchBroker' | 'unwatch'>;
+/** What differs for a broker that shares its machine with others. */
+export interface Sharing {
+  /** If this is given, it only counts what the broker does, and another process publishes that. */
+  readonly counts?: Monitoring | undefined;
+  readonly memoryBytes?: number | undefined;
 }
 
 export async function openBroker(
@@ -104,7 +106,7 @@ export async function openBroker(
   environment: EnvironmentVariables,
   running: Running,
   logger: Logger,
-  beside: Partial<BrokerNeighbours> = {},
+  { counts, memoryBytes }: Sharing = {},
 ): Promise<{ broker: Broker; facts: BrokerFacts }> {
   const { settings, host, name, store, address } = plan;
   const { Broker, defaultBrokerConfig } = await import('../broker/index.ts');
@@ -127,16 +129,16 @@ export async function openBroker(
     host,
     ...advertisedPortOption(settings),
     ...haPortOption(settings),
-    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger },
+    deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger, ...(memoryBytes && { memoryBytes }) },
   };
-  const monitoring = beside.monitoring ?? (await openMonitoring(settings, host, running, logger));
+  const monitoring = counts ?? (await openMonitoring(settings, host, running, logger));
   const broker = await Broker.start({ ...options, beforeServing: (starting) => monitoring.count(starting) });
   running.push(
     () => broker.stop(),
     () => broker.stopState,
   );
   running.push(() => monitoring.unwatch());
-  await monitoring.watchBroker(broker);
+  if (counts === undefined) await monitoring.watchBroker(broker);
   const facts = {
     name,
     cluster: String(settings.value('brokerClusterName')),

@@ -7,6 +7,7 @@ import {
   decodeProperties,
   type Override,
   readBrokerSettings,
+  readContainerSettings,
   readNamesrvSettings,
   readProxySettings,
   type Settings,
@@ -60,6 +61,23 @@ export function readSettingsFile(path: string): SettingsFile {
 
 /** Reads the settings of a broker. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
 export function brokerSettings(options: BrokerOptions, environment: EnvironmentVariables): Settings {
+  const overrides = brokerOverrides(options, environment);
+  const file = options.configFile === undefined ? undefined : readSettingsFile(options.configFile);
+  return settingsOfBroker({ file, strict: options.strict ?? false }, overrides, environment);
+}
+
+/** Works like `brokerSettings`, for a file that is read and a command line that is turned into overrides. */
+export function settingsOfBroker(
+  input: { file: SettingsFile | undefined; strict: boolean },
+  given: readonly Override[],
+  environment: EnvironmentVariables,
+): Settings {
+  const overrides = [...given];
+  return withNamesrvAddr(environment, overrides, () => readBrokerSettings({ ...input, overrides }));
+}
+
+/** Returns the settings that a broker's command line and the environment give. @throws GantryError CONFIG_VALUE */
+export function brokerOverrides(options: BrokerOptions, environment: EnvironmentVariables): Override[] {
   const overrides: Override[] = [];
   const advertise = options.advertise ?? environment['GANTRY_ADVERTISE'];
   if (advertise !== undefined && advertise !== '') {
@@ -72,11 +90,7 @@ export function brokerSettings(options: BrokerOptions, environment: EnvironmentV
   add(overrides, 'gantryDashboardPort', options.dashboardPort, '--dashboard-port');
   if (options.dashboard === false) add(overrides, 'gantryDashboardEnable', 'false', '--no-dashboard');
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
-  const input = {
-    file: options.configFile === undefined ? undefined : readSettingsFile(options.configFile),
-    strict: options.strict ?? false,
-  };
-  return withNamesrvAddr(environment, overrides, () => readBrokerSettings({ ...input, overrides }));
+  return overrides;
 }
 
 /** Reads the settings of a name server. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
@@ -105,6 +119,16 @@ export function proxySettings(
     strict: options.strict ?? false,
   };
   return withNamesrvAddr(environment, overrides, () => readProxySettings({ ...input, overrides }));
+}
+
+/** Reads the settings of a broker container. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
+export function containerSettings(options: ServerOptions & { namesrvAddr?: string }): Settings {
+  const overrides: Override[] = [];
+  add(overrides, 'bindAddress', options.host, '--host');
+  add(overrides, 'listenPort', options.port, '--port');
+  add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
+  const file = options.configFile === undefined ? undefined : readSettingsFile(options.configFile);
+  return readContainerSettings({ file, overrides, strict: options.strict ?? false });
 }
 
 /** As in RocketMQ, NAMESRV_ADDR is used if neither the file nor -n names a name server. */
@@ -150,7 +174,7 @@ export function configuredAddress(settings: Settings): { host: string; from: str
 }
 
 /** Prints the settings on stdout, as mqbroker's -p and -m do. Warnings about their file go to stderr. */
-export function printSettings(settings: Settings, which: 'all' | 'important'): void {
+function printSettings(settings: Settings, which: 'all' | 'important'): void {
   printWarnings(settings);
   const lines = settings.entries(which).map(([key, value]) => `${key}=${value}\n`);
   process.stdout.write(lines.join(''));
@@ -158,4 +182,11 @@ export function printSettings(settings: Settings, which: 'all' | 'important'): v
 
 export function printWarnings(settings: Settings): void {
   for (const warning of settings.warnings) process.stderr.write(`gantry: ${warning}\n`);
+}
+
+/** Prints the settings if the options ask for that, and returns whether they did. */
+export function printed(settings: Settings, options: ServerOptions): boolean {
+  if (options.printConfigItem !== true && options.printImportantConfig !== true) return false;
+  printSettings(settings, options.printConfigItem === true ? 'all' : 'important');
+  return true;
 }

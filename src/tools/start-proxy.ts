@@ -1,6 +1,13 @@
-// Starts the proxy, beside a broker or alone.
+// Starts the proxy, beside one broker, in front of several in child processes, or alone.
 
-import { authConfigOf, exposureWarning, hasTlsSettings, innerCredentials, tlsOf } from '../auth/index.ts';
+import {
+  type AuthConfig,
+  authConfigOf,
+  exposureWarning,
+  hasTlsSettings,
+  innerCredentials,
+  tlsOf,
+} from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
@@ -15,7 +22,8 @@ import {
 } from '../common/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import type { GrpcProxy } from '../proxy/index.ts';
+import type { GrpcProxy, ProxyOptions } from '../proxy/index.ts';
+import type { Tls } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import type { ProcessLogger } from './pino-logger.ts';
 
@@ -23,9 +31,7 @@ interface Steps {
   push(step: () => Promise<void>): void;
 }
 
-/**
- * Opens the proxy beside a broker, and returns host:port. Returns undefined if the default port is taken.
- */
+/** Opens the proxy beside a broker, and returns host:port. Returns undefined if the default port is taken. */
 export async function openLocalProxy(
   settings: Settings,
   host: string,
@@ -34,22 +40,78 @@ export async function openLocalProxy(
   running: Steps,
   logger: ProcessLogger,
 ): Promise<string | undefined> {
-  const { localBrokers, GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
+  const { localBrokers } = await import('../proxy/index.ts');
+  const others = reachOf(settings, brokerSettings);
+  const brokers = () => localBrokers(broker, createsTopics(settings, brokerSettings), others);
+  const side = { auth: broker.access.config, tls: broker.server.tls, brokers };
+  return openBeside(settings, host, side, running, logger);
+}
+
+/** Works like `openLocalProxy`, for brokers in child processes. All of them have `brokerSettings`. */
+export async function openProxyOfMembers(
+  settings: Settings,
+  host: string,
+  namesrvAddr: string,
+  brokerSettings: Settings,
+  running: Steps,
+  logger: ProcessLogger,
+): Promise<string | undefined> {
+  const { clusterBrokers } = await import('../proxy/index.ts');
   const deps = { clock: systemClock, random: systemRandom, logger };
-  expectBrokerChecks(settings, broker);
-  const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : broker.server.tls;
+  const auth = authConfigOf(brokerSettings);
+  const tls = tlsOf(brokerSettings, { ...deps, fs: nodeFileSystem });
+  const nameServers = new NameServerList(splitEntries(namesrvAddr), deps);
+  running.push(async () => nameServers.stop());
+  const brokers = async (): ReturnType<typeof clusterBrokers> => {
+    await nameServers.refresh();
+    return clusterBrokers({
+      namesrvAddr,
+      nameServers,
+      auth,
+      tls,
+      clusterName: String(brokerSettings.value('brokerClusterName')),
+      heartbeatMs: settings.number('transactionHeartbeatPeriodSecond') * 1000,
+      ofMembers: {
+        createsTopics: createsTopics(settings, brokerSettings),
+        autoCreateTopicEnable: brokerSettings.value('autoCreateTopicEnable') === true,
+      },
+      ...reachOf(settings, brokerSettings),
+      ...deps,
+    });
+  };
+  return openBeside(settings, host, { auth, tls, brokers }, running, logger);
+}
+
+function createsTopics(settings: Settings, brokerSettings: Settings): boolean {
   const withoutFiles = settings.file === undefined && brokerSettings.file === undefined;
-  const creates = settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : withoutFiles;
-  const others = {
+  return settings.isGiven('gantryCreateTopics') ? settings.value('gantryCreateTopics') === true : withoutFiles;
+}
+
+function reachOf(settings: Settings, brokerSettings: Settings) {
+  return {
     credentials: innerCredentials(settings) ?? innerCredentials(brokerSettings),
     refreshMs: settings.number('topicRouteServiceCacheRefreshSeconds') * 1000,
   };
+}
+
+/** Opens the proxy of `gantry start`. `side` has the checks and the certificate of its brokers. */
+async function openBeside(
+  settings: Settings,
+  host: string,
+  side: { auth: AuthConfig; tls: Tls; brokers: ProxyOptions['brokers'] },
+  running: Steps,
+  logger: ProcessLogger,
+): Promise<string | undefined> {
+  const { GrpcProxy, proxyConfigOf } = await import('../proxy/index.ts');
+  const deps = { clock: systemClock, random: systemRandom, logger };
+  expectBrokerChecks(settings, side.auth);
+  const tls = hasTlsSettings(settings) ? tlsOf(settings, { ...deps, fs: nodeFileSystem }) : side.tls;
   try {
     const proxy = await GrpcProxy.start({
       config: proxyConfigOf(settings),
       host,
       tls,
-      brokers: () => localBrokers(broker, creates, others),
+      brokers: side.brokers,
       ...deps,
     });
     running.push(() => proxy.close());
@@ -66,10 +128,10 @@ export async function openLocalProxy(
 }
 
 /** A local proxy uses its broker's checks. Its own configuration must not ask for more. */
-function expectBrokerChecks(settings: Settings, broker: Broker): void {
+function expectBrokerChecks(settings: Settings, ofBroker: AuthConfig): void {
   const wanted = authConfigOf(settings);
   for (const stage of ['authentication', 'authorization'] as const) {
-    if (!wanted[stage].enabled || broker.access.config[stage].enabled) continue;
+    if (!wanted[stage].enabled || ofBroker[stage].enabled) continue;
     const advice = `set ${stage}Enabled=true in the broker's file, which counts for both`;
     throw new GantryError('CONFIG_VALUE', `${settings.file?.path} turns on ${stage} for the proxy alone: ${advice}`);
   }

@@ -3,14 +3,11 @@
 
 import { homedir } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
-import { hasTlsSettings } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { splitEntries, systemClock } from '../common/index.ts';
-import { nodeFileSystem } from '../io/index.ts';
-import type { NameServer } from '../namesrv/index.ts';
+import { checkLayout, planLayout } from './container/index.ts';
 import { ExitCode } from './exit.ts';
 import { checkListening, listenHost, openBroker, planBroker, takeStore } from './open-broker.ts';
-import type { ProcessLogger } from './pino-logger.ts';
 import { run } from './run-server.ts';
 import {
   type BrokerOptions,
@@ -18,9 +15,10 @@ import {
   type EnvironmentVariables,
   hostBrokerName,
   namesrvSettings,
-  printSettings,
+  printed,
   proxySettings,
   type ServerOptions,
+  storeDirectory,
 } from './server-settings.ts';
 import {
   type ControllerCommandOptions,
@@ -29,16 +27,10 @@ import {
   openEmbeddedController,
 } from './start-controller.ts';
 import { openDashboard } from './start-dashboard.ts';
+import { openNameServer, openNames, planFront, type StartOptions } from './start-front.ts';
 import { monitorProxy } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
 import { isEmptyMaster, SLAVES_REGISTER_MS } from './start-replication.ts';
-
-export interface StartOptions extends BrokerOptions {
-  namesrvPort?: string;
-  namesrvConfig?: string;
-  proxyPort?: string;
-  proxyConfig?: string;
-}
 
 const LOOPBACK = '127.0.0.1';
 
@@ -48,46 +40,23 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
   if (printed(settings, options)) return ExitCode.OK;
   const local = isLocalOnly(settings, options);
   const host = local ? LOOPBACK : listenHost(settings);
-  const plan = await planBroker(settings, host, options, settings.file === undefined ? 'broker-a' : hostBrokerName());
-  const namesrv = namesrvSettings(
-    {
-      logLevel: options.logLevel,
-      ...(options.namesrvConfig === undefined ? {} : { configFile: options.namesrvConfig }),
-      ...(options.namesrvPort === undefined ? {} : { port: options.namesrvPort }),
-      strict: options.strict ?? false,
-    },
-    '--namesrv-port',
-  );
-  const namesrvHost = namesrv.isGiven('bindAddress') ? listenHost(namesrv) : host;
-  const kvConfigPath = namesrv.text('kvConfigPath') ?? `${plan.store}/gantry/kvConfig.json`;
-  await checkListening(namesrv, namesrvHost, '--namesrv-port');
-  const proxy = proxySettings(
-    {
-      ...(options.proxyConfig === undefined ? {} : { configFile: options.proxyConfig }),
-      ...(options.proxyPort === undefined ? {} : { port: options.proxyPort }),
-      strict: options.strict ?? false,
-    },
-    environment,
-    '--proxy-port',
-  );
-  if (proxy.isGiven('grpcServerPort')) await checkListening(proxy, host, '--proxy-port', 'grpcServerPort');
-  return run(options, [settings, namesrv, proxy], async (running, logger) => {
+  const name = settings.text('brokerName') ?? (settings.file === undefined ? 'broker-a' : hostBrokerName());
+  const store = storeDirectory(settings);
+  const layout = planLayout(store, name, options);
+  settings.warnings.push(...checkLayout(store, layout));
+  if (layout.brokers.length * layout.replicas > 1) {
+    const { startCluster } = await import('./start-cluster.ts');
+    return startCluster({ settings, options, environment, host, store, layout });
+  }
+  const plan = await planBroker(settings, host, options, name);
+  const front = await planFront(options, environment, host, plan.store);
+  return run(options, [settings, front.namesrv, front.proxy], async (running, logger) => {
     const undoStore = takeStore(plan.store, running);
-    const tlsSettings = hasTlsSettings(namesrv) ? namesrv : settings;
-    const nameServer = await openNameServer({
-      settings: namesrv,
-      tlsSettings,
-      host: namesrvHost,
-      kvConfigPath,
-      logger,
-    });
-    running.push(() => nameServer.stop());
-    const controller = await openEmbeddedController(namesrv, running, logger);
+    const { namesrv: own, controller } = await openNames(front, settings, running, logger);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
-    const own = nameServer.address;
     const { broker, facts } = await openBroker(plan, own, environment, running, logger);
     undoStore.keep();
-    const grpc = await openLocalProxy(proxy, host, broker, settings, running, logger);
+    const grpc = await openLocalProxy(front.proxy, host, broker, settings, running, logger);
     const dashboard = await openDashboard({ settings, options, environment }, broker, running, logger);
     return { namesrv: own, controller, broker: facts, grpc, dashboard };
   });
@@ -163,32 +132,7 @@ export async function startProxy(
   });
 }
 
-function printed(settings: Settings, options: ServerOptions): boolean {
-  if (options.printConfigItem !== true && options.printImportantConfig !== true) return false;
-  printSettings(settings, options.printConfigItem === true ? 'all' : 'important');
-  return true;
-}
-
 /** Without a file or an address, the server listens only locally: there is no access control. */
 function isLocalOnly(settings: Settings, options: StartOptions): boolean {
   return settings.file === undefined && options.host === undefined && !settings.isGiven('brokerIP1');
-}
-
-async function openNameServer(options: {
-  tlsSettings?: Settings;
-  settings: Settings;
-  host: string;
-  kvConfigPath: string;
-  logger: ProcessLogger;
-}): Promise<NameServer> {
-  const namesrv = await import('../namesrv/index.ts');
-  const { settings, host, kvConfigPath, logger } = options;
-  return namesrv.NameServer.start({
-    tlsSettings: options.tlsSettings,
-    settings,
-    host,
-    port: settings.number('listenPort'),
-    kvConfigPath,
-    deps: { fs: nodeFileSystem, clock: systemClock, logger },
-  });
 }

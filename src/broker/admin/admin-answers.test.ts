@@ -42,15 +42,12 @@ test('a master without replicas says so', async () => {
   await broker.context.store.close();
 });
 
-test('what is not there is refused by its name', async () => {
+test('requests for a container are refused with the place where they go', async () => {
   const broker = await open();
-  for (const [name, thing] of [
-    ['REMOVE_BROKER', 'broker containers'],
-    ['ADD_BROKER', 'broker containers'],
-  ] as const) {
+  for (const name of ['REMOVE_BROKER', 'ADD_BROKER'] as const) {
     const { code, remark } = await broker.ask(RequestCode[name]);
     assert.equal(code, ResponseCode.REQUEST_CODE_NOT_SUPPORTED);
-    assert.equal(remark, `${name} is not supported: Gantry has no ${thing}`);
+    assert.equal(remark, `${name} is not supported by a broker: send it to the port of gantry container`);
   }
   await broker.context.store.close();
 });

@@ -99,30 +99,27 @@ export const ROLES = {
   brokerConfigPaths: {
     type: 'text',
     default: null,
-    text: 'Configuration files of several brokers that run in one process.',
-    missing: 'A process runs one broker.',
-    guard: mustBeEmpty(
-      'Gantry runs one broker in a process',
-      'start gantry broker once with each of these files',
-    ) as Guard,
+    text: 'Configuration files of the brokers of a broker container.',
+    unneeded: 'It works in the file of `gantry container`. In the file of a broker it stops the start.',
+    guard: mustBeEmpty('it belongs in the file of a container', 'start gantry container -c with this file') as Guard,
   },
   isBrokerContainer: {
     type: 'bool',
     default: false,
     text: 'Whether the process runs several brokers. RocketMQ fills it in by itself.',
-    missing: 'A process runs one broker.',
+    unneeded: 'The command says that: `gantry container` runs several brokers.',
   },
   isInBrokerContainer: {
     type: 'bool',
     default: false,
     text: 'Whether this broker shares its process with other brokers. RocketMQ fills it in by itself.',
-    missing: 'A process runs one broker.',
+    unneeded: 'A broker works in a container as it does alone, in a process of its own.',
   },
   inBrokerContainer: {
     type: 'bool',
     default: false,
     text: 'Whether this broker shares its process with other brokers. RocketMQ reads isInBrokerContainer under this name.',
-    missing: 'A process runs one broker.',
+    unneeded: 'A broker works in a container as it does alone, in a process of its own.',
   },
   recoverConcurrently: {
     type: 'bool',
@@ -135,7 +132,7 @@ export const ROLES = {
     type: 'bool',
     default: false,
     text: 'Whether each broker of a process writes its own log files.',
-    missing: 'A process runs one broker.',
+    unneeded: 'Gantry writes no log files. In a container, each line on stderr begins with the name of its broker.',
   },
 
   // Load balancing by the broker.

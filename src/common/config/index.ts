@@ -18,6 +18,7 @@ export {
   PROXY_TABLES,
   parseAddressList,
   readBrokerSettings,
+  readContainerSettings,
   readNamesrvSettings,
   readProxySettings,
 } from './roles.ts';

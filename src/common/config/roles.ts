@@ -4,6 +4,7 @@
 import { addressServerUrl, GantryError, lookupOf, splitEntries } from '../index.ts';
 import { AUTH_SETTINGS, SIGNATURE_SETTINGS } from './auth-settings.ts';
 import { BROKER_SETTINGS } from './broker-settings.ts';
+import { CONTAINER_SETTINGS } from './container-settings.ts';
 import { CONTROLLER_SETTINGS } from './controller-settings.ts';
 import { DASHBOARD_SETTINGS } from './dashboard-settings.ts';
 import { checkDLedger } from './dledger-checks.ts';
@@ -65,6 +66,12 @@ export function readNamesrvSettings(input: Omit<SettingsInput, 'tables'>): Setti
     tables: NAMESRV_TABLES,
     check: (settings) => checkNameServers(settings, 'gantryProductNamesrvAddr'),
   });
+}
+
+/** Reads and checks the settings of a broker container. @throws GantryError as the constructor of `Settings` does. */
+export function readContainerSettings(input: Omit<SettingsInput, 'tables'>): Settings {
+  const tables = [CONTAINER_SETTINGS, SERVER_SETTINGS, CLIENT_SETTINGS, TLS_SETTINGS, SIGNATURE_SETTINGS];
+  return new Settings({ ...input, tables });
 }
 
 /** Reads and checks the settings of a proxy. @throws GantryError as the constructor of `Settings` does. */

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ErrorCode, GantryError } from '../errors.ts';
 import { parseAddressList, readBrokerSettings, readNamesrvSettings } from './roles.ts';
-import type { Override, Settings } from './settings.ts';
+import { table } from './setting.ts';
+import { type Override, Settings } from './settings.ts';
 
 function read(text: string, overrides: Override[] = [], strict = false): Settings {
   return readBrokerSettings({ file: { path: 'broker.conf', text }, overrides, strict });
@@ -136,8 +137,11 @@ test('known settings without effect are named once, and only where they differ f
     'maxSlaveResendLength=268435456\nisolateLogEnable=true\nsearchBcqByCacheEnable=true\nsendMessageThreadPoolNums=16',
   );
   assert.deepEqual(settings.warnings, [
-    'broker.conf: not supported yet, ignored: isolateLogEnable (line 2)',
-    'broker.conf: only RocketMQ needs them, ignored: sendMessageThreadPoolNums (line 4)',
+    'broker.conf: only RocketMQ needs them, ignored: isolateLogEnable (line 2), sendMessageThreadPoolNums (line 4)',
+  ]);
+  const tables = [table('test', { later: { type: 'bool', default: false, text: 'Later.', missing: 'Nothing.' } })];
+  assert.deepEqual(new Settings({ tables, file: { path: 'a.conf', text: 'later=true' } }).warnings, [
+    'a.conf: not supported yet, ignored: later (line 1)',
   ]);
 });
 

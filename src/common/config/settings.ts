@@ -15,6 +15,8 @@ export interface SettingsFile {
   readonly text: string;
   /** The default is `utf8`. A file in an unknown encoding is read as `latin1`. */
   readonly encoding?: 'utf8' | 'latin1';
+  /** Whether several brokers read this file. None of them may then save its changes in it. */
+  readonly isShared?: boolean;
   /** Replaces a ~ at the start of a path with the home folder. */
   readonly expandHome?: (path: string) => string;
 }

@@ -21,11 +21,9 @@ import { ProxyError } from '../protocol/proxy-error.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 import type { BrokerRequest, ClientIdentity, GroupInfo } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
+import { QUEUES } from './new-topics.ts';
 
 export type TopicConfig = NonNullable<ReturnType<Broker['context']['topics']['select']>>;
-
-/** A new topic gets this many queues, as it does from RocketMQ's clients (defaultTopicQueueNums). */
-const QUEUES = 4;
 
 /** The response to a waiting request that got no messages. */
 const NOTHING_CAME: RemotingResponse = {

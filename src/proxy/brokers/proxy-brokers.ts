@@ -28,6 +28,7 @@ import { Cluster, type ClusterReach } from './cluster.ts';
 import { ClusterTables } from './cluster-tables.ts';
 import { heartbeatBody } from './heartbeat.ts';
 import { HeartbeatSyncer } from './heartbeat-syncer.ts';
+import { NewTopics } from './new-topics.ts';
 import type { OwnBroker } from './own-broker.ts';
 import { Remembered } from './remembered.ts';
 import { SlowBrokers } from './slow-brokers.ts';
@@ -40,6 +41,11 @@ export interface ClusterOptions extends ClusterReach {
   readonly heartbeatMs: number;
   /** The proxy's settings. Those for shared consumers and for slow brokers are read here. */
   readonly config?: Partial<ProxyConfig>;
+  /**
+   * This is given if the proxy's process has started the brokers. The proxy then works as it does beside a broker.
+   * `createsTopics` is the setting gantryCreateTopics.
+   */
+  readonly ofMembers?: { readonly createsTopics: boolean; readonly autoCreateTopicEnable: boolean };
 }
 
 export interface RelayDependencies extends LinkDependencies {
@@ -59,6 +65,7 @@ export class ProxyBrokers implements Brokers {
   readonly access: AccessControl;
   readonly budget: MemoryBudget;
   readonly #tables: ClusterTables | undefined;
+  readonly #newTopics: NewTopics | undefined;
   readonly #deps: LinkDependencies;
   readonly #logger: Logger;
   readonly #openRelay: OpenRelay;
@@ -71,7 +78,7 @@ export class ProxyBrokers implements Brokers {
    */
   constructor(options: ClusterOptions, openRelay: OpenRelay, own?: OwnBroker) {
     this.#openRelay = openRelay;
-    const { clock, heartbeatMs, namesrvAddr, refreshMs } = options;
+    const { clock, heartbeatMs, namesrvAddr, ofMembers, refreshMs } = options;
     const logger = withFindings(options.logger, clock);
     const cluster = own !== undefined && namesrvAddr === '' && !options.nameServers ? undefined : new Cluster(options);
     const others = cluster && { cluster, tables: new ClusterTables(cluster, own) };
@@ -86,14 +93,19 @@ export class ProxyBrokers implements Brokers {
     const warnings = new SeldomWarning(clock, logger);
     const config = { ...defaultProxyConfig(), ...options.config };
     // As in RocketMQ, a proxy beside a broker neither shares its consumers nor avoids slow brokers.
-    const alone = own === undefined && cluster !== undefined ? { clock, cluster, config, logger, warnings } : undefined;
+    const alone =
+      own === undefined && ofMembers === undefined && cluster !== undefined
+        ? { clock, cluster, config, logger, warnings }
+        : undefined;
+    const createsTopics = (own ?? ofMembers)?.createsTopics === true;
+    this.#newTopics = createsTopics && ofMembers?.autoCreateTopicEnable ? new NewTopics(cluster!, clock) : undefined;
     this.#deps = {
       syncer: alone && new HeartbeatSyncer(alone),
       slowBrokers: alone && config.sendLatencyEnable ? new SlowBrokers(alone) : undefined,
       own,
       cluster,
       clock,
-      topics: new Topics({ own, others, refreshMs, clock, logger }),
+      topics: new Topics({ own, others, createsTopics, refreshMs, clock, logger }),
       warnings,
       denied: (address) => this.#denied(address),
     };
@@ -113,12 +125,15 @@ export class ProxyBrokers implements Brokers {
 
   async topic(name: string): Promise<TopicInfo | undefined> {
     const { own, topics } = this.#deps;
+    await this.#newTopics?.underWay(name);
     const topic = await topics.fresh(name).catch((error: unknown) => {
       // A broker that creates topics does so also while no name server answers.
       if (own?.createTopic(name) !== true) throw error;
       return undefined;
     });
-    return topic ?? (own?.createTopic(name) ? await topics.fresh(name) : undefined);
+    if (topic !== undefined) return topic;
+    const isCreated = own?.createTopic(name) ?? (await this.#newTopics?.create(name));
+    return isCreated ? await topics.fresh(name) : undefined;
   }
 
   knownTopic(name: string): TopicInfo | undefined {

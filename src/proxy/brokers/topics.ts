@@ -16,6 +16,8 @@ export interface TopicsDependencies {
   readonly own: OwnBroker | undefined;
   /** Undefined for a broker that has no name server. */
   readonly others: { readonly cluster: Cluster; readonly tables: ClusterTables } | undefined;
+  /** The setting gantryCreateTopics. */
+  readonly createsTopics: boolean;
   readonly refreshMs: number;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -106,7 +108,7 @@ export class Topics {
     const settings = topic
       ? { messageType: topic.attributes.get('message.type'), perm: topic.perm }
       : found.remote?.settings;
-    const messageType = settings?.messageType ?? (own?.createsTopics ? 'MIXED' : 'NORMAL');
+    const messageType = settings?.messageType ?? (this.#deps.createsTopics ? 'MIXED' : 'NORMAL');
     const isAllHere = queues.every(({ brokerName }) => own?.isMasterOf(brokerName));
     const awaitsMaster = !isAllHere && !queues.some(writable) && ((settings?.perm ?? 0) & Perm.WRITE) !== 0;
     const info = queues.length === 0 ? undefined : { queues, awaitsMaster, messageType };

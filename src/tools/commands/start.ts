@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import type { StartOptions } from '../start.ts';
-import { command, type Ends } from './frame.ts';
+import type { StartOptions } from '../start-front.ts';
+import { command, type Ends, wholeNumber } from './frame.ts';
 import { addBrokerOptions, addServerOptions } from './server-options.ts';
 
 export function addStart(program: Command, ends: Ends): void {
@@ -10,6 +10,9 @@ export function addStart(program: Command, ends: Ends): void {
       'port of the broker (default: 10911)',
     ),
   )
+    .option('--brokers <count>', 'run this many brokers, each on its own core; auto: one for each core', (text) =>
+      text === 'auto' ? text : wholeNumber(text),
+    )
     .option('--namesrv-port <port>', 'port of the name server (default: 9876)')
     .option('--namesrv-config <file>', "read RocketMQ's configuration file of a name server")
     .option('--proxy-port <port>', 'port for gRPC clients (default: 8081)')
@@ -24,6 +27,7 @@ Examples:
   gantry start --store /var/lib/mq --host 0.0.0.0
   gantry start --port 0 --namesrv-port 0 --proxy-port 0 --json   free ports, for a test that reads them
   gantry start -c broker.conf
+  gantry start --brokers 4
   docker run -p 9876:9876 -p 10911:10911 -e GANTRY_ADVERTISE=localhost ...`,
     )
     .action(async (options: StartOptions) => {

@@ -1,0 +1,41 @@
+// The settings of a broker container. RocketMQ calls them BrokerContainerConfig.
+
+import { type SettingTable, table } from './setting.ts';
+
+export const CONTAINER_SETTINGS: SettingTable = table('broker container', {
+  listenPort: {
+    type: 'int',
+    default: 10_811,
+    unit: 'port',
+    min: 0,
+    max: 65_535,
+    text: 'Port for mqadmin addBroker and removeBroker.',
+  },
+  brokerConfigPaths: {
+    type: 'text',
+    default: null,
+    text: 'Configuration files of the brokers to start, with a colon between two.',
+  },
+  namesrvAddr: {
+    type: 'text',
+    default: null,
+    text: 'Name servers of all its brokers. It takes precedence over their own files.',
+  },
+  fetchNamesrvAddrByAddressServer: {
+    type: 'bool',
+    default: false,
+    text: 'Whether its brokers ask an address server for their name servers.',
+  },
+  fetchNameSrvAddrByDnsLookup: {
+    type: 'bool',
+    default: false,
+    text: 'Whether its brokers look the names in namesrvAddr up in the DNS again and again.',
+  },
+  brokerContainerIP: {
+    type: 'text',
+    default: null,
+    unneeded: 'Clients are told the brokerIP1 of each broker, and nobody is told the address of the container.',
+    text: 'Address of the container.',
+  },
+  rocketmqHome: { type: 'text', default: null, unneeded: true, text: 'Folder in which RocketMQ is installed.' },
+});

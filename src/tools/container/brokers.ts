@@ -1,0 +1,123 @@
+// Turns the settings of one broker into those of several, for `gantry start --brokers`.
+
+import * as fs from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { dirname } from 'node:path';
+import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
+import type { Override, Settings } from '../../common/config/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
+import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
+import { MIN_PROCESS_BYTES, memoryLimit } from './member-settings.ts';
+import type { MemberSpec } from './messages.ts';
+
+const MAX_BROKERS = 64;
+/** A broker has ports from two below its listenPort to one above it. */
+const PORT_STEP = 10;
+const PORTS = ['listenPort', 'haListenPort', 'gantryAdvertisedPort'];
+/** These settings name a place or a peer that only one broker can have. */
+const OF_ONE_BROKER = [
+  'storePathCommitLog',
+  'readOnlyCommitLogStorePaths',
+  'storePathDLedgerCommitLog',
+  'storePathEpochFile',
+  'storePathBrokerIdentity',
+  'haMasterAddress',
+  'dLegerPeers',
+];
+
+/** Returns the layout that the options ask for. `first` is the first broker's name. @throws GantryError */
+export function planLayout(
+  store: string,
+  first: string,
+  options: { brokers?: number | 'auto'; replicas?: number },
+): Layout {
+  const { brokers = 1, replicas = 1 } = options;
+  const before = readLayout(store);
+  const count = brokers === 'auto' ? automaticCount(before?.brokers.length ?? 1, replicas) : brokers;
+  if (count > MAX_BROKERS) throw new GantryError('CONFIG_VALUE', `--brokers ${count}: the most is ${MAX_BROKERS}`);
+  return { brokers: count * replicas === 1 ? [first] : brokerNames(first, count, before), replicas };
+}
+
+/** Returns the number of brokers for `auto`: one for each core that has memory, and no fewer than the store has. */
+function automaticCount(stored: number, replicas: number): number {
+  const fit = Math.floor(memoryLimit() / MIN_PROCESS_BYTES) - 1;
+  const processes = Math.min(availableParallelism(), coresOfControlGroup(), fit);
+  return Math.max(1, stored, Math.min(Math.floor(processes / replicas), MAX_BROKERS));
+}
+
+/** Node 20 does not count a container's limit of CPU time. Linux states it as "QUOTA PERIOD" or "max PERIOD". */
+function coresOfControlGroup(): number {
+  try {
+    const [quota, period] = fs.readFileSync('/sys/fs/cgroup/cpu.max', 'utf8').split(' ').map(Number);
+    return Math.ceil(quota! / period!) || Number.POSITIVE_INFINITY;
+  } catch {
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
+/**
+ * Returns one member for each name. `first` has the file and the overrides from which `settings` were read.
+ * @throws GantryError CONFIG_VALUE
+ */
+export function brokerSpecs(
+  first: Pick<MemberSpec, 'configFile' | 'overrides'>,
+  settings: Settings,
+  { host, names, store }: { host: string; names: readonly string[]; store: string },
+): MemberSpec[] {
+  const key = OF_ONE_BROKER.find((key) => settings.text(key) !== undefined);
+  if (key !== undefined) {
+    const advice = 'remove it, or give each broker its own file and use gantry container';
+    throw new GantryError('CONFIG_VALUE', `${key} (${settings.origin(key)}) fits only one broker: ${advice}`);
+  }
+  return names.map((name, i) => {
+    const ports = PORTS.filter((key) => settings.number(key) > 0).map((key) => {
+      const port = settings.number(key) + PORT_STEP * i;
+      if (port < 65_535) return [key, String(port)];
+      throw new GantryError('CONFIG_VALUE', `${name} would get port ${port}: choose a lower ${key}, as with --port`);
+    });
+    const own = [['brokerName', name], ['storePathRootDir', folderOf(store, name, i)], ['bindAddress', host], ...ports];
+    const overrides = own.map(([key, value]) => ({ key: key!, value: value!, from: '--brokers' }));
+    return { name, kind: 'broker', configFile: first.configFile, overrides: [...first.overrides, ...overrides] };
+  });
+}
+
+/**
+ * Under access control, brokers, proxy and dashboard need a user for their requests to each other. If the settings
+ * name none, this returns the override that makes it the first administrator.
+ * @throws GantryError CONFIG_VALUE
+ */
+export function innerUser(settings: Settings): Override[] {
+  const { authentication, authorization } = authConfigOf(settings);
+  if (!(authentication.enabled || authorization.enabled) || innerCredentials(settings) !== undefined) return [];
+  const key = 'innerClientAuthenticationCredentials';
+  const admin = credentialsIn(settings, 'initAuthenticationUser', 'username', 'password');
+  if (admin !== undefined) return [{ key, value: JSON.stringify(admin), from: 'initAuthenticationUser' }];
+  const advice = `set ${key}={"accessKey":"NAME","secretKey":"PASSWORD"}`;
+  throw new GantryError('CONFIG_VALUE', `under access control, several brokers need a user of their own: ${advice}`);
+}
+
+/** Users and groups belong to the whole cluster, but each broker keeps its own copy. */
+const INHERITED = ['users', 'acls', 'subscriptionGroup.json'];
+
+/** Gives the folder of a new broker the users, permissions and consumer groups of the first one. Neither may run. */
+export function inherit(first: string, folder: string): void {
+  const names = INHERITED.filter((name) => fs.existsSync(`${first}/config/${name}`));
+  if (names.length === 0) return;
+  // The folder appears with all of them or not at all, so a start that is cut short here is repeated.
+  const draft = `${folder}.new`;
+  fs.rmSync(draft, { recursive: true, force: true });
+  for (const name of names) copyDurably(`${first}/config/${name}`, `${draft}/config/${name}`);
+  fs.renameSync(draft, folder);
+}
+
+function copyDurably(from: string, to: string): void {
+  if (fs.statSync(from).isDirectory()) {
+    for (const name of fs.readdirSync(from)) copyDurably(`${from}/${name}`, `${to}/${name}`);
+    // The folders of users are closed to others, because they hold passwords.
+    if (fs.existsSync(to)) fs.chmodSync(to, fs.statSync(from).mode);
+    return;
+  }
+  makeDirectoryDurably(nodeFileSystem, dirname(to));
+  fs.writeFileSync(to, fs.readFileSync(from), { mode: fs.statSync(from).mode, flush: true });
+}

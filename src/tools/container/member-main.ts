@@ -1,0 +1,158 @@
+// The program of a member. It opens the server that its supervisor names, and runs until it is told to stop.
+//
+// A member is a process and not a thread, so that a full heap, a fault in a native library or a kill ends only that
+// member, and the system then frees its store's lock, its mapped files and its RocksDB. Nor does it share Node's pool
+// of threads for the disk with the others.
+
+import { readNamesrvSettings } from '../../common/config/index.ts';
+import { errorText, type Logger, loadKoffi, reportBroken, systemClock, withFailStop } from '../../common/index.ts';
+import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metrics/index.ts';
+import { ExitCode, failureLine } from '../exit.ts';
+import { listenHost, openBroker, planBroker, takeStore } from '../open-broker.ts';
+import type { LogLevel } from '../pino-logger.ts';
+import { Running, stopInOrder, tuneForServing } from '../running.ts';
+import { hostBrokerName, readSettingsFile } from '../server-settings.ts';
+import { openController } from '../start-controller.ts';
+import { openDashboard } from '../start-dashboard.ts';
+import { memberSettings } from './member-settings.ts';
+import type { FromMember, Household, MemberFacts, MemberSpec, ToMember } from './messages.ts';
+
+const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
+/** At most this many log lines wait for a supervisor that does not read. */
+const MAX_WAITING_LINES = 10_000;
+const PR_SET_PDEATHSIG = 1;
+const SIGKILL = 9;
+
+type Opened = Omit<MemberFacts, 'name' | 'kind' | 'pid'>;
+
+/** Resolves when the message has left, or can't leave any more. */
+function tell(message: FromMember): Promise<void> {
+  return new Promise((resolve) => process.send!(message, undefined, undefined, () => resolve()));
+}
+
+/** Returns a logger whose lines the supervisor writes. */
+function forwardingLogger(least: LogLevel): Logger {
+  let waiting = 0;
+  let lost = 0;
+  const at = (level: LogLevel): Logger['info'] => {
+    if (LEVELS.indexOf(level) < LEVELS.indexOf(least)) return () => {};
+    return (line, fields) => {
+      if (waiting >= MAX_WAITING_LINES) {
+        lost++;
+        return;
+      }
+      const text = lost === 0 ? line : `(${lost} log lines could not be written) ${line}`;
+      lost = 0;
+      waiting++;
+      // Fields that can't be copied to another process are left out.
+      void tell({ type: 'log', level, text, fields })
+        .catch(() => tell({ type: 'log', level, text }))
+        .then(() => waiting--);
+    };
+  };
+  return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
+}
+
+/**
+ * A kill of the supervisor is a kill of all its members, so that the next start finds ports and stores free. Linux
+ * does that even for a member that is paused or busy. Elsewhere the member notices that its channel has closed.
+ */
+function endWithSupervisor(): void {
+  const end = (): void => void process.kill(process.pid, 'SIGKILL');
+  process.on('disconnect', end);
+  if (!process.connected) end();
+  if (process.platform !== 'linux') return;
+  try {
+    const koffi = loadKoffi() as { load(path: null): { func(prototype: string): (...args: unknown[]) => number } };
+    koffi.load(null).func('int prctl(int option, ...)')(PR_SET_PDEATHSIG, 'unsigned long', SIGKILL);
+  } catch {
+    // The package koffi is optional.
+  }
+}
+
+async function openBrokerMember(
+  spec: MemberSpec,
+  { memoryBytes, ownNamesrvAddr }: Household,
+  running: Running,
+  logger: Logger,
+  watch: (source: MetricSource | undefined) => void,
+): Promise<Opened> {
+  const isShared = ownNamesrvAddr !== undefined;
+  const settings = memberSettings(spec, process.env, { isShared });
+  const plan = await planBroker(settings, listenHost(settings), {}, hostBrokerName());
+  const undoStore = takeStore(plan.store, running);
+  const counts = isShared ? new Monitoring(settings.fill(defaultMetricsConfig()), systemClock, logger) : undefined;
+  const { broker, facts } = await openBroker(plan, ownNamesrvAddr, process.env, running, logger, {
+    counts,
+    memoryBytes,
+  });
+  undoStore.keep();
+  watch(counts?.source);
+  running.push(() => watch(undefined));
+  if (!isShared && settings.isGiven('gantryDashboardPort')) {
+    const options = { logLevel: 'info' } as const;
+    const page = await openDashboard({ settings, options, environment: process.env }, broker, running, logger);
+    if (page !== undefined) logger.info(`the dashboard is at ${page.url}`);
+  }
+  const ports = { listenPort: String(broker.port), haListenPort: broker.haAddress?.split(':').at(-1) };
+  const chosenPorts = Object.entries(settings.number('listenPort') === 0 ? ports : {}).flatMap(([key, value]) =>
+    value === undefined ? [] : { key, value, from: 'the port of its first start' },
+  );
+  return { address: facts.advertised, store: plan.store, broker: facts, chosenPorts };
+}
+
+async function openControllerMember(spec: MemberSpec, running: Running, logger: Logger): Promise<Opened> {
+  const file = spec.configFile === undefined ? undefined : readSettingsFile(spec.configFile);
+  const settings = readNamesrvSettings({ file, overrides: spec.overrides });
+  const address = await openController(settings, running, logger);
+  return { address, store: settings.text('controllerStorePath') ?? '', chosenPorts: [] };
+}
+
+async function serve(spec: MemberSpec, household: Household): Promise<number> {
+  const logger = withFailStop(forwardingLogger(household.logLevel));
+  // A broken invariant ends the process on the spot. Nothing more is saved, and the file `abort` stays.
+  logger.failStop.onFailure(({ message }) => {
+    void tell({ type: 'failed', reason: message });
+    process.exit(ExitCode.FAILED);
+  });
+  process.on('uncaughtExceptionMonitor', (error) => reportBroken(logger, error));
+  let source: MetricSource | undefined;
+  const collect = async (): Promise<void> => {
+    const { labels } = source ?? {};
+    const families = await source?.collect().catch((error) => logger.warn(`no metrics: ${errorText(error)}`));
+    await tell({ type: 'metrics', metrics: labels && families ? { labels, families } : undefined });
+  };
+  const stop = new Promise<void>((resolve) => {
+    process.on('SIGTERM', () => resolve());
+    process.on('message', ({ type }: ToMember) => (type === 'stop' ? resolve() : void collect()));
+  });
+  const running = new Running();
+  try {
+    const opened = await (spec.kind === 'controller'
+      ? openControllerMember(spec, running, logger)
+      : openBrokerMember(spec, household, running, logger, (watched) => {
+          source = watched;
+        }));
+    await tell({ type: 'ready', facts: { name: spec.name, kind: spec.kind, pid: process.pid, ...opened } });
+  } catch (error) {
+    await running.undo().catch(() => {});
+    throw error;
+  }
+  tuneForServing();
+  await stop;
+  await stopInOrder(running, logger, () => void tell({ type: 'stopping', state: running.state }));
+  return ExitCode.OK;
+}
+
+// A terminal sends these signals to all processes of a command. The supervisor decides when each member stops.
+for (const signal of ['SIGINT', 'SIGHUP']) process.on(signal, () => {});
+endWithSupervisor();
+process.once('message', async (message: ToMember) => {
+  if (message.type !== 'start') return;
+  const code = await serve(message.spec, message.household).catch(async (error: unknown) => {
+    await tell({ type: 'failed', reason: failureLine(error) });
+    return ExitCode.FAILED;
+  });
+  process.exit(code);
+});
+void tell({ type: 'listening' });

@@ -1,0 +1,44 @@
+// Joins the metrics of all members, so that one port serves them, or one exporter pushes them.
+
+import { Buckets, counter, type Family, gauge, type Labels, type MetricSource } from '../../metrics/index.ts';
+import type { Supervisor } from './supervisor.ts';
+
+export function metricsOfMembers(supervisor: Pick<Supervisor, 'members' | 'metricsOf'>, cluster: string): MetricSource {
+  return {
+    scope: 'broker-meter',
+    labels: { cluster },
+    async collect() {
+      const { members } = supervisor;
+      const all = await Promise.all(members.map(({ spec }) => supervisor.metricsOf(spec.name)));
+      const joined = new Map<string, Family>();
+      for (const [i, metrics] of all.entries()) {
+        if (metrics === undefined) continue;
+        const member = members[i]!.spec.name;
+        // The replicas of a broker have the same node_id.
+        const own: Labels = metrics.labels['node_id'] === member ? metrics.labels : { ...metrics.labels, member };
+        for (const family of metrics.families) {
+          const points = family.points.map(([labels, value]) => [{ ...own, ...labels }, revived(value)] as const);
+          joined.set(family.name, { ...family, points: [...(joined.get(family.name)?.points ?? []), ...points] });
+        }
+      }
+      return [
+        ...joined.values(),
+        gauge(
+          'gantry_member_up',
+          'Whether the process of a member serves',
+          members.map(({ isUp, spec }) => [{ member: spec.name }, Number(isUp)]),
+        ),
+        counter(
+          'gantry_member_restarts_total',
+          'How often a member was started again',
+          members.map(({ restarts, spec }) => [{ member: spec.name }, restarts]),
+        ),
+      ];
+    },
+  };
+}
+
+/** A histogram has lost its class on the way from the other process. */
+function revived(value: number | Buckets | undefined): number | Buckets | undefined {
+  return typeof value === 'object' ? Object.assign(new Buckets(value.bounds), value) : value;
+}

@@ -1,0 +1,113 @@
+// One life of a member, as its supervisor sees it: the process from its start to its end.
+
+import { type ChildProcess, fork } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { errorText } from '../../common/index.ts';
+import type { StopState } from '../stop-watch.ts';
+import type { FromMember, Household, LogLine, MemberFacts, MemberMetrics, MemberSpec, ToMember } from './messages.ts';
+
+/** What a supervisor needs of a member's process. */
+export interface MemberLife {
+  /** Resolves once the member serves, or with undefined if it has ended before. */
+  readonly ready: Promise<MemberFacts | undefined>;
+  /** Resolves with the reason once the process is gone, or with undefined after an orderly stop. */
+  readonly ended: Promise<string | undefined>;
+  readonly stopState: StopState;
+  /** Resolves with undefined if the member has no metrics, or ends first. */
+  metrics(): Promise<MemberMetrics | undefined>;
+  stop(): void;
+}
+
+export type Launch = (spec: MemberSpec, household: Household, log: (line: LogLine) => void) => MemberLife;
+
+/** This much is kept of what a member writes to stderr. Only Node itself writes there, when the process crashes. */
+const MAX_STDERR_CHARS = 8192;
+/** Matches the line of a crash report that names the cause. */
+const CAUSE = /^(FATAL ERROR|\w*Error\b).*/m;
+
+export class MemberProcess implements MemberLife {
+  readonly ready: Promise<MemberFacts | undefined>;
+  readonly ended: Promise<string | undefined>;
+  stopState: StopState = { moved: 0, filesLeft: 0 };
+  readonly #child: ChildProcess;
+  #isStarted = false;
+  #isUnwanted = false;
+  #failure: string | undefined;
+  #stderr = '';
+  /** Only one question is open at a time, so a member that hangs makes nothing pile up. */
+  #metrics: Promise<MemberMetrics | undefined> | undefined;
+  #answerMetrics: (metrics: MemberMetrics | undefined) => void = () => {};
+
+  constructor(spec: MemberSpec, household: Household, log: (line: LogLine) => void) {
+    // The name is an argument only so that `ps` shows it.
+    const child = fork(fileURLToPath(new URL('./member-main.js', import.meta.url)), [spec.name], {
+      // A debugger's port can be opened by only one process.
+      execArgv: process.execArgv.filter((option) => !option.startsWith('--inspect')),
+      serialization: 'advanced',
+      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+    });
+    this.#child = child;
+    child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.#stderr = (this.#stderr + text).slice(-MAX_STDERR_CHARS);
+    });
+    child.on('error', (error) => {
+      this.#failure ??= `its process cannot be started: ${errorText(error)}`;
+    });
+    this.ended = new Promise((resolve) => {
+      child.on('close', (code, signal) => {
+        this.#answerMetrics(undefined);
+        if (code !== 0 && this.#stderr !== '') log({ level: 'error', text: this.#stderr.trim() });
+        resolve(code === 0 || this.#isUnwanted ? undefined : this.#reason(code, signal));
+      });
+    });
+    this.ready = new Promise((resolve) => {
+      void this.ended.then(() => resolve(undefined));
+      child.on('message', (message: FromMember) => {
+        if (message.type === 'listening') this.#start({ type: 'start', spec, household });
+        else if (message.type === 'ready') resolve(message.facts);
+        else if (message.type === 'log') log(message);
+        else if (message.type === 'failed') this.#failure = message.reason;
+        else if (message.type === 'metrics') this.#answerMetrics(message.metrics);
+        else this.stopState = message.state;
+      });
+    });
+  }
+
+  metrics(): Promise<MemberMetrics | undefined> {
+    if (!this.#child.connected) return Promise.resolve(undefined);
+    this.#metrics ??= new Promise((resolve) => {
+      this.#answerMetrics = (metrics) => {
+        this.#metrics = undefined;
+        resolve(metrics);
+      };
+      this.#send({ type: 'collect' });
+    });
+    return this.#metrics;
+  }
+
+  stop(): void {
+    if (this.#isStarted) {
+      this.#send({ type: 'stop' });
+      return;
+    }
+    // It has opened nothing yet.
+    this.#isUnwanted = true;
+    this.#child.kill('SIGKILL');
+  }
+
+  #start(message: ToMember): void {
+    if (this.#isUnwanted) return;
+    this.#isStarted = true;
+    this.#send(message);
+  }
+
+  /** A message to a process that has just ended is lost, and `ended` tells the rest. */
+  #send(message: ToMember): void {
+    this.#child.send(message, () => {});
+  }
+
+  #reason(code: number | null, signal: string | null): string {
+    const cause = this.#failure ?? CAUSE.exec(this.#stderr)?.[0];
+    return cause ?? (signal === null ? `it exited with code ${code}` : `it was ended by ${signal}`);
+  }
+}

@@ -1,0 +1,138 @@
+// Runs `gantry start` with several brokers. Each is a member in a child process. This process supervises them, and has
+// what all of them share: the name server, the port for gRPC, the dashboard, and the ports for monitors.
+
+import * as fs from 'node:fs';
+import type { Settings } from '../common/config/index.ts';
+import { type Logger, systemClock } from '../common/index.ts';
+import { defaultMetricsConfig, Monitoring } from '../metrics/index.ts';
+import {
+  brokerSpecs,
+  type Claims,
+  checkBroker,
+  checkMemory,
+  holdsMessages,
+  inherit,
+  innerUser,
+  type Layout,
+  type MemberSpec,
+  memberSettings,
+  memoryLimit,
+  metricsOfMembers,
+  readLayout,
+  removeLayout,
+  Supervisor,
+  writeLayout,
+} from './container/index.ts';
+import { checkStoreDirectory } from './preflight.ts';
+import { run } from './run-server.ts';
+import type { Running } from './running.ts';
+import { brokerOverrides, type EnvironmentVariables } from './server-settings.ts';
+import { type Front, openNames, planFront, type StartOptions } from './start-front.ts';
+import { openProxyOfMembers } from './start-proxy.ts';
+
+export interface ClusterWish {
+  /** The settings that the command line and its file give to every broker. */
+  readonly settings: Settings;
+  readonly options: StartOptions;
+  readonly environment: EnvironmentVariables;
+  readonly host: string;
+  readonly store: string;
+  readonly layout: Layout;
+}
+
+export async function startCluster(wish: ClusterWish): Promise<number> {
+  const { environment, host, layout, options, store } = wish;
+  const overrides = [...brokerOverrides(options, environment), ...innerUser(wish.settings)];
+  const first = { configFile: options.configFile, overrides };
+  const settings = memberSettings(first, environment);
+  const groups = brokerSpecs(first, settings, { host, names: layout.brokers, store });
+  // The members of a stage start side by side, after those of the stage before.
+  const stages = [groups];
+  const count = stages.flat().length;
+  checkMemory(count);
+  checkStoreDirectory(store, options.store === undefined ? 'storePathRootDir' : '--store');
+  const front = await planFront(options, environment, host, store);
+  const folders = await checkMembers(stages.flat(), front, wish);
+  return run(options, [wish.settings, front.namesrv, front.proxy], async (running, logger) => {
+    const undoFolders = makeFolders(wish, folders, running, logger);
+    const names = await openNames(front, settings, running, logger);
+    const config = settings.fill(defaultMetricsConfig());
+    // The limit of series counts for each broker.
+    const limit = { metricsOtelCardinalityLimit: config.metricsOtelCardinalityLimit * count };
+    const monitoring = new Monitoring({ ...config, ...limit }, systemClock, logger);
+    running.push(() => monitoring.close());
+    await monitoring.listen(host);
+
+    const household = { logLevel: options.logLevel, ownNamesrvAddr: names.namesrv, memoryBytes: memoryLimit() / count };
+    const supervisor = new Supervisor(household, { clock: systemClock, logger });
+    running.push(
+      () => supervisor.stop(),
+      () => supervisor.stopState,
+    );
+    for (const stage of stages) await supervisor.start(stage);
+    running.push(() => monitoring.unwatch());
+    await monitoring.watch(metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))), () =>
+      supervisor.members.some(({ isUp, spec }) => isUp && spec.kind === 'broker') ? undefined : 'no broker runs',
+    );
+
+    // As beside a single broker, the name server of this process counts only if no other is named.
+    const namesrvAddr = settings.text('namesrvAddr') ?? names.namesrv;
+    const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger);
+    undoFolders.keep();
+    const broker = supervisor.members.find(({ spec }) => spec.kind === 'broker')?.facts?.broker;
+    return { ...names, broker, members: supervisor.lines, grpc };
+  });
+}
+
+/** Makes the checks that change nothing, and returns the folders of the brokers. */
+async function checkMembers(specs: readonly MemberSpec[], front: Front, wish: ClusterWish): Promise<string[]> {
+  const claims: Claims = new Map([
+    [`port ${front.namesrv.number('listenPort')}`, 'the name server'],
+    [`port ${front.proxy.number('grpcServerPort')}`, 'the proxy'],
+  ]);
+  const { warnings } = wish.settings;
+  const folders = [];
+  for (const spec of specs.filter(({ kind }) => kind === 'broker')) {
+    const { address, store } = await checkBroker(spec.name, memberSettings(spec, wish.environment), claims, '--port');
+    if (address.warning !== undefined && !warnings.includes(address.warning)) warnings.push(address.warning);
+    folders.push(store);
+  }
+  return folders;
+}
+
+/**
+ * Saves the layout, and prepares the folders of new brokers. Until `keep` is called, a failed start takes all that
+ * back, unless a client has already sent a message to one of the new brokers.
+ */
+function makeFolders(
+  { layout, store }: ClusterWish,
+  folders: readonly string[],
+  running: Running,
+  logger: Logger,
+): { keep(): void } {
+  const before = readLayout(store);
+  const shelves = ['brokers', 'replicas', 'controllers'].map((name) => `${store}/${name}`);
+  const made = [...new Set([store, ...shelves, ...folders])].filter((folder) => !fs.existsSync(folder));
+  let isKept = false;
+  running.push(() => {
+    // A pid file belongs to another start, which has taken these folders at the same moment.
+    if (isKept || made.some((folder) => holdsMessages(folder) || fs.existsSync(`${folder}/gantry/pid`))) return;
+    if (before === undefined) removeLayout(store);
+    else writeLayout(store, before);
+    for (const folder of made) fs.rmSync(folder, { recursive: true, force: true });
+  });
+  const added = layout.brokers.slice(before?.brokers.length ?? 1);
+  if (added.length > 0 && holdsMessages(store)) {
+    logger.info(
+      `new topics get queues on ${added.join(', ')}, too. Existing topics keep theirs, and with them the order of ` +
+        'their messages; "gantry topics set TOPIC" gives one queues on all brokers',
+    );
+  }
+  writeLayout(store, layout);
+  for (const folder of folders) if (folder !== store && made.includes(folder)) inherit(store, folder);
+  return {
+    keep: () => {
+      isKept = true;
+    },
+  };
+}
