@@ -32,6 +32,7 @@ import { type FileSystem, nodeFileSystem } from '../io/index.ts';
 import { hostField } from '../message/index.ts';
 import {
   clientOptionsOf,
+  type Dial,
   type LoopbackChannel,
   type LoopbackPeer,
   RemotingClient,
@@ -115,6 +116,8 @@ export interface BrokerDependencies {
   logger?: Logger;
   /** Finds name servers by DNS and by address server. */
   lookupNetwork?: LookupNetwork;
+  /** @internal Opens the connections to name servers, controllers and other brokers. */
+  dial?: Dial;
   memoryBytes?: number;
   processId?: number;
 }
@@ -223,6 +226,7 @@ export class Broker {
       tls,
       ...clientOptionsOf(settings, { frameLimit: MAX_ANSWER_BYTES }),
       credentials: innerCredentials(settings),
+      dial: deps.dial,
     });
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {

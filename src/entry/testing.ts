@@ -1,9 +1,14 @@
-// `gantry/testing` offers a broker inside a test.
+// `gantry/testing` offers a broker, or a cluster, inside a test.
 
 export { ErrorCode, FakeClock, GantryError } from '../common/index.ts';
 export { type FaultRule, type Hold, type InjectedFault, MemoryFileSystem } from '../io/index.ts';
+export type { TestMember } from '../testing/cluster-member.ts';
+export type { CrashKind } from '../testing/crash.ts';
 export type { FaultSwitches, Faults } from '../testing/faults.ts';
 export { startBroker } from '../testing/start-broker.ts';
-export type { StartBrokerOptions, TestGroup, TestTopic } from '../testing/start-options.ts';
-export { type CrashKind, type MessageToPublish, TestBroker, type WaitOptions } from '../testing/test-broker.ts';
+export { startCluster } from '../testing/start-cluster.ts';
+export type { StartBrokerOptions, StartClusterOptions, TestGroup, TestTopic } from '../testing/start-options.ts';
+export { TestBroker } from '../testing/test-broker.ts';
 export { type MovableClock, TestClock } from '../testing/test-clock.ts';
+export type { TestCluster } from '../testing/test-cluster.ts';
+export type { MessageToPublish, WaitOptions } from '../testing/test-helpers.ts';

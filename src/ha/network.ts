@@ -3,7 +3,7 @@
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type ReplicaAccess, ReplicaLogin } from '../auth/index.ts';
 import { GantryError } from '../common/index.ts';
-import { addressText, dial, earlyCloseText, failureText, plainIp, splitAddress } from '../remoting/index.ts';
+import { addressText, type Dial, dial, earlyCloseText, failureText, plainIp, splitAddress } from '../remoting/index.ts';
 
 const READ_BYTES = 1024 * 1024;
 
@@ -42,7 +42,7 @@ export interface HANetwork {
 }
 
 /** Returns a network that uses TCP, with the TLS, the allowed addresses and the login of `access`. */
-export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
+export const guardedNetwork = (access?: ReplicaAccess, open: Dial = dial): HANetwork => ({
   listen(host, port, accept) {
     const serve = (socket: Socket): void => {
       const address = addressText(plainIp(socket.remoteAddress ?? ''), socket.remotePort ?? 0);
@@ -70,7 +70,7 @@ export const guardedNetwork = (access?: ReplicaAccess): HANetwork => ({
       if (bytes.length > 0) receiver.received(bytes);
       return true;
     };
-    const socket: Socket = dial(
+    const socket: Socket = open(
       { ...splitAddress(address), noDelay: true, onread: { buffer, callback } },
       access?.tls,
       () => {},

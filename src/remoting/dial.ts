@@ -2,6 +2,9 @@ import { createConnection, isIP, type Socket, type TcpNetConnectOpts } from 'nod
 import type { TlsDialer } from './tls.ts';
 import { nodeTls } from './tls-files.ts';
 
+/** A test cluster passes a function of its own for `dial`, so that it can hold and cut connections. */
+export type Dial = typeof dial;
+
 /**
  * Opens a connection, with TLS if `tls` asks for it. TLS runs over `options.socket` if there is one. `connected` is
  * called once the peer has been accepted.

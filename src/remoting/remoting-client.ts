@@ -7,7 +7,7 @@ import { splitAddress } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ResponseCode, SerializeType } from './codes.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
-import { dial } from './dial.ts';
+import { type Dial, dial } from './dial.ts';
 import { FrameDispatcher } from './dispatcher.ts';
 import type { Credentials } from './signing.ts';
 import type { SocketTuner } from './socket-buffers.ts';
@@ -35,6 +35,8 @@ export interface RemotingClientOptions {
   socksProxies?: readonly SocksProxy[];
   /** Gets each socket once it is connected. */
   tune?: SocketTuner;
+  /** @internal Opens the connections that go through no SOCKS proxy. */
+  dial?: Dial | undefined;
 }
 
 /**
@@ -46,6 +48,8 @@ export interface RemotingClientOptions {
  * ```
  */
 export class RemotingClient {
+  /** @internal */
+  readonly dial: Dial;
   readonly #clock: Clock;
   readonly #hub: ConnectionHub;
   readonly #dispatcher: FrameDispatcher;
@@ -63,6 +67,7 @@ export class RemotingClient {
   #closed = false;
 
   constructor(options: RemotingClientOptions) {
+    this.dial = options.dial ?? dial;
     this.#clock = options.clock;
     this.#tls = options.tls;
     this.#tune = options.tune;
@@ -192,7 +197,7 @@ export class RemotingClient {
       const proxy = this.#socksProxies.find(({ serves }) => serves(host));
       let socket =
         proxy === undefined
-          ? dial({ host, port, onread, allowHalfOpen: true, noDelay: true }, this.#tls, connected)
+          ? this.dial({ host, port, onread, allowHalfOpen: true, noDelay: true }, this.#tls, connected)
           : dialSocks(proxy, host, port, tunnelled);
       const fail = (reason: string, cause?: Error): void => {
         timer.cancel();

@@ -87,12 +87,17 @@ export class FaultSwitches implements Faults {
     Object.assign(this, { slow: 0, busy: false, refuse: false, drop: false, dropAnswers: false } satisfies Faults);
   }
 
-  /** @internal Attaches the switches to a newly started broker and its gRPC proxy. */
-  attach(broker: Broker, proxy: GrpcProxy): void {
+  /**
+   * @internal Attaches the switches to a newly started broker, and to its gRPC proxy if it has one. `holds` sees each
+   * request first, and returns true if it has taken it.
+   */
+  attach(broker: Broker, proxy?: GrpcProxy, holds?: (request: Request) => boolean): void {
     this.#broker = broker;
     this.#proxy = proxy;
-    proxy.refuses = this.#refuse;
-    broker.server.setGate((request, handle) => this.#handle(request, handle));
+    if (proxy !== undefined) proxy.refuses = this.#refuse;
+    broker.server.setGate((request, handle) => {
+      if (holds?.(request) !== true) this.#handle(request, handle);
+    });
     broker.server.onConnect((channel) => {
       if (this.#refuse) channel.close(CLOSED);
     });
@@ -124,4 +129,23 @@ export class FaultSwitches implements Faults {
       }
     });
   }
+}
+
+/** Returns switches that set those of all `members`. Reading one gives the value of the first member. */
+export function faultsOfAll(members: readonly FaultSwitches[]): Faults & { clear(): void } {
+  const all = {
+    clear(): void {
+      for (const member of members) member.clear();
+    },
+  };
+  for (const name of Object.keys(FAULT_RULES) as Array<keyof Faults>) {
+    Object.defineProperty(all, name, {
+      enumerable: true,
+      get: () => members[0]![name],
+      set: (value) => {
+        for (const member of members) Object.assign(member, { [name]: value });
+      },
+    });
+  }
+  return all as Faults & typeof all;
 }

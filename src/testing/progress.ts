@@ -2,7 +2,7 @@
 
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
-import { systemClock } from '../common/index.ts';
+import { checkArgument, is, systemClock, type Warn } from '../common/index.ts';
 import { PropertyName } from '../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, popRetryTopicV2, retryTopic, SCHEDULE_TOPIC } from '../protocol/index.ts';
 
@@ -11,8 +11,9 @@ const MAX_TURNS = 10_000;
 const MESSAGES = 256;
 const BYTES = 64 * 1024 * 1024;
 
-/** A group's remaining work in one topic. */
+/** A group's remaining work in one topic on one broker. */
 export interface Rest {
+  readonly broker: Broker;
   readonly topic: string;
   readonly queues: ReadonlyArray<{ readonly queueId: number; readonly consumed: number; readonly end: number }>;
   /** The number of popped messages that were received and not acknowledged (pops). */
@@ -60,8 +61,25 @@ function queuesOf(broker: Broker, topic: string): number[] {
   return ids.sort((a, b) => a - b);
 }
 
-/** Returns a group's remaining work in a topic. A queue that it has never read counts in full. */
-export function restOf(broker: Broker, group: string, topic: string): Rest {
+/** Returns the offset that a group has committed in a queue, or -1. @throws GantryError for a wrong argument */
+export function committedOffset(
+  { context }: Broker,
+  { group, topic, queueId }: { group: string; topic: string; queueId: number },
+  warn: Warn,
+): number {
+  checkArgument('group', group, is.text);
+  checkArgument('topic', topic, is.text);
+  return context.offsets.query(group, topic, checkArgument('queueId', queueId, is.whole(0), warn));
+}
+
+/** Returns a group's remaining work in a topic, or else in all its topics. A broker that it has not met yet counts too. */
+export function restsOf(brokers: readonly Broker[], group: string, topic?: string): Rest[] {
+  const topics = new Set(brokers.flatMap((broker) => topicsOf(broker, group, topic)));
+  return brokers.flatMap((broker) => Array.from(topics, (name) => restOf(broker, group, name)));
+}
+
+/** A queue that the group has never read counts in full. */
+function restOf(broker: Broker, group: string, topic: string): Rest {
   const { offsets, pop, store } = broker.context;
   let inFlight = 0;
   let lag = 0;
@@ -72,14 +90,14 @@ export function restOf(broker: Broker, group: string, topic: string): Rest {
     lag += Math.max(0, end - consumed);
     return { queueId, consumed, end };
   });
-  return { topic, queues, inFlight, lag: lag + inFlight };
+  return { broker, topic, queues, inFlight, lag: lag + inFlight };
 }
 
 /**
  * Returns the given topic, or else the group's topics, together with their retry topics. The list is empty if none is
  * given or known.
  */
-export function topicsOf(broker: Broker, group: string, topic?: string): string[] {
+function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const { consumers, offsets, topics } = broker.context;
   const known = [...(consumers.find(group)?.subscriptions.keys() ?? []), ...offsets.topicsOf(group)];
   const wanted = topic === undefined ? known.filter((name) => !isRetryTopic(name)) : [topic];
@@ -89,7 +107,12 @@ export function topicsOf(broker: Broker, group: string, topic?: string): string[
 }
 
 /** Counts the messages of a group that wait for their next try. */
-export async function waitingRetries(broker: Broker, group: string): Promise<number> {
+export async function waitingRetries(brokers: readonly Broker[], group: string): Promise<number> {
+  const counts = await Promise.all(brokers.map((broker) => retriesOn(broker, group)));
+  return counts.reduce((sum, count) => sum + count, 0);
+}
+
+async function retriesOn(broker: Broker, group: string): Promise<number> {
   const { schedule } = broker.context;
   let count = 0;
   for (const queueId of queuesOf(broker, SCHEDULE_TOPIC)) {

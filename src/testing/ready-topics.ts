@@ -10,27 +10,36 @@ const READ_AND_WRITE = 6;
 /** The number of queues that a topic gets when a producer's first send creates it. */
 const QUEUES = 4;
 
-/** With several brokers this does nothing: the first send then creates the topic on all of them. */
-export function makeTopicsReady(nameServer: NameServer, broker: () => Broker): void {
-  const brokers = new Set<string | undefined>([broker().context.config.brokerName]);
+/**
+ * `masters` returns the brokers that can create a topic now, and `all` those that may have it already. Once a broker of
+ * another name has joined the name server, this does nothing: the first send then creates the topic on all of them.
+ */
+export function makeTopicsReady(
+  nameServer: NameServer,
+  masters: () => readonly Broker[],
+  all: () => readonly Broker[] = masters,
+): void {
+  const own = new Set<string | undefined>(all().map(({ context }) => context.config.brokerName));
+  let isShared = false;
   nameServer.setGate((request, handle) => {
-    if (request.code === RequestCode.REGISTER_BROKER) brokers.add(request.header.get('brokerName'));
+    if (request.code === RequestCode.REGISTER_BROKER && !own.has(request.header.get('brokerName'))) isShared = true;
     const topic = request.code === RequestCode.GET_ROUTEINFO_BY_TOPIC ? request.header.get('topic') : undefined;
-    if (topic === undefined || brokers.size > 1 || !create(broker(), topic)) {
+    const isNew = topic !== undefined && !isShared && !all().some(({ context }) => context.topics.has(topic));
+    const creators = isNew ? masters().filter((master) => create(master, topic)) : [];
+    if (creators.length === 0) {
       handle(request);
       return;
     }
     const held = request.hold();
-    void broker()
-      .registration.registerTopics([topic])
-      .finally(() => held.again());
+    void Promise.allSettled(creators.map(({ registration }) => registration.registerTopics([topic!]))).then(() =>
+      held.again(),
+    );
   });
 }
 
-/** Creates a topic that is missing, and returns whether it did. */
+/** Creates a topic, and returns whether that was allowed. */
 function create({ context }: Broker, topic: string): boolean {
   const { topics } = context;
-  if (topics.has(topic)) return false;
   if (isRetryTopic(topic)) topics.createInSendBack(topic, 1, READ_AND_WRITE, false, 0);
   else if (/^[\w-]+$/.test(topic)) topics.createInSend(topic, AUTO_CREATE_TOPIC_KEY_TOPIC, 'a test', QUEUES, 0);
   return topics.has(topic);

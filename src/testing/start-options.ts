@@ -1,4 +1,4 @@
-// Defines and checks the options of startBroker. A setting that is misspelt or in the wrong place would otherwise make
+// Defines and checks the options of startBroker and startCluster. A setting that is misspelt or in the wrong place would otherwise make
 // a test pass or fail for a reason that nobody can see.
 
 import { type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
@@ -92,6 +92,20 @@ export interface StartBrokerOptions {
   proxyConfig?: Partial<ProxyConfig>;
 }
 
+/** The options of `startCluster`. All of them may be left out. Topics, groups and settings are those of every broker. */
+export interface StartClusterOptions
+  extends Omit<StartBrokerOptions, 'port' | 'namesrvAddress' | 'dir' | 'disk' | 'clock'> {
+  /** The number of broker groups, named broker-a, broker-b and so on. It is at most 8, and the default is 1. */
+  brokers?: number;
+  /**
+   * The number of brokers in each group, the master included. It is at most 5, and the default is 1. With more than
+   * one, a controller elects the masters, and a group takes sends while at least two of its brokers are in sync.
+   */
+  replicas?: number;
+}
+
+const MAX_BROKERS = 8;
+const MAX_REPLICAS = 5;
 const PORT = is.whole(0, 65_535);
 const NAMES: Rule = {
   allowed: 'an array of names, or an object that has an object of settings for each name',
@@ -117,6 +131,13 @@ const RULES: Rules<StartBrokerOptions> = {
   proxyConfig: is.object,
 };
 
+const { port: _port, namesrvAddress: _namesrvAddress, dir: _dir, disk: _disk, clock: _clock, ...SHARED_RULES } = RULES;
+const CLUSTER_RULES: Rules<StartClusterOptions> = {
+  ...SHARED_RULES,
+  brokers: is.whole(1, MAX_BROKERS),
+  replicas: is.whole(1, MAX_REPLICAS),
+};
+
 const SECTIONS = {
   config: defaultBrokerConfig,
   storeConfig: () => defaultStoreConfig(''),
@@ -126,45 +147,81 @@ const SECTIONS = {
 type Section = keyof typeof SECTIONS;
 const SECTION_NAMES = Object.keys(SECTIONS) as Section[];
 
-/** Settings that startBroker chooses itself, and what to do instead. */
-const CHOSEN_HERE: ReadonlyMap<string, string> = new Map([
-  ['listenPort', 'use the option port or namesrvPort'],
-  ['brokerIP1', 'a test broker listens on 127.0.0.1'],
-  ['storePathRootDir', 'use the option dir'],
-  ['namesrvAddr', 'use the option namesrvAddress'],
-]);
+/** Describes a function whose options are checked. */
+interface Starter {
+  readonly name: string;
+  readonly rules: Readonly<Record<string, Rule>>;
+  /** The settings that it chooses itself, and what to do instead. */
+  readonly chosen: ReadonlyMap<string, string>;
+}
+
+const BROKER: Starter = {
+  name: 'startBroker',
+  rules: RULES,
+  chosen: new Map([
+    ['listenPort', 'use the option port or namesrvPort'],
+    ['brokerIP1', 'a test broker listens on 127.0.0.1'],
+    ['storePathRootDir', 'use the option dir'],
+    ['namesrvAddr', 'use the option namesrvAddress'],
+  ]),
+};
+
+const each = (names: string, hint: string): Array<[string, string]> => names.split(' ').map((name) => [name, hint]);
+const CLUSTER: Starter = {
+  name: 'startCluster',
+  rules: CLUSTER_RULES,
+  chosen: new Map([
+    ...each('port listenPort haListenPort', 'the brokers of a test cluster take free ports'),
+    ...each('brokerIP1 brokerIP2', 'a test cluster listens on 127.0.0.1'),
+    ...each('dir disk storePathRootDir', 'each broker of a test cluster has a disk in memory'),
+    ...each('namesrvAddr namesrvAddress', 'a test cluster has a name server of its own'),
+    ...each('clock', 'elections need the real time; advance() moves the time of messages'),
+    ...each('brokerName', 'the groups are named broker-a, broker-b and so on'),
+    ...each('brokerId brokerRole controllerAddr enableControllerMode enableDLegerCommitLog', 'use the option replicas'),
+  ]),
+};
 
 /** Returns the options without what is ignored. @throws GantryError CONFIG_VALUE */
 export function checkStartOptions(given: StartBrokerOptions, warn: Warn): StartBrokerOptions {
-  const options = checkFields(given, RULES, {
-    what: 'the options of startBroker',
-    warn,
-    hint: (name) => hintFor(name),
-  });
-  if (options.faults !== undefined) options.faults = checkFields(options.faults, FAULT_RULES, { what: 'faults', warn });
+  const options = checkOptions(BROKER, given, warn);
   if (options.namesrvAddress !== undefined && (options.namesrvConfig ?? options.namesrvPort) !== undefined) {
     warn('namesrvConfig and namesrvPort are ignored, since namesrvAddress names a name server that runs already');
-  }
-  for (const section of SECTION_NAMES) {
-    const settings = options[section];
-    if (settings !== undefined) Object.assign(options, { [section]: checkSection(section, settings, warn) });
   }
   return options;
 }
 
-function checkSection(section: Section, settings: object, warn: Warn): object {
+/** Returns the options without what is ignored. @throws GantryError CONFIG_VALUE */
+export function checkClusterOptions(given: StartClusterOptions, warn: Warn): StartClusterOptions {
+  return checkOptions(CLUSTER, given, warn);
+}
+
+function checkOptions<T extends StartBrokerOptions>(starter: Starter, given: T, warn: Warn): T {
+  const options = checkFields(given, starter.rules as Rules<T>, {
+    what: `the options of ${starter.name}`,
+    warn,
+    hint: (name) => hintFor(starter, name),
+  });
+  if (options.faults !== undefined) options.faults = checkFields(options.faults, FAULT_RULES, { what: 'faults', warn });
+  for (const section of SECTION_NAMES) {
+    const settings = options[section];
+    if (settings !== undefined) Object.assign(options, { [section]: checkSection(starter, section, settings, warn) });
+  }
+  return options;
+}
+
+function checkSection(starter: Starter, section: Section, settings: object, warn: Warn): object {
   const rows = [...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES].flatMap((table) => table.settings);
   const types = new Map(rows.map(({ key, type }) => [key, type]));
   const rules: Record<string, Rule> = {};
   for (const [name, fallback] of Object.entries(SECTIONS[section]())) {
-    if (CHOSEN_HERE.has(name)) continue;
+    if (starter.chosen.has(name)) continue;
     const type = types.get(name);
     rules[name] = typeof type === 'object' && typeof fallback === 'string' ? is.oneOf(...type) : ruleLike(fallback);
   }
   const hint = (name: string): string | undefined =>
-    types.has(name) && !CHOSEN_HERE.has(name) && sectionOf(name) === undefined
+    types.has(name) && !starter.chosen.has(name) && sectionOf(name) === undefined
       ? 'a test broker does not read this setting'
-      : hintFor(name, section);
+      : hintFor(starter, name, section);
   return checkFields(settings, rules, { what: section, warn, hint });
 }
 
@@ -187,13 +244,13 @@ function sectionOf(name: string): Section | undefined {
 }
 
 /** Returns a hint for a name that is unknown in a section, or among the options themselves. */
-function hintFor(name: string, section?: Section): string | undefined {
-  const chosen = CHOSEN_HERE.get(name);
+function hintFor(starter: Starter, name: string, section?: Section): string | undefined {
+  const chosen = starter.chosen.get(name);
   if (chosen !== undefined) return chosen;
   const home = sectionOf(name);
   if (home !== undefined) return `it belongs in ${home}`;
-  if (Object.hasOwn(RULES, name)) return 'it is an option of startBroker itself';
-  const near = nearestName(name, Object.keys(section === undefined ? RULES : SECTIONS[section]()));
+  if (Object.hasOwn(starter.rules, name)) return `it is an option of ${starter.name} itself`;
+  const near = nearestName(name, Object.keys(section === undefined ? starter.rules : SECTIONS[section]()));
   if (near !== undefined) return `did you mean ${near}?`;
   const far = nearestName(
     name,

@@ -1,4 +1,4 @@
-// Moves a broker's clock ahead in steps. It stops at each due timer, and waits until the broker has handled it.
+// Moves the brokers' clock ahead in steps. It stops at each due timer, and waits until the brokers have handled it.
 
 import type { Broker } from '../broker/index.ts';
 import { systemClock } from '../common/index.ts';
@@ -18,38 +18,55 @@ const MAX_STEP_MS = 60_000;
  */
 const MAX_MORE_MS = 5000;
 const MORE_MS = 100;
+/** A step waits this many ms of real time for replicas. Those that take longer are held up by a fault of the test. */
+const MAX_COPY_MS = 3000;
 
-export async function travel(clock: MovableClock, ms: number, broker: Broker): Promise<void> {
+export async function travel(clock: MovableClock, ms: number, brokers: readonly Broker[]): Promise<void> {
+  const patience = { leftMs: MAX_COPY_MS };
   const least = ms / MAX_STEPS;
   let steps = 0;
   for (let left = ms; left > 0; ) {
-    const before = position(broker);
+    const before = position(brokers);
     const next = steps < QUIET_STEPS ? clock.nextMs() : Math.min(MAX_STEP_MS, clock.nextMs(LOOK_MS));
     const step = Math.min(left, Math.max(1, least, next));
     clock.advance(step);
     left -= step;
-    await quiet(broker);
-    steps = position(broker) === before ? steps + 1 : 0;
+    await quiet(brokers, patience);
+    steps = position(brokers) === before ? steps + 1 : 0;
   }
-  for (let more = 0; more < MAX_MORE_MS && !isDone(broker); more += MORE_MS) {
+  for (let more = 0; more < MAX_MORE_MS && !brokers.every(isDone); more += MORE_MS) {
     clock.advance(MORE_MS);
-    await quiet(broker);
+    await quiet(brokers, patience);
   }
 }
 
 /** Resolves when nothing has moved for some turns. */
-async function quiet(broker: Broker): Promise<void> {
+async function quiet(brokers: readonly Broker[], patience: { leftMs: number }): Promise<void> {
   let last = '';
   for (let turns = 0; turns < QUIET_TURNS; turns++) {
     await new Promise<void>((resolve) => systemClock.soon(resolve));
-    const now = position(broker);
-    if (now !== last || broker.context.timer.readsRows || broker.context.transactions.rows?.isChecking) turns = 0;
+    // A step before the replicas have a message would let its write time out, and it would be stored again.
+    for (; patience.leftMs > 0 && brokers.some(awaitsReplicas); patience.leftMs--) {
+      await new Promise<void>((resolve) => systemClock.after(1, resolve));
+    }
+    if (!brokers.some(awaitsReplicas)) patience.leftMs = MAX_COPY_MS;
+    const now = position(brokers);
+    if (now !== last || brokers.some(({ context }) => context.timer.readsRows || context.transactions.rows?.isChecking))
+      turns = 0;
     last = now;
   }
 }
 
-/** Returns a string that changes whenever the broker stores or delivers something. */
-function position({ context }: Broker): string {
+function awaitsReplicas({ context: { store } }: Broker): boolean {
+  return store.config.enableControllerMode && store.watermarks.confirmed < store.watermarks.wrote;
+}
+
+/** Returns a string that changes whenever a broker stores or delivers something. */
+function position(brokers: readonly Broker[]): string {
+  return brokers.map(positionOf).join();
+}
+
+function positionOf({ context }: Broker): string {
   const { wrote, dispatched } = context.store.watermarks;
   const { queueOffset, slotMs } = context.timer.position ?? { queueOffset: 0, slotMs: 0 };
   return `${wrote} ${dispatched} ${queueOffset} ${slotMs}`;

@@ -141,7 +141,7 @@ const config = { brokerName: 'broker-a' };
 
 test('every export is tried here', () => {
   const tried =
-    'AdminClient BrokerError ClientInstance MessageSelector Producer PullConsumer PushConsumer ReceivedMessage SimpleConsumer TransactionProducer allocateAveragely clientSecurity deadLetterCopy deadLetterTopic decompressBody encodeMessage parseRecallHandle replayDeadLetters selectByShardingKey sendHeader FakeClock TestBroker TestClock startBroker';
+    'AdminClient BrokerError ClientInstance MessageSelector Producer PullConsumer PushConsumer ReceivedMessage SimpleConsumer TransactionProducer allocateAveragely clientSecurity deadLetterCopy deadLetterTopic decompressBody encodeMessage parseRecallHandle replayDeadLetters selectByShardingKey sendHeader FakeClock TestBroker TestClock startBroker startCluster';
   // The disk has the tests of src/io, and the others are plain values or errors.
   const others = 'ErrorCode GantryError MemoryFileSystem silentLogger stderrLogger';
   assert.deepEqual(
@@ -464,4 +464,17 @@ test('startBroker refuses wrong values, or starts a broker that works', async (t
   };
   // A start takes its time, so there are fewer values here. A text would be a folder to write to.
   await tryAll([['startBroker', start, [good]]], [Number.NaN, Symbol('wrong'), () => {}, [{ id: 1 }], new Map()], 0);
+});
+
+test('the test cluster outlives wrong values', async () => {
+  await using cluster = await testing.startCluster({ logger, topics: ['T'] });
+  // A good name would take the broker down, and the helpers are those of the test broker.
+  const good = {
+    ...Object.fromEntries(['master', 'pause', 'failover'].map((name) => [name, ['none']])),
+    ...Object.fromEntries(['kill', 'restart', 'partition'].map((name) => [name, ['none', 'none']])),
+    committedOffset: ['G', 'T', 0, 'broker-a'],
+    waitUntilReady: [{ timeoutMs: 1000 }],
+  };
+  await tryAll(methods(cluster, good, 'publish messages lag waitUntilConsumed now advance heal stop'.split(' ')));
+  assert.equal((await cluster.publish('T', 'good')).status, 'SEND_OK');
 });

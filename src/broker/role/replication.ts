@@ -56,7 +56,7 @@ export class Replication {
     client: RemotingClient,
     access: ReplicaAccess,
   ) {
-    const network = guardedNetwork(access);
+    const network = guardedNetwork(access, client.dial);
     const { config, logger, peerClock: clock, role, store } = deps;
     const { enableSlaveActingMaster } = config;
     this.#deps = deps;

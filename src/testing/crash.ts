@@ -1,0 +1,24 @@
+// Ends a broker's disk in memory as a killed process or a power cut would.
+
+import { is, type Random, type Rule } from '../common/index.ts';
+import type { MemoryFileSystem } from '../io/index.ts';
+
+/**
+ * After a `kill`, the disk keeps everything written. After a `power cut`, the seed decides which unsynced data
+ * survives.
+ */
+export type CrashKind = 'kill' | 'power cut';
+
+/** @internal */
+export const CRASH_KIND: Rule = is.oneOf('kill', 'power cut');
+
+/** @internal Returns a disk with what has survived. */
+export function crashDisk(disk: MemoryFileSystem, kind: CrashKind, random: Random): MemoryFileSystem {
+  if (kind === 'kill') disk.kill(random);
+  else disk.powerCut(random);
+  // All handles are invalid from here on, so the old broker can't change the disk.
+  const survivor = disk.clone();
+  // Its stop would wait for ever for a write or sync that was under way.
+  disk.failInterrupted();
+  return survivor;
+}

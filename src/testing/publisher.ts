@@ -1,0 +1,40 @@
+// Holds the producer behind `publish`. It is started by the first message.
+
+import { type MessageContent, Producer, type SendResult } from '../client/index.ts';
+import { silentLogger, type Warn } from '../common/index.ts';
+
+export class Publisher {
+  readonly #namesrvAddr: string;
+  readonly #warn: Warn;
+  #producer: Promise<Producer> | undefined;
+  #isChecking = false;
+
+  constructor(namesrvAddr: string, warn: Warn) {
+    this.#namesrvAddr = namesrvAddr;
+    this.#warn = warn;
+  }
+
+  async send(message: MessageContent & { topic: string }): Promise<SendResult> {
+    this.#producer ??= this.#open();
+    const producer = await this.#producer;
+    // A send checks its message before its first wait, so these warnings are the only ones that the test gets to see.
+    this.#isChecking = true;
+    const sent = producer.send(message);
+    this.#isChecking = false;
+    return sent;
+  }
+
+  async close(): Promise<void> {
+    await this.#producer?.then((producer) => producer.close()).catch(() => {});
+  }
+
+  async #open(): Promise<Producer> {
+    const producer = new Producer({
+      namesrvAddr: this.#namesrvAddr,
+      group: 'PID_gantry_test',
+      logger: { ...silentLogger, warn: (text) => this.#isChecking && this.#warn(text) },
+    });
+    await producer.start();
+    return producer;
+  }
+}

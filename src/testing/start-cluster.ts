@@ -1,0 +1,205 @@
+// Starts a cluster inside a test's process: a name server, a gRPC proxy, groups of brokers on disks in memory and, if
+// the groups have replicas, a controller. All listen on free loopback ports, so any RocketMQ client can connect.
+
+import { Broker, type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
+import {
+  type Override,
+  readBrokerSettings,
+  readNamesrvSettings,
+  replicaSettings,
+  type SettingTexts,
+} from '../common/config/index.ts';
+import { guardedLogger, type Logger, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import type { Controller } from '../controller/index.ts';
+import { MemoryFileSystem, makeDirectoryDurably } from '../io/index.ts';
+import { zoneIn } from '../protocol/index.ts';
+import { clusterBrokers, defaultProxyConfig } from '../proxy/index.ts';
+import { RemotingClient } from '../remoting/index.ts';
+import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
+import { AdminRequests, MASTER_ID, routesAt } from '../survey/index.ts';
+import { Member, type MemberDependencies } from './cluster-member.ts';
+import { masterOf, wayBetween } from './cluster-state.ts';
+import { Publisher } from './publisher.ts';
+import { makeTopicsReady } from './ready-topics.ts';
+import { RequestSignal } from './request-signal.ts';
+import { checkClusterOptions, type StartClusterOptions } from './start-options.ts';
+import {
+  createTopicsAndGroups,
+  HOST,
+  MEMORY_DIR,
+  SMALL_FILES,
+  startNameServer,
+  startProxy,
+  warningsFor,
+} from './start-parts.ts';
+import { Switchboard } from './switchboard.ts';
+import { TestClock } from './test-clock.ts';
+import { TestCluster } from './test-cluster.ts';
+
+/** A silent broker is given up after 2 s, where RocketMQ's defaults take 10 to 15 s. */
+const QUICK_FAILOVER: SettingTexts = {
+  brokerHeartbeatInterval: '200',
+  controllerHeartBeatTimeoutMills: '2000',
+  haSendHeartbeatInterval: '200',
+  haMaxTimeSlaveNotCatchup: '2000',
+  syncBrokerMetadataPeriod: '500',
+  gantrySlaveSyncInterval: '200',
+};
+/** The proxy asks again for topics and groups after this many ms. */
+const REFRESH_MS = 1000;
+
+type Step = () => Promise<unknown>;
+
+/**
+ * Starts a cluster; on return every group is ready, and any client can send.
+ *
+ * ```ts
+ * await using cluster = await startCluster({ brokers: 2, replicas: 3 });
+ * // ... a producer or consumer with namesrvAddr = cluster.namesrvAddress
+ * await cluster.failover('broker-a');
+ * ```
+ * @throws GantryError for an option that is not allowed, or if the start fails; nothing is left running.
+ */
+export async function startCluster(given: StartClusterOptions = {}): Promise<TestCluster> {
+  const warnings = warningsFor(given?.logger);
+  const options = checkClusterOptions(given, warnings.warn);
+  const undo: Step[] = [];
+  const close = async (): Promise<void> => {
+    for (const step of undo.splice(0).reverse()) await step().catch(() => {});
+  };
+  try {
+    return await open(options, warnings, undo, close);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+async function open(
+  options: StartClusterOptions,
+  warnings: Logger,
+  undo: Step[],
+  close: () => Promise<void>,
+): Promise<TestCluster> {
+  const { brokers = 1, replicas = 1, faults = {} } = options;
+  const { warn } = warnings;
+  const clock = new TestClock();
+  const logger = guardedLogger(options.logger ?? silentLogger);
+  const random = options.random ?? new SeededRandom(options.seed ?? 1);
+  const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, random, logger };
+  makeDirectoryDurably(deps.fs, MEMORY_DIR);
+
+  const nameServer = await startNameServer(options, MEMORY_DIR, deps);
+  undo.push(() => nameServer.stop());
+  const namesrvAddress = nameServer.address;
+  const controller = replicas > 1 ? await startController(replicas, deps) : undefined;
+  undo.push(async () => controller?.stop());
+  const members: Member[] = [];
+  const board = await Switchboard.start<Member>((caller, port) => wayBetween(members, caller, port));
+  undo.push(() => board.close());
+
+  const { config, storeConfig } = settingsOf(options, controller);
+  const requests = new RequestSignal();
+  const start: MemberDependencies['start'] = (member, listenPort, own, attach) =>
+    Broker.start({
+      config: { ...config, brokerName: member.brokerName, brokerIP1: HOST, listenPort },
+      storeConfig: { ...storeConfig, storePathRootDir: `${MEMORY_DIR}/store` },
+      namesrvAddrs: namesrvAddress,
+      zone: zoneIn(process.env).zone,
+      host: HOST,
+      vipPort: false,
+      ...(controller && { haPort: 0 }),
+      beforeServing: async (broker) => attach(broker),
+      deps: { ...own, random, logger: named(logger, member.name), dial: board.dialFor(member) },
+    });
+  const shared = { clock, random, warn, start, onRequest: requests.tell, onChange: () => board.update() };
+  const groups = new Map<string, Member[]>();
+  for (let at = 0; at < brokers; at++) {
+    const name = `broker-${String.fromCharCode('a'.charCodeAt(0) + at)}`;
+    groups.set(
+      name,
+      Array.from({ length: replicas }, (_, index) => new Member(name, index + 1, shared)),
+    );
+    members.push(...groups.get(name)!);
+  }
+  // Nothing outlives the disks in memory, so nobody needs the slow, orderly stop in which masters wait for slaves.
+  const killAll = (): Promise<unknown> => Promise.all(members.map((member) => member.kill('kill')));
+  undo.push(killAll);
+  // The brokers of a group start one by one, so that the first is the master and their ids are their numbers.
+  for (const member of members) await member.start();
+
+  const client = new RemotingClient({ clock: systemClock, logger });
+  undo.push(() => client.close());
+  const admin = new AdminRequests((...request) => client.invoke(...request));
+  const routedMasters = async (): Promise<Map<string, string>> => {
+    const routed = (await routesAt(admin, namesrvAddress)).brokers.filter(({ brokerId }) => brokerId === MASTER_ID);
+    return new Map(routed.map(({ brokerName, address }) => [brokerName, address]));
+  };
+  const reach = {
+    namesrvAddr: namesrvAddress,
+    clusterName: config.brokerClusterName,
+    refreshMs: REFRESH_MS,
+    heartbeatMs: REFRESH_MS,
+    config: { ...defaultProxyConfig(), ...options.proxyConfig },
+  };
+  const forProxy = { clock: systemClock, random, logger };
+  const proxy = await startProxy(options, () => clusterBrokers({ ...reach, ...forProxy }), forProxy);
+  undo.push(() => proxy.close());
+  const publisher = new Publisher(namesrvAddress, warn);
+  undo.push(() => publisher.close());
+  // The brokers go first, or producer and proxy would wait for a paused one when they take their leave.
+  undo.push(killAll);
+
+  const addresses = { namesrvAddress, grpcAddress: `${HOST}:${proxy.port}`, controllerAddress: controller?.address };
+  const cluster = new TestCluster({ ...addresses, groups, clock, warn, publisher, requests, routedMasters, close });
+  await cluster.waitUntilReady();
+  const masters = (): Broker[] =>
+    [...groups.values()].flatMap((group) => masterOf(group.filter(({ state }) => state === 'running'))?.broker ?? []);
+  for (const master of masters()) await createTopicsAndGroups(master, namesrvAddress, options, warnings);
+  // The first round may have begun before the topics were created.
+  for (const _round of [1, 2]) await Promise.all(members.map(({ broker }) => broker.context.role.synchronized()));
+  makeTopicsReady(nameServer, masters, () => members.map(({ broker }) => broker));
+  Object.assign(cluster.faults, faults);
+  return cluster;
+}
+
+async function startController(
+  replicas: number,
+  deps: { fs: MemoryFileSystem; clock: typeof systemClock; random: Random; logger: Logger },
+): Promise<Controller> {
+  const { Controller } = await import('../controller/index.ts');
+  const [own] = replicaSettings({ controllers: [`${HOST}:0`], replicas }).controllers;
+  const settings = readNamesrvSettings({ overrides: overridesOf(own!) });
+  return Controller.start({ settings, storePath: `${MEMORY_DIR}/controller`, deps });
+}
+
+/** Returns what all brokers share. The test's own settings come last, so it can also try out those that lose messages. */
+function settingsOf(
+  options: StartClusterOptions,
+  controller: Controller | undefined,
+): { config: BrokerConfig; storeConfig: MessageStoreConfig } {
+  const group = controller && replicaSettings({ controllers: [controller.address], replicas: options.replicas! });
+  const settings = readBrokerSettings({ overrides: group ? overridesOf({ ...group.broker, ...QUICK_FAILOVER }) : [] });
+  return {
+    config: { ...settings.fill(defaultBrokerConfig()), ...options.config },
+    storeConfig: {
+      ...settings.fill(defaultStoreConfig(`${MEMORY_DIR}/store`)),
+      ...SMALL_FILES,
+      ...options.storeConfig,
+    },
+  };
+}
+
+function overridesOf(texts: SettingTexts): Override[] {
+  return Object.entries(texts).map(([key, value]) => ({ key, value, from: 'startCluster' }));
+}
+
+/** All brokers write to the test's one logger, so each line says whose it is. */
+function named(logger: Logger, name: string): Logger {
+  return {
+    debug: (text) => logger.debug(`${name}: ${text}`),
+    info: (text) => logger.info(`${name}: ${text}`),
+    warn: (text) => logger.warn(`${name}: ${text}`),
+    error: (text) => logger.error(`${name}: ${text}`),
+  };
+}

@@ -1,0 +1,176 @@
+// Offers what a test can ask of one broker and of a cluster alike: messages, the progress of groups, and time.
+
+import type { Broker } from '../broker/index.ts';
+import type { Message, MessageContent, ReceivedMessage, SendResult } from '../client/index.ts';
+import {
+  type Clock,
+  checkArgument,
+  checkFields,
+  is,
+  isRecord,
+  type Rules,
+  systemClock,
+  type Warn,
+} from '../common/index.ts';
+import { toMs } from './duration.ts';
+import { dispatched, messagesOfTopic, type Rest, restsOf, waitingRetries } from './progress.ts';
+import type { Publisher } from './publisher.ts';
+import type { RequestSignal } from './request-signal.ts';
+import type { MovableClock } from './test-clock.ts';
+import { travel } from './time-travel.ts';
+
+/** `publish` takes a body, or a message without its topic. */
+export type MessageToPublish = Message['body'] | MessageContent;
+
+/** The options of `waitUntilConsumed`. */
+export interface WaitOptions {
+  /** Only this topic is waited for. By default, all topics that the group subscribes to or has read count. */
+  topic?: string;
+  /**
+   * The wait fails after this many ms of real time. The default is 4000, so that it fails with a reason before most
+   * test runners time out.
+   */
+  timeoutMs?: number;
+}
+
+/** @internal */
+export interface TestHelperDependencies {
+  readonly namesrvAddress: string;
+  readonly clock: Clock;
+  /** Warns the test of a harmless mistake in an argument. */
+  readonly warn: Warn;
+  readonly publisher: Publisher;
+  readonly requests: RequestSignal;
+  /** Returns the present master of each broker name. @throws GantryError if one has none. */
+  masters(): readonly Broker[];
+  /** Resolves when `masters` has an answer, or after `limitMs`. */
+  elected(limitMs: number): Promise<void>;
+}
+
+const WAIT_RULES: Rules<WaitOptions> = { topic: is.text, timeoutMs: is.number() };
+const WAIT_MS = 4000;
+/** The consumers' progress is polled at this interval, in ms. */
+const ASK_MS = 20;
+
+/** The methods that `TestBroker` and `TestCluster` share. In a cluster they cover the masters of all groups. */
+export abstract class TestHelpers {
+  /** The `host:port` of the name server. Give it to a client as `namesrvAddr`. */
+  readonly namesrvAddress: string;
+  readonly #deps: TestHelperDependencies;
+
+  /** @internal */
+  constructor(deps: TestHelperDependencies) {
+    this.#deps = deps;
+    this.namesrvAddress = deps.namesrvAddress;
+  }
+
+  // --- Messages
+
+  /**
+   * Sends a message as any producer would.
+   * @example await broker.publish('orders', 'paid');
+   * @example await broker.publish('orders', { body: 'paid', tags: 'paid', delaySeconds: 60 });
+   * @throws as `Producer.send`
+   */
+  async publish(topic: string, message: MessageToPublish): Promise<SendResult> {
+    const content = isRecord(message) ? (message as MessageContent) : { body: message as Message['body'] };
+    return this.#deps.publisher.send({ ...content, topic });
+  }
+
+  /**
+   * Returns all of a topic's messages, consumed or not, in the order in which they were stored. Messages that different
+   * brokers stored in the same ms come in the order of the brokers' names.
+   */
+  async messages(topic: string): Promise<ReceivedMessage[]> {
+    checkArgument('topic', topic, is.text);
+    const masters = await this.#dispatchedMasters(WAIT_MS);
+    const lists = await Promise.all(masters.map((master) => messagesOfTopic(master, topic)));
+    return lists.length === 1 ? lists[0]! : lists.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
+  }
+
+  async #dispatchedMasters(limitMs: number): Promise<readonly Broker[]> {
+    await this.#deps.elected(limitMs);
+    const masters = this.#deps.masters();
+    await Promise.all(masters.map(dispatched));
+    return masters;
+  }
+
+  // --- Consumers
+
+  /** Returns the number of messages that a group has yet to consume, including unacknowledged ones and retries. */
+  lag(group: string, topic: string): number {
+    checkArgument('group', group, is.text);
+    if (topic !== undefined) checkArgument('topic', topic, is.text);
+    return restsOf(this.#deps.masters(), group, topic).reduce((sum, { lag }) => sum + lag, 0);
+  }
+
+  /**
+   * Resolves when a group has consumed everything, including retries.
+   * @throws Error after `timeoutMs`; it says what is missing.
+   */
+  async waitUntilConsumed(group: string, given: WaitOptions = {}): Promise<void> {
+    checkArgument('group', group, is.text);
+    const what = 'the options of waitUntilConsumed';
+    const { warn } = this.#deps;
+    const options = checkFields(checkArgument(what, given, is.harmless(is.object), warn) ?? {}, WAIT_RULES, {
+      what,
+      warn,
+    });
+    const end = systemClock.monotonic() + (options.timeoutMs ?? WAIT_MS);
+    for (;;) {
+      const masters = await this.#dispatchedMasters(end - systemClock.monotonic());
+      const rests = restsOf(masters, group, options.topic);
+      const open = rests.filter(({ lag }) => lag > 0);
+      const retries = open.length > 0 || rests.length === 0 ? 0 : await waitingRetries(masters, group);
+      if (rests.length > 0 && open.length === 0 && retries === 0) return;
+      const left = end - systemClock.monotonic();
+      if (left <= 0) throw new Error(missingText(masters, group, options, open, retries));
+      // A consumer reports its offset when it pulls, and otherwise every few seconds.
+      for (const { broker, topic } of open) broker.answerPulls(topic);
+      await this.#deps.requests.next(Math.min(left, ASK_MS));
+    }
+  }
+
+  // --- Time
+
+  /** Returns the broker's time, in ms since the Unix epoch. */
+  now(): number {
+    return this.#deps.clock.now();
+  }
+
+  /**
+   * Moves the broker's clock ahead, by ms or by a text such as '2h' or '1m30s'. Delays, retries, invisible times and
+   * transaction checks fall due in order. When it resolves, consumers can read the results. Clients stay connected, and
+   * their clocks don't change.
+   * @throws TypeError for an invalid duration, or if the injected clock can't be advanced.
+   */
+  async advance(duration: number | string): Promise<void> {
+    const { clock } = this.#deps;
+    if (!('advance' in clock && 'nextMs' in clock))
+      throw new TypeError('the clock that this broker was given has no advance()');
+    const ms = toMs(duration);
+    await this.#deps.elected(WAIT_MS);
+    await travel(clock as MovableClock, ms, this.#deps.masters());
+  }
+}
+
+function missingText(
+  masters: readonly Broker[],
+  group: string,
+  { topic, timeoutMs = WAIT_MS }: WaitOptions,
+  open: readonly Rest[],
+  retries: number,
+): string {
+  const members = new Set(masters.flatMap(({ context }) => context.consumers.find(group)?.clientIds() ?? [])).size;
+  const facts = open.map((rest) => {
+    const behind = rest.queues.filter(({ consumed, end }) => consumed < end);
+    const queues = behind.map(({ queueId, consumed, end }) => `queue ${queueId} is at ${consumed} of ${end}`);
+    if (rest.inFlight > 0) queues.push(`${rest.inFlight} are received and not acknowledged`);
+    const place = masters.length > 1 ? ` on ${rest.broker.context.config.brokerName}` : '';
+    return `${rest.lag} messages of ${rest.topic} are left${place} (${queues.join(', ')})`;
+  });
+  if (retries > 0) facts.push(`${retries} messages wait for their next try (advance() moves the time)`);
+  if (facts.length === 0) facts.push(`it has never read ${topic ?? 'anything'}`);
+  facts.push(members === 0 ? 'no member is connected' : `${members} members are connected`);
+  return `group ${group} has not consumed everything after ${timeoutMs} ms: ${facts.join('; ')}`;
+}
