@@ -76,7 +76,7 @@ export class Routes {
   #links: Link[] = [];
   #connections = 0;
   /** Who should be in the route, since when, and whether it has got there. */
-  #due: { readonly claim: string; readonly since: number; isRouted: boolean } | undefined;
+  #due: { readonly claim: string; readonly since: number; isRouted: boolean; wasNamed?: true } | undefined;
 
   constructor(isJava = false) {
     this.#isJava = isJava;
@@ -126,11 +126,13 @@ export class Routes {
     if (due === undefined) return;
     const named = this.master;
     if (named === master!.address) {
+      due.wasNamed = true;
       // An entry from an earlier epoch of the same broker proves nothing yet.
       due.isRouted = now - due.since > ROUTED_WITHIN_MS;
       return;
     }
-    if (this.#isJava && due.isRouted) this.#due = { claim: due.claim, since: now, isRouted: false };
+    // A late registration of a deposed master takes the route at Java's name server, and the time then counts anew.
+    if (this.#isJava && due.wasNamed) this.#due = { claim: due.claim, since: now, isRouted: false };
     else assert.ok(!due.isRouted, `the master ${claim} has lost its route to ${named ?? 'a deposed one'}`);
     assert.ok(now - this.#due!.since <= ROUTED_WITHIN_MS, `the master ${claim} is missing from the route`);
   }
