@@ -27,3 +27,11 @@ test('a queue file without any unit, of a power cut that cost the whole log, is 
 test('a light queue loses the unit of a record whose properties a power cut has torn, for nothing else says that it was there', async () => {
   await runKindsHistory(4000233);
 });
+
+test('a batch queue whose deleted files a power cut has partly brought back begins with its first file', async () => {
+  await runKindsHistory(40217);
+});
+
+test('old bytes behind a few zeros at the end of the ext units are cut', async () => {
+  await runKindsHistory(40593);
+});

@@ -268,10 +268,13 @@ export class BatchQueueStore {
 
   /** Ends a queue at the unit with this index, and cuts its files there. */
   endAt(queue: BatchQueue, end: number): void {
+    const hasUnits = end > queue.firstUnit;
     this.#streams.cut(queue.stream, end * BATCH_UNIT_BYTES);
-    queue.stream.resetTo(end * BATCH_UNIT_BYTES);
+    // A queue without units begins again with the first file, as one that is built from the log does.
+    if (hasUnits) queue.stream.resetTo(end * BATCH_UNIT_BYTES);
+    else this.#streams.clear(queue.stream);
     const unit = this.#unit;
-    const found = end > queue.firstUnit && this.readSync(queue, end - 1, unit);
+    const found = hasUnits && this.readSync(queue, end - 1, unit);
     queue.maxOffset = found ? unit.base + unit.count : 0;
     queue.nextOffset = queue.maxOffset;
     queue.synced = queue.maxOffset;

@@ -31,6 +31,8 @@ const STEP_UNITS = 3200;
 /** The number of newest units that are read first. A power cut may have torn any of them. */
 const NEWEST_UNITS = 64;
 const WALK_BYTES = 256 * 1024;
+/** A torn write can leave zeros at the end of the stream, and old bytes in the next sectors. */
+const LOOK_BEHIND_BYTES = 4096;
 const HEAD_BYTES = 10;
 /** The size of a unit must fit into an i16. */
 const MAX_UNIT_BYTES = 32_767;
@@ -348,9 +350,9 @@ export class ConsumeQueueExt {
 
   /** Ends the ext stream at `end`. Bytes behind it are old and are cut. */
   #endAt(stream: Stream, end: number): void {
-    const behind = new Uint8Array(2);
-    const got = this.#streams.readSync(stream, end, 2, behind);
-    const stale = (got > 0 && (behind[0] !== 0 || behind[1] !== 0)) || stream.files.at(-1)!.base > end;
+    const behind = new Uint8Array(LOOK_BEHIND_BYTES);
+    this.#streams.readSync(stream, end, behind.length, behind);
+    const stale = behind.some((byte) => byte !== 0) || stream.files.at(-1)!.base > end;
     if (stale) this.#streams.cut(stream, end);
     stream.resetTo(end);
   }
