@@ -1,2 +1,3 @@
 export * from './format/index.ts';
+export * from './restore/index.ts';
 export * from './target/index.ts';

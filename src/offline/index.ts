@@ -14,4 +14,5 @@ export { applyRepair, moveDerivedAside, planRepair, type RepairPlan } from './re
 export { MessageFinder, type Selection } from './select.ts';
 export { defaultSettings, type StoreSettings } from './settings.ts';
 export { type Progress, StoreDirectory } from './store-directory.ts';
+export { buildTimerInPlace } from './timer-in-place.ts';
 export { type Fault, KIND_NAMES, type QueueKind, STORE_TYPES, type StoreReport } from './verify/index.ts';

@@ -25,15 +25,17 @@ export {
   UNIT_BYTES as INDEX_UNIT_BYTES,
 } from './index-file/index-format.ts';
 export { compareSlots, headerFault, readHeader, scanUnits, UnitBlocks } from './index-file/index-scan.ts';
-export { refuseHalfChangedStore } from './interrupted-tool.ts';
+export { RESTORE_STATE, refuseHalfChangedStore } from './interrupted-tool.ts';
 export { MAX_ENTRY_BYTES } from './ledger/entry-writer.ts';
 export { checkEntry, type Entries, type Ledger } from './ledger/ledger.ts';
+export { logFoldersOf } from './ledger/ledger-folders.ts';
 export type { StoreDependencies } from './load-store.ts';
 export { MessageStore, type Watermarks } from './message-store.ts';
 export { nameRulesOf, sharedFolders, sharingText, withTopicFolders } from './names/index.ts';
 export { DeletedTopics } from './notes/deleted-topics.ts';
-export { loadQueueBounds, noBounds, type QueueBounds } from './notes/queue-bounds.ts';
+export { loadQueueBounds, noBounds, type QueueBeginning, type QueueBounds } from './notes/queue-bounds.ts';
 export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
+export { seedStore } from './notes/seed.ts';
 export { isStored, type LongBatch, PutMessageStatus, PutRequest, PutResult, putStatusName } from './put/index.ts';
 export * from './read/get.ts';
 export { hasKey, type QueryResult } from './read/message-reader.ts';
@@ -46,6 +48,7 @@ export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
 export { openQueueKinds } from './recovery/recover-kinds.ts';
 export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';
+export { markAsCopy } from './replication/origin-file.ts';
 export type { Standing, Trust } from './replication/standing.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
 export { isTimeToDelete } from './retention/index.ts';

@@ -1,12 +1,19 @@
 import { GantryError } from '../common/index.ts';
 import { type FileSystem, readWhole } from '../io/index.ts';
 
+/** This file is in a store for as long as `gantry restore` has not finished it. */
+export const RESTORE_STATE = 'gantry/restore.json';
+
 /**
  * A store command that was killed may have left files in its journal (docs/formats/repair-journal.md). A broker would
- * start without them, and after its first message the change could not be undone.
+ * start without them, and after its first message the change could not be undone. A restore that was killed has left
+ * only a part of the log.
  * @throws GantryError STORE_DAMAGED
  */
 export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
+  if (fs.stat(`${root}/${RESTORE_STATE}`) !== undefined) {
+    throw new GantryError('STORE_DAMAGED', `${root} is only half restored; run the same gantry restore again`);
+  }
   const journals = `${root}/gantry/journal`;
   const names = fs.list(journals).filter((name) => /^[1-9]\d{0,8}$/.test(name));
   if (names.length === 0) return;

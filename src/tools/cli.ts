@@ -31,6 +31,7 @@ import { addProxy } from './commands/proxy.ts';
 import { addReplay } from './commands/replay.ts';
 import { addReplicas } from './commands/replicas.ts';
 import { addReset } from './commands/reset.ts';
+import { addRestore } from './commands/restore.ts';
 import { addStart } from './commands/start.ts';
 import { addStatus } from './commands/status.ts';
 import { addStore } from './commands/store/index.ts';
@@ -51,7 +52,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Access:': [addUsers, addAcl],
   'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
   'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity, addBench],
-  'Files and settings:': [addStore, addMaintain, addMigrate, addConfig],
+  'Files and settings:': [addStore, addRestore, addMaintain, addMigrate, addConfig],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };
 

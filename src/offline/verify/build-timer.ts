@@ -30,11 +30,19 @@ export interface TimerSettings {
   mappedFileSizeTimerLog: number;
 }
 
-/** Returns the number of messages that wait. @throws GantryError STORE_DAMAGED, IO, DISK_FULL. */
-export async function buildTimer(input: BuildInput, settings: TimerSettings, saved: TimerCheckpoint): Promise<number> {
+/**
+ * Returns the number of messages that wait. `timed` may find the timed messages faster than a scan of the whole log.
+ * @throws GantryError STORE_DAMAGED, IO, DISK_FULL.
+ */
+export async function buildTimer(
+  input: BuildInput,
+  settings: TimerSettings,
+  saved: TimerCheckpoint,
+  timed: () => Iterable<StoredMessage> = () => timedMessages(input),
+): Promise<number> {
   const { fs, target, clock } = input;
   const precision = settings.timerPrecisionMs;
-  const { rounds, queueEnd, doneMs, newestMs } = survey(input);
+  const { rounds, queueEnd, doneMs, newestMs } = survey(timed());
   const savedMs = saved.lastReadTimeMs;
   const isSaved = savedMs > 0 && savedMs % precision === 0 && savedMs < Math.max(clock.now(), newestMs) + DAY_MS;
   const readMs = isSaved ? savedMs : Math.max(0, Math.floor((doneMs - MARGIN_MS) / precision) * precision);
@@ -49,7 +57,7 @@ export async function buildTimer(input: BuildInput, settings: TimerSettings, sav
   try {
     log.load(0);
     wheel.clear();
-    for (const message of timedMessages(input)) {
+    for (const message of timed()) {
       if (message.topic !== TIMER_TOPIC || message.queueOffset >= taken) continue;
       const dueMs = dueOf(message);
       if (dueMs >= readMs && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
@@ -81,14 +89,14 @@ export async function buildTimer(input: BuildInput, settings: TimerSettings, sav
 }
 
 /** A message that is due beyond the wheel is stored again for each round. `rounds` has the last round of each. */
-function survey(input: BuildInput): {
+function survey(timed: Iterable<StoredMessage>): {
   rounds: Map<string, number>;
   queueEnd: number;
   doneMs: number;
   newestMs: number;
 } {
   const found = { rounds: new Map<string, number>(), queueEnd: 0, doneMs: 0, newestMs: 0 };
-  for (const message of timedMessages(input)) {
+  for (const message of timed) {
     found.newestMs = message.storeTimestamp;
     if (message.topic === TIMER_TOPIC) {
       found.queueEnd = message.queueOffset + 1;

@@ -17,6 +17,13 @@ export interface Origin {
 
 const CONTENT = /^file=(.+)\nmaster=(true|false)\nfoundAt=(\d+)\nforks=([\d,]*)\n$/;
 
+/** Makes a store that was built from another's log count as a copy of that one. @throws GantryError IO, DISK_FULL */
+export function markAsCopy(fs: FileSystem, root: string): void {
+  makeDirectoryDurably(fs, `${root}/gantry`);
+  writeWhole(fs, `${root}/gantry/replica`, 'file=restored\nmaster=false\nfoundAt=0\nforks=\n', true);
+  fs.syncDirectory(`${root}/gantry`);
+}
+
 export class OriginFile {
   readonly #fs: FileSystem;
   readonly #folder: string;

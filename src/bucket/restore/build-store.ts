@@ -1,0 +1,102 @@
+// Makes an ordinary store of log and tables. Queues, index and checkpoint are built by a start of the store itself,
+// which saves its progress. A Java broker could not build the timer's files, so they are built here too.
+
+import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { buildTimerInPlace, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
+import { isInternalTopic } from '../../protocol/index.ts';
+import { isLightQueue, MessageStore } from '../../store/index.ts';
+import type { RestorePlan } from './plan.ts';
+
+interface BuildDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface BuiltStore {
+  readonly topics: number;
+  readonly groups: number;
+  /** The messages in the queues of users' topics. */
+  readonly messages: number;
+  /** The store time of the last record, if there is one. */
+  readonly newestMs: number | undefined;
+}
+
+const MAX_NAMED = 10;
+
+/** The store is closed and durable on return. @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED */
+export async function buildStore(
+  deps: BuildDependencies,
+  settings: StoreSettings,
+  plan: RestorePlan,
+): Promise<BuiltStore> {
+  const { fs, clock, logger } = deps;
+  const root = settings.storePathRootDir;
+  const directory = new StoreDirectory(fs, root, settings, clock);
+  const { topics } = directory;
+  const attribute = (topic: string, name: string): unknown =>
+    (topics.get(topic)?.['attributes'] as Record<string, unknown> | undefined)?.[name];
+  const isBatchTopic = (topic: string): boolean | undefined =>
+    topics.has(topic) ? attribute(topic, 'queue.type') === 'BatchCQ' : undefined;
+  const isCompactionTopic = (topic: string): boolean =>
+    attribute(topic, 'cleanup.policy') === 'COMPACTION' && !isBatchTopic(topic);
+
+  // Retention is the broker's matter.
+  const config = { ...settings, fileReservedTime: 2 ** 31 - 1, cleanFileForciblyEnable: false };
+  const store = await MessageStore.open(config, {
+    fs,
+    clock,
+    logger: startLogger(logger),
+    isBatchTopic,
+    isCompactionTopic,
+    topicNames: () => topics.keys(),
+  });
+  let messages = 0;
+  const nameless = new Set<string>();
+  for (const { topic, queueId } of store.queues()) {
+    if (isInternalTopic(topic) || isLightQueue(topic)) continue;
+    const count = store.maxOffsetInQueue(topic, queueId) - store.minOffsetInQueue(topic, queueId);
+    messages += count;
+    if (count > 0 && !topics.has(topic)) nameless.add(topic);
+  }
+  const { end, damage } = store.recovery;
+  await store.close();
+  if (fs.stat(`${root}/abort`) !== undefined) throw new GantryError('IO', `${root} could not be closed in order`);
+  if (end < plan.end) logger.warn(`the log ends at ${end} and not at ${plan.end}: ${errorText(damage)}`);
+
+  const built = directory.reread();
+  // With timers in RocksDB, the broker's first start sorts the timed messages into rows.
+  if (!settings.timerRocksDBEnable) await buildTimerInPlace(built, settings);
+
+  if (nameless.size > 0) {
+    logger.warn(
+      `the log has messages of ${listOf(nameless)}, which the restored topics lack; create them to read them`,
+    );
+  }
+  const compacted = plan.from > 0 ? [...topics.keys()].filter(isCompactionTopic) : [];
+  if (compacted.length > 0) {
+    logger.warn(`of the compacted topics ${listOf(compacted)}, only the messages that the log still has are restored`);
+  }
+  return {
+    topics: [...topics.keys()].filter((topic) => !isInternalTopic(topic)).length,
+    groups: built.tables.entries('subscriptionGroups').size,
+    messages,
+    newestMs: built.logEnd().time,
+  };
+}
+
+/** Such a start would warn of every queue whose messages have expired. Its progress and its errors are of interest. */
+function startLogger(logger: Logger): Logger {
+  return {
+    ...silentLogger,
+    info: (text) => logger.info(text),
+    warn: (text) => (text.includes('its messages are gone from the log') ? undefined : logger.warn(text)),
+    error: (text) => logger.error(text),
+  };
+}
+
+function listOf(names: Iterable<string>): string {
+  const all = [...names];
+  return all.slice(0, MAX_NAMED).join(', ') + (all.length > MAX_NAMED ? ` and ${all.length - MAX_NAMED} more` : '');
+}

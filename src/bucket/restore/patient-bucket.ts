@@ -1,0 +1,41 @@
+// A restore takes hours, and should outlast a short outage of the bucket.
+
+import { type Clock, durationText, errorText, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type Bucket, BucketError, faultOf } from '../target/index.ts';
+
+const FIRST_PAUSE_MS = 250;
+const MAX_PAUSE_MS = 8000;
+
+/**
+ * Returns a view of `bucket` that only reads, and tries again for `patienceMs` while it is away. A bucket that has never
+ * answered is given up at once, since its address is more likely wrong.
+ */
+export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock: Clock; logger: Logger }): Bucket {
+  const { clock, logger } = deps;
+  const seldom = new SeldomWarning(clock, logger);
+  let hasAnswered = false;
+  const patiently = async <T>(request: () => Promise<T>): Promise<T> => {
+    const giveUpAt = clock.monotonic() + patienceMs;
+    for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(MAX_PAUSE_MS, 2 * pauseMs)) {
+      try {
+        const answer = await request();
+        hasAnswered = true;
+        return answer;
+      } catch (error) {
+        if (faultOf(error) !== 'away' || !hasAnswered || clock.monotonic() >= giveUpAt) throw error;
+        seldom.warn('away', `${errorText(error)}; this is tried again for ${durationText(patienceMs)}`);
+        await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
+      }
+    }
+  };
+  const refuse = (): Promise<never> => Promise.reject(new BucketError('refusing', 'a restore changes no bucket'));
+  return {
+    url: bucket.url,
+    counts: bucket.counts,
+    get: (key, range) => patiently(() => bucket.get(key, range)),
+    list: (prefix, options) => patiently(() => bucket.list(prefix, options)),
+    put: refuse,
+    delete: refuse,
+    close: () => bucket.close(),
+  };
+}

@@ -1,0 +1,120 @@
+// Makes a store out of a bucket, and never changes the bucket.
+//
+//   plan ──► write the tables ──► fetch the log ──► build queues, index and timer ──► let brokers in
+//
+// Every attempt makes a new plan from the newest manifest, and keeps what an earlier one has done as far as it fits.
+// So an attempt may be killed at any step, and the next may even ask for another point in time.
+
+import { bytesText, type Clock, crc32, GantryError, type Logger } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import type { StoreSettings } from '../../offline/index.ts';
+import { epochOf, manifestKey } from '../format/index.ts';
+import type { Bucket } from '../target/index.ts';
+import { type BuiltStore, buildStore } from './build-store.ts';
+import { LogFetch, SAVE_EVERY_BYTES } from './fetch-log.ts';
+import { patientReader } from './patient-bucket.ts';
+import { planRestore, type RestorePlan, type RestoreWishes } from './plan.ts';
+import { settingsFor } from './settings.ts';
+import { WorkDirectory } from './work-directory.ts';
+import { writeTables } from './write-tables.ts';
+
+export interface RestoreOptions extends RestoreWishes {
+  /** The settings of the broker that will run on the store. The default is what the backup says. */
+  readonly settings?: Partial<StoreSettings> | undefined;
+  readonly patienceMs?: number;
+  readonly saveEveryBytes?: number;
+}
+
+export interface RestoreDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  /** Gets damage and what was left out, and the progress of building. */
+  readonly logger: Logger;
+  /** Gets the bytes of the log that are there, and how many there will be. */
+  readonly progress?: (done: number, total: number) => void;
+}
+
+export interface Restored extends BuiltStore {
+  readonly cluster: string;
+  readonly brokerName: string;
+  /** The physical offsets of the restored log. */
+  readonly logStart: number;
+  readonly logEnd: number;
+  /** An earlier attempt had fetched this many bytes of it. */
+  readonly resumedBytes: number;
+  /** When the manifest with the topics, groups and offsets was written. */
+  readonly tablesMs: number;
+  /** What the broker's file must say, if none was given. */
+  readonly settings: Readonly<Record<string, string>>;
+  /** The bucket's log is longer than this one, so a broker writes there only with this as gantryBucketTakeOver. */
+  readonly takeOver: number | undefined;
+  readonly fetchMs: number;
+  readonly buildMs: number;
+}
+
+const PATIENCE_MS = 300_000;
+
+/**
+ * Nobody else may use `root` meanwhile.
+ * @throws GantryError BUCKET, REMOVED, CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_DAMAGED, IO, DISK_FULL
+ */
+export async function restoreStore(
+  bucket: Bucket,
+  root: string,
+  options: RestoreOptions,
+  deps: RestoreDependencies,
+): Promise<Restored> {
+  const { fs, clock, logger, progress = () => {} } = deps;
+  const startedAt = clock.monotonic();
+  const plan = await planRestore(patientReader(bucket, options.patienceMs ?? PATIENCE_MS, deps), options, logger);
+  const { newest, from, end, tablesOf } = plan;
+  const settings = settingsFor(root, newest, options.settings);
+  const work = new WorkDirectory(fs, settings.store, newest.entriesFrom);
+  if (work.state?.step === 'done') {
+    work.finish();
+    throw new GantryError('CONFIG_VALUE', `an earlier restore into ${root} is complete, so the store can be used`);
+  }
+
+  const recipe = `${newest.storeId} ${from} ${end} ${manifestKey(tablesOf)} ${sumOf(settings.store)}`;
+  const isFetched = work.state?.step === 'building' && work.state.recipe === recipe;
+  const resumedBytes = (isFetched ? end : work.keptFor(plan)) - from;
+  if (!isFetched) {
+    requireRoom(fs, work, plan);
+    work.begin(plan, recipe);
+    for (const name of await writeTables(deps, root, plan)) logger.warn(`the unknown table ${name} is left out`);
+    const saveEveryBytes = options.saveEveryBytes ?? SAVE_EVERY_BYTES;
+    await new LogFetch(plan, work, { fs, logger, progress, saveEveryBytes }).run();
+    work.note({ step: 'building' });
+  }
+  const fetchedAt = clock.monotonic();
+  const built = await buildStore(deps, settings.store, plan);
+  work.finish();
+  return {
+    cluster: newest.cluster,
+    brokerName: newest.brokerName,
+    ...built,
+    logStart: from,
+    logEnd: end,
+    resumedBytes,
+    tablesMs: tablesOf.timeMs,
+    settings: settings.needed,
+    takeOver: end < newest.end ? epochOf(newest.writer) : undefined,
+    fetchMs: Math.round(fetchedAt - startedAt),
+    buildMs: Math.round(clock.monotonic() - fetchedAt),
+  };
+}
+
+function sumOf(settings: StoreSettings): number {
+  return crc32(Buffer.from(JSON.stringify(settings)));
+}
+
+/** A full disk should not show only after hours. What an earlier attempt takes up is not known, so only a first asks. */
+function requireRoom(fs: FileSystem, work: WorkDirectory, { from, end }: RestorePlan): void {
+  let folder = work.onlyLogFolder;
+  if (folder === undefined || work.state !== undefined) return;
+  while (fs.stat(folder) === undefined && folder.includes('/')) folder = folder.slice(0, folder.lastIndexOf('/'));
+  const [total, used] = [fs.partitionBytes(folder), fs.usedFraction(folder)];
+  if (total < 0 || used < 0 || end - from <= total * (1 - used)) return;
+  const lack = `the log has ${bytesText(end - from)}, and ${folder} has room for ${bytesText(total * (1 - used))}`;
+  throw new GantryError('DISK_FULL', `${lack}; --recent fetches only the newest part`);
+}

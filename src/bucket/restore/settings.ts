@@ -1,0 +1,49 @@
+// The settings with which the restored files are built. A broker refuses files that were built with others.
+
+import { BROKER_TABLES, Settings } from '../../common/config/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { defaultSettings, type StoreSettings } from '../../offline/index.ts';
+import type { Manifest } from '../format/index.ts';
+
+export interface RestoreSettings {
+  readonly store: StoreSettings;
+  /** What the broker's file must say. It is empty if the settings came from such a file. */
+  readonly needed: Readonly<Record<string, string>>;
+}
+
+/**
+ * `given` has the settings of the broker that will run on the store. Without it, those of the manifest count.
+ * @throws GantryError CONFIG_VALUE
+ */
+export function settingsFor(
+  root: string,
+  manifest: Manifest,
+  given: Partial<StoreSettings> | undefined,
+): RestoreSettings {
+  const defaults = defaultSettings(root);
+  const ofLog = {
+    mappedFileSizeCommitLog: manifest.fileSize,
+    enableDLegerCommitLog: manifest.entriesFrom !== undefined,
+  };
+  if (given !== undefined) {
+    const store = { ...defaults, ...given, storePathRootDir: root };
+    for (const [key, value] of Object.entries(ofLog)) {
+      if (store[key as keyof typeof ofLog] === value) continue;
+      throw new GantryError('CONFIG_VALUE', `the log in the bucket needs ${key}=${value} in the broker's file`);
+    }
+    return { store, needed: {} };
+  }
+  const known = new Settings({ tables: BROKER_TABLES });
+  // A backup never decides where files are written.
+  const overrides = Object.entries({ ...manifest.settings, ...ofLog, brokerName: manifest.brokerName })
+    .concat([['brokerClusterName', manifest.cluster]])
+    .filter(([key]) => known.knows(key) && !key.includes('Path'))
+    .map(([key, value]) => ({ key, value: String(value), from: 'the backup' }));
+  const settings = new Settings({ tables: BROKER_TABLES, overrides });
+  const store = settings.fill(defaults);
+  if (store.enableDLegerCommitLog && !/^[\w.-]+$/.test(store.dLegerSelfId ?? '')) {
+    throw new GantryError('CONFIG_VALUE', "this is the log of a DLedger group; name the member's broker.conf with -c");
+  }
+  const needed = overrides.filter(({ key }) => key === 'brokerName' || settings.value(key) !== known.value(key));
+  return { store, needed: Object.fromEntries(needed.map(({ key, value }) => [key, value])) };
+}

@@ -1,0 +1,78 @@
+// Writes all that a store needs besides its log before it is opened for the first time. Each file is durable on return.
+
+import { fchmodSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { type Clock, isRecord } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, writeWhole } from '../../io/index.ts';
+import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
+import { markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
+import { decodeRows, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
+import type { RestorePlan } from './plan.ts';
+
+interface WriteDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+}
+
+/** A backup has no say in the log, the locks, or what tells this replica from others. */
+const FILES = /^(config\/.+|gantry\/deleted-topics\.json|epochFileCheckpoint)$/;
+const SECRET = /^config\/(users|acls)\//;
+const DATABASES = /^(kvStore|rocksdbstore)\/(\w+)$/;
+const BATCH_BYTES = 4 * 1024 ** 2;
+
+/** Returns the names of the tables that this version does not know, and has left out. */
+export async function writeTables(deps: WriteDependencies, root: string, plan: RestorePlan): Promise<string[]> {
+  const { fs } = deps;
+  const unknown: string[] = [];
+  for (const [name, bytes] of plan.tables) {
+    const [, database, family] = (name.startsWith(ROWS) && DATABASES.exec(name.slice(ROWS.length))) || [];
+    if (family !== undefined) await writeRows(deps, `${root}/${database}`, family, bytes);
+    else if (FILES.test(name)) writeFile(fs, `${root}/${name}`, bytes, SECRET.test(name));
+    else if (name !== QUEUE_ENDS) unknown.push(name);
+  }
+  seedStore(deps, root, plan.end, queueEndsOf(plan));
+  markAsCopy(fs, root);
+  saveStoreNote(fs, root, plan.newest);
+  return unknown;
+}
+
+function writeFile(fs: FileSystem, path: string, bytes: Uint8Array, isSecret: boolean): void {
+  makeDirectoryDurably(fs, dirname(path));
+  if (isSecret) {
+    const file = fs.open(path, 'create');
+    try {
+      if (file.fd >= 0) fchmodSync(file.fd, 0o600);
+    } finally {
+      file.close();
+    }
+  }
+  writeWhole(fs, path, bytes, true);
+  fs.syncDirectory(dirname(path));
+}
+
+async function writeRows(deps: WriteDependencies, path: string, family: string, table: Uint8Array): Promise<void> {
+  const families = { default: {}, [family]: {} };
+  const database = openDatabase(deps, path, { families, neededBy: `the rows of ${path}` });
+  try {
+    const batch = new WriteBatch();
+    for (const [key, value] of decodeRows(table)) {
+      if (batch.put(database.family(family), key, value).byteLength < BATCH_BYTES) continue;
+      database.writeSync(batch, 'no-wal');
+      batch.clear();
+    }
+    database.writeSync(batch, 'no-wal');
+    database.flushSync();
+  } finally {
+    await database.close();
+  }
+}
+
+/** A queue without a message in the restored log goes on at its end, so that no offset is given twice. */
+function* queueEndsOf({ tables }: RestorePlan): Generator<QueueBeginning> {
+  const ends: unknown = JSON.parse(Buffer.from(tables.get(QUEUE_ENDS) ?? Buffer.from('{}')).toString());
+  for (const [topic, queues] of Object.entries(isRecord(ends) ? ends : {})) {
+    for (const [queueId, end] of Object.entries(isRecord(queues) ? queues : {})) {
+      if (Number.isSafeInteger(end)) yield { topic, queueId: Number(queueId), minOffset: end as number };
+    }
+  }
+}

@@ -1,0 +1,36 @@
+// Gives the timer's files to a store that has only their checkpoint, as one from a backup has.
+
+import { PropertyName, type StoredMessage, toMessage } from '../message/index.ts';
+import { TIMER_TOPIC } from '../protocol/index.ts';
+import type { StoreSettings } from './settings.ts';
+import type { StoreDirectory } from './store-directory.ts';
+import { buildTimer, LogCursor, type QueueFiles } from './verify/index.ts';
+
+/**
+ * The queues must be whole. It may be repeated after a kill, since the checkpoint is written last and tells the same.
+ * @throws GantryError STORE_DAMAGED, IO, DISK_FULL
+ */
+export async function buildTimerInPlace(store: StoreDirectory, settings: StoreSettings): Promise<void> {
+  const { writableFs: fs, root, clock, log, savedQueues } = store;
+  try {
+    const [queue] = savedQueues.list(TIMER_TOPIC);
+    if (queue === undefined) return;
+    for (const name of ['timerlog', 'timerwheel']) fs.removeTree(`${root}/${name}`);
+    const saved = store.marks.timer;
+    // Without a checkpoint, only the delivered copies in the log tell how far the timer had come.
+    const timed = saved.lastReadTimeMs > 0 ? () => messagesOf(store, queue) : undefined;
+    await buildTimer({ fs, clock, config: settings, log, target: root }, settings, saved, timed);
+  } finally {
+    await savedQueues.close();
+  }
+}
+
+function* messagesOf({ log }: StoreDirectory, queue: QueueFiles): Generator<StoredMessage> {
+  const cursor = new LogCursor(log);
+  for (let number = queue.firstFrom(log.start); number < queue.end; number++) {
+    const offset = queue.unit(number)?.physicalOffset ?? -1;
+    if (offset < 0 || !cursor.at(offset)) continue;
+    const message = toMessage(cursor.bytes, cursor.record);
+    if (Number.isSafeInteger(Number(message.properties.get(PropertyName.TIMER_OUT_MS)))) yield message;
+  }
+}

@@ -1,0 +1,37 @@
+import type { Command } from 'commander';
+import { command, helpText } from './frame.ts';
+import { pointInTime, zeroOrMore } from './store/options.ts';
+
+export function addRestore(program: Command): void {
+  command(program, 'restore', 'Make a store out of the backup in a bucket.')
+    .argument('<directory>', 'a new or empty directory, or one in which a restore was interrupted')
+    .option('--from <url>', 's3://NAME/PREFIX or file:///DIRECTORY (default: gantryBucket of -c)')
+    .option(
+      '--until <time>',
+      'restore the store as it was then: 2026-01-31T08:15Z, 10m (ago), or milliseconds',
+      pointInTime,
+    )
+    .option(
+      '-c, --configFile <file>',
+      'the broker.conf of the broker that will run on it (default: what the backup says)',
+    )
+    .option('--log-start <offset>', 'leave out the log before this physical offset, to get around damage', zeroOrMore)
+    .option('--log-end <offset>', 'leave out the log from this physical offset on, to get around damage', zeroOrMore)
+    .option('--json', 'print JSON')
+    .addHelpText(
+      'after',
+      helpText({
+        notes: `The bucket is only read. If a restore is interrupted, the same command goes on where it was.
+S3 is reached as -c says, or else by AWS_ENDPOINT_URL, AWS_REGION, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`,
+        failsIf: 'the store is not complete',
+        examples: [
+          'gantry restore --from s3://backups/broker-a ~/store',
+          'gantry restore -c broker.conf ~/store --until 2026-01-31T08:15Z',
+        ],
+      }),
+    )
+    .action(async (directory: string, options) => {
+      const { restore } = await import('../store/restore.ts');
+      await restore(directory, options);
+    });
+}

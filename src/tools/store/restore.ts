@@ -1,0 +1,122 @@
+// Runs `gantry restore`.
+
+import { existsSync, readdirSync, rmdirSync } from 'node:fs';
+import { resolve, sep } from 'node:path';
+import { type Bucket, openBucket, type Restored, restoreStore } from '../../bucket/index.ts';
+import {
+  bytesText,
+  countOf,
+  durationText,
+  errorText,
+  GantryError,
+  type Logger,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  timeText,
+} from '../../common/index.ts';
+import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
+import { RESTORE_STATE } from '../../store/index.ts';
+import { CommandFailure } from '../exit.ts';
+import { facts, Progress, print, printJson, safeText } from '../output/index.ts';
+import { brokerSettings } from '../server-settings.ts';
+import { lockStore } from '../store-lock.ts';
+import { givenSettings } from './open.ts';
+import { printSettings } from './output.ts';
+
+interface RestoreCommandOptions {
+  from?: string;
+  until?: number;
+  configFile?: string;
+  logStart?: number;
+  logEnd?: number;
+  json?: boolean;
+}
+
+export async function restore(directory: string, options: RestoreCommandOptions): Promise<void> {
+  const root = resolve(directory).replaceAll(sep, '/');
+  const { configFile, until: untilMs, logStart, logEnd } = options;
+  const bucket = bucketOf(options);
+  const settings = configFile === undefined ? undefined : await givenSettings(root, { configFile });
+  const isNew = !existsSync(root);
+  makeDirectoryDurably(nodeFileSystem, root);
+  const lock = lockStore(root);
+  const bar = new Progress('fetching', bytesText);
+  const warnings: string[] = [];
+  // The clock's timers let a process end, so a pause between two attempts would.
+  const stayAlive = setInterval(() => {}, 60_000);
+  try {
+    const restored = await restoreStore(
+      bucket,
+      root,
+      { untilMs, logStart, logEnd, settings },
+      {
+        fs: nodeFileSystem,
+        clock: systemClock,
+        logger: loggerOf(bar, warnings),
+        progress: (done, total) => bar.update(done, total),
+      },
+    );
+    bar.end();
+    if (options.json) printJson({ directory: root, ...restored, requests: bucket.counts, warnings });
+    else printRestored(root, bucket, restored);
+  } catch (error) {
+    bar.end();
+    if (!(error instanceof GantryError) || !existsSync(`${root}/${RESTORE_STATE}`)) throw error;
+    throw new CommandFailure(`${errorText(error)}. What is fetched stays, and the next attempt goes on from there`);
+  } finally {
+    clearInterval(stayAlive);
+    bucket.close();
+    lock.release(true);
+    if (isNew && readdirSync(root).length === 0) rmdirSync(root);
+  }
+}
+
+function bucketOf({ from, configFile }: RestoreCommandOptions): Bucket {
+  const settings = brokerSettings({ ...(configFile === undefined ? {} : { configFile }), logLevel: 'warn' }, {});
+  const text = (key: string): string | undefined => (settings.knows(key) ? settings.text(key) : undefined);
+  const url = from ?? text('gantryBucket');
+  if (url === undefined)
+    throw new CommandFailure('name the bucket with --from, or a file that has gantryBucket with -c');
+  const access = {
+    endpoint: text('gantryBucketEndpoint'),
+    region: text('gantryBucketRegion'),
+    addressing: text('gantryBucketAddressing'),
+    credentialsFile: text('gantryBucketCredentialsFile'),
+  };
+  return openBucket(url, access, { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: process.env });
+}
+
+/** Of what the store says while it is built, only its progress is shown. */
+function loggerOf(bar: Progress, warnings: string[]): Logger {
+  const say = (text: string): void => {
+    bar.end();
+    process.stderr.write(`${safeText(text)}\n`);
+  };
+  const warn = (label: string) => (text: string) => {
+    warnings.push(text);
+    say(`${label}: ${text}`);
+  };
+  const info = (text: string): void =>
+    text.startsWith('recovering:') ? say(text.replace('recovering', 'building')) : undefined;
+  return { ...silentLogger, info, warn: warn('warning'), error: warn('damaged') };
+}
+
+function printRestored(root: string, { url }: Bucket, restored: Restored): void {
+  const { brokerName, messages, topics, groups, logStart, logEnd, resumedBytes, takeOver } = restored;
+  const resumed = resumedBytes > 0 ? `, of which an earlier attempt had ${bytesText(resumedBytes)}` : '';
+  print(safeText(`Restored ${brokerName} from ${url} into ${root}.`));
+  print(
+    facts([
+      ['holds', `${countOf(messages, 'message')}, ${countOf(topics, 'topic')} and ${countOf(groups, 'group')}`],
+      ['log', `${bytesText(logEnd - logStart)}${resumed}`],
+      ['newest record', restored.newestMs === undefined ? undefined : timeText(restored.newestMs)],
+      ['offsets as of', timeText(restored.tablesMs)],
+      ['took', `${durationText(restored.fetchMs)} to fetch, ${durationText(restored.buildMs)} to build`],
+    ]),
+  );
+  if (Object.keys(restored.settings).length > 0) printSettings('The broker needs these settings:', restored.settings);
+  if (takeOver === undefined) return;
+  print(`The bucket has newer messages, so this store is not backed up there. Give the broker a new prefix, or set
+gantryBucketTakeOver=${takeOver} to give those messages up.`);
+}
