@@ -95,6 +95,8 @@ export interface Manifest extends ManifestName {
   readonly progressAt: number;
   /** All that the broker had confirmed by this time is here. It is 0 until the first upload has caught up. */
   readonly completeMs: number;
+  /** The latest store time of the messages that have expired, if any have. Older tables are of no use. */
+  readonly expiredMs?: number | undefined;
 }
 
 /** Returns the physical offset from which the bucket has the log without a gap. A restored log begins there. */

@@ -1,0 +1,65 @@
+// Finds how much of the log in the bucket the local log has too.
+//
+// A record holds its place, its store time and its producer's address. So two logs that have the same record at some
+// offset have the same history up to there, and a binary search over the last records of pieces finds where they part.
+
+import { crc32, viewOf } from '../../common/index.ts';
+import { BLANK_BYTES, frameSizeAt, MIN_RECORD_BYTES } from '../../message/index.ts';
+import type { BucketLog, Piece } from '../format/index.ts';
+import { readLocal, type UploadDependencies } from './source.ts';
+
+type Store = UploadDependencies['store'];
+
+export interface Comparison {
+  /** The bucket's pieces up to this physical offset are equal to the local log, or older than all of it. */
+  readonly sharedEnd: number;
+  /** Whether a record was found in both logs. */
+  readonly isProven: boolean;
+}
+
+/** @throws BucketError, BucketDamage, GantryError IO, REMOVED */
+export async function compareLogs(log: BucketLog, store: Store): Promise<Comparison> {
+  const { start, end } = log.manifest;
+  const first = Math.min(Math.max(start, store.watermarks.minimum), end);
+  let [low, high] = [first, end];
+  let isProven = false;
+  // The first look is at the last piece, which mostly settles it.
+  for (let at = high - 1; low < high; at = low + Math.floor((high - low) / 2)) {
+    const piece = await pieceAt(log, at, high);
+    if (piece === undefined) high = at;
+    else if (await isShared(log, store, piece)) {
+      low = piece.end;
+      isProven = true;
+    } else high = Math.min(at, piece.start);
+  }
+  return { sharedEnd: low, isProven: isProven || (await beginAlike(log, store, await pieceAt(log, first, end))) };
+}
+
+/** Returns the first piece that has something of [from, to). */
+async function pieceAt(log: BucketLog, from: number, to: number): Promise<Piece | undefined> {
+  for await (const piece of log.pieces(from, to)) return piece;
+  return undefined;
+}
+
+async function isShared(log: BucketLog, store: Store, piece: Piece): Promise<boolean> {
+  const { minimum, committed } = store.watermarks;
+  if (piece.last < minimum || piece.end > committed) return false;
+  const bytes = Buffer.allocUnsafe(piece.start + piece.stored - piece.last);
+  await readLocal(store, piece.last, bytes);
+  if (crc32(bytes) !== piece.lastCrc) return false;
+  if (piece.stored > BLANK_BYTES) return true;
+  // A filler alone proves nothing, since every log with records of the same lengths has it.
+  const before = await pieceAt(log, piece.start - 1, piece.start);
+  return before !== undefined && (await isShared(log, store, before));
+}
+
+/** Tells whether the local log has the first record of a piece. */
+async function beginAlike(log: BucketLog, store: Store, piece: Piece | undefined): Promise<boolean> {
+  const { minimum, committed } = store.watermarks;
+  if (piece === undefined || piece.stored < MIN_RECORD_BYTES || piece.start < minimum) return false;
+  const size = frameSizeAt(viewOf(await log.read(piece.start, piece.start + BLANK_BYTES)), 0);
+  if (size < MIN_RECORD_BYTES || size > piece.stored || piece.start + size > committed) return false;
+  const local = Buffer.allocUnsafe(size);
+  await readLocal(store, piece.start, local);
+  return local.equals(await log.read(piece.start, piece.start + size));
+}

@@ -1,0 +1,67 @@
+// Decides where a piece ends: behind the last whole record of the bytes that were read, or with the filler of the file.
+
+import { viewOf } from '../../common/index.ts';
+import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, type Verify } from '../../message/index.ts';
+import { Found, LogReader, recordStarts } from '../../store/index.ts';
+
+export interface Cut {
+  /** These three are physical offsets. The piece's object has the bytes up to `storedEnd`. */
+  end: number;
+  storedEnd: number;
+  last: number;
+  newestMs: number;
+  /** Tells of the first bytes in the piece that are no sound record. */
+  damage: string | undefined;
+}
+
+export interface Window {
+  /** These are the bytes of the log from `start` on. */
+  readonly bytes: Uint8Array;
+  readonly start: number;
+  readonly fileEnd: number;
+  /** A record ends here, and none of the window's reaches further. */
+  readonly limit: number;
+}
+
+/** A size field that claims more is damaged, since no setting lets a record grow so long. */
+const MAX_RECORD_BYTES = 512 * 1024 * 1024;
+
+/**
+ * Returns the cut, or the number of bytes that the window needs for its first record. Damaged bytes go into the piece
+ * as they are, so that they don't keep the records behind them out of the bucket.
+ */
+export function cutPiece({ bytes, start, fileEnd, limit }: Window, verify: Verify): Cut | number {
+  const [reader, record] = [new LogReader(), new RecordView()];
+  const windowEnd = start + bytes.length;
+  const cut: Cut = { end: start, storedEnd: start, last: start, newestMs: 0, damage: undefined };
+  reader.setWindow(bytes, start, bytes.length, fileEnd);
+  while (reader.position < windowEnd) {
+    const at = reader.position;
+    const found = reader.next(verify, record);
+    if (found === Found.RECORD) {
+      cut.last = at;
+      if (record.storeTimestamp > cut.newestMs) cut.newestMs = record.storeTimestamp;
+      continue;
+    }
+    if (found === Found.FILE_END) return { ...cut, end: fileEnd, storedEnd: at + BLANK_BYTES };
+    const wanted = reader.wantedBytes;
+    if (found === Found.TOO_FEW_BYTES && at + wanted <= limit && wanted <= MAX_RECORD_BYTES) {
+      if (at === start) return wanted;
+      break;
+    }
+    cut.damage ??= `at ${at}: ${found === Found.DAMAGE ? reader.reason : 'a size that leads beyond the log'}`;
+    reader.position = nextFrame(bytes, start, at) ?? windowEnd;
+  }
+  return { ...cut, end: reader.position, storedEnd: reader.position };
+}
+
+/** Returns where the first frame behind the damaged one at `damagedAt` seems to begin. */
+function nextFrame(bytes: Uint8Array, start: number, damagedAt: number): number | undefined {
+  const view = viewOf(bytes);
+  for (const record of recordStarts(bytes.subarray(damagedAt + 1 - start), damagedAt + 1)) {
+    const head = record - ENTRY_HEAD_BYTES;
+    const frame = head >= start && headBytesAt(view, head - start) > 0 ? head : record;
+    if (frame > damagedAt) return frame;
+  }
+  return undefined;
+}

@@ -1,0 +1,3 @@
+export type { TableSource, UploadDependencies, UploadSizes } from './source.ts';
+export type { UploadState, UploadStatus } from './status.ts';
+export { Uploader } from './uploader.ts';

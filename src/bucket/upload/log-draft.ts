@@ -1,0 +1,231 @@
+// The log as the next manifest will describe it: what the last one had, and the pieces that were uploaded since.
+
+import { crc32, crc32On, raiseFinding } from '../../common/index.ts';
+import { Verify } from '../../message/index.ts';
+import {
+  addSums,
+  type Entry,
+  encodeDocument,
+  type Manifest,
+  objectBytes,
+  type Page,
+  type Piece,
+  pageKey,
+  pieceKey,
+} from '../format/index.ts';
+import { cutPiece } from './cut-piece.ts';
+import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
+
+/** With the one that is being read, the pieces take 32 MiB of memory. */
+const MAX_PUTS_AT_ONCE = 3;
+/** Bytes this near the end of the log were checked moments ago. Older ones have lain on the disk, and are checked. */
+const FRESH_BYTES = 64 * 1024 * 1024;
+
+export type DraftStart = Pick<Manifest, 'start' | 'end' | 'gaps' | 'log'>;
+
+/** The small pieces at the end of the log, which a later piece will replace. */
+interface Small {
+  readonly pieces: readonly Piece[];
+  /** The CRC of all their bytes. */
+  readonly crc: number;
+}
+
+const NO_SMALL: Small = { pieces: [], crc: 0 };
+
+interface Prepared {
+  readonly piece: Piece;
+  readonly key: string;
+  readonly object: Uint8Array;
+  readonly buffer: Uint8Array;
+  /** The small pieces, once this one is uploaded. */
+  readonly small: Small;
+}
+
+export class LogDraft {
+  start: number;
+  end: number;
+  gaps: Manifest['gaps'];
+  log: readonly Entry[];
+  /** The local log has been read up to here. A cut below it makes this draft worthless. */
+  readTo: number;
+  readonly #deps: UploadDependencies;
+  readonly #sizes: UploadSizes;
+  readonly #fileSize: number;
+  readonly #writer: string;
+  readonly #check: () => void;
+  #small = NO_SMALL;
+  #replaced: string[] = [];
+  #spareBuffers: Uint8Array[] = [];
+
+  /** `check` throws once this writer must leave the store alone. */
+  constructor(deps: UploadDependencies, writer: string, from: DraftStart, check: () => void) {
+    this.#deps = deps;
+    this.#sizes = deps.sizes ?? DEFAULT_SIZES;
+    this.#fileSize = deps.store.config.mappedFileSizeCommitLog;
+    this.#writer = writer;
+    this.#check = check;
+    this.start = from.start;
+    this.end = from.end;
+    this.gaps = from.gaps;
+    this.log = from.log;
+    this.readTo = from.end;
+  }
+
+  /** Uploads confirmed bytes as long as they fill whole pieces, and `goesOn` allows. */
+  uploadWhole(goesOn: () => boolean): Promise<void> {
+    const { store } = this.#deps;
+    return this.#upload((at) => {
+      const { confirmed } = store.watermarks;
+      return confirmed - at >= this.#sizes.pieceBytes && goesOn() ? confirmed : at;
+    });
+  }
+
+  /** Uploads the confirmed bytes below `wanted`, where a record ends. After one piece, `goesOn` may end it early. */
+  async uploadTo(wanted: number, goesOn: () => boolean): Promise<void> {
+    const limit = Math.min(wanted, this.#deps.store.watermarks.confirmed);
+    const from = this.end;
+    if (limit <= from) this.#spareBuffers = [];
+    await this.#upload((at) => (at === from || goesOn() ? limit : at));
+  }
+
+  /** Returns the names of the pieces that were replaced since the last call. */
+  takeReplaced(): string[] {
+    return this.#replaced.splice(0);
+  }
+
+  /** Lets the log begin at the start of a file. */
+  expireBelow(start: number): void {
+    if (start <= this.start) return;
+    this.start = this.gaps.find(([from, to]) => from <= start && start < to)?.[1] ?? start;
+    this.log = this.log.filter((entry) => entry.end > this.start);
+    this.gaps = this.gaps.filter(([, to]) => to > this.start);
+  }
+
+  /** Puts runs of entries into pages, so that the manifest stays short. */
+  async fold(): Promise<void> {
+    const { pageEntries } = this.#sizes;
+    for (;;) {
+      const final = this.log.slice(0, this.log.length - this.#small.pieces.length);
+      // Levels never rise along the list, so the entries of one level follow each other.
+      const first = final.findIndex(({ level }, i) => final[i + pageEntries - 1]?.level === level);
+      if (first < 0) return;
+      const entries = final.slice(first, first + pageEntries);
+      const bytes = encodeDocument(entries);
+      const page: Page = {
+        level: entries[0]!.level + 1,
+        start: entries[0]!.start,
+        end: entries.at(-1)!.end,
+        writer: this.#writer,
+        newestMs: Math.max(...entries.map(({ newestMs }) => newestMs)),
+        crc: crc32(bytes),
+      };
+      await this.#deps.bucket.put(pageKey(page), bytes);
+      this.log = this.log.toSpliced(first, pageEntries, page);
+    }
+  }
+
+  /** `limitAt` says up to where the piece that begins at an offset may reach. Several pieces are on their way at once. */
+  async #upload(limitAt: (at: number) => number): Promise<void> {
+    this.#skipRemoved();
+    const sent: Array<{ prepared: Prepared; failure: Promise<{ error: unknown } | undefined> }> = [];
+    let failure: { error: unknown } | undefined;
+    // A piece joins the log only if all before it have arrived, so that the log has no hole.
+    const takeOldest = async (): Promise<void> => {
+      const oldest = sent.shift()!;
+      const own = await oldest.failure;
+      failure ??= own;
+      if (failure === undefined) this.#add(oldest.prepared);
+    };
+    try {
+      let [at, small] = [this.end, this.#small];
+      for (let limit = limitAt(at); limit > at && failure === undefined; limit = limitAt(at)) {
+        const prepared = await this.#prepare(at, limit, small);
+        if (sent.length >= MAX_PUTS_AT_ONCE) await takeOldest();
+        this.#check();
+        const put = this.#deps.bucket.put(prepared.key, prepared.object);
+        sent.push({ prepared, failure: put.then(() => undefined, (error: unknown) => ({ error })) });
+        [at, small] = [prepared.piece.end, prepared.small];
+      }
+    } finally {
+      while (sent.length > 0) await takeOldest();
+    }
+    if (failure !== undefined) throw failure.error;
+  }
+
+  #add({ piece, key, buffer, small }: Prepared): void {
+    const merged = this.#small.pieces.filter(({ start }) => start >= piece.start);
+    this.#replaced.push(...merged.map((old) => pieceKey(old, this.#fileSize)).filter((old) => old !== key));
+    this.log = [...this.log.slice(0, this.log.length - merged.length), piece];
+    this.end = piece.end;
+    this.#small = small;
+    if (buffer.length === objectBytes(this.#sizes.pieceBytes)) this.#spareBuffers.push(buffer);
+  }
+
+  /** Reads the piece that follows `at`. If it is time to merge the small pieces, it begins where they do. */
+  async #prepare(at: number, logLimit: number, small: Small): Promise<Prepared> {
+    const { logger, store } = this.#deps;
+    const { pieceBytes, smallBytes, smallPieces } = this.#sizes;
+    const fileEnd = at - (at % this.#fileSize) + this.#fileSize;
+    const limit = Math.min(logLimit, fileEnd);
+    const smallStart = small.pieces[0]?.start ?? at;
+    const merges = small.pieces.length + 1 >= smallPieces || limit - smallStart >= smallBytes;
+    const start = merges ? smallStart : at;
+    const verify = store.watermarks.wrote - start > FRESH_BYTES ? Verify.BODY_CRC : Verify.STRUCTURE;
+    for (let length = Math.min(limit - start, pieceBytes); ; ) {
+      const buffer = this.#bufferFor(length);
+      const bytes = buffer.subarray(0, length);
+      this.#check();
+      this.readTo = Math.max(this.readTo, start + length);
+      await readLocal(store, start, bytes);
+      const cut = cutPiece({ bytes, start, fileEnd, limit }, verify);
+      if (typeof cut === 'number') {
+        length = cut;
+        continue;
+      }
+      // If the local bytes have changed since the small pieces were uploaded, those are the better copy.
+      if (start < at && (cut.end < at || crc32On(0, bytes.subarray(0, at - start)) !== small.crc)) {
+        return this.#prepare(at, logLimit, NO_SMALL);
+      }
+      if (cut.damage !== undefined) {
+        logger.warn(`the log is damaged ${cut.damage}; these bytes go into the bucket as they are`);
+      }
+      const { end, last, newestMs } = cut;
+      const stored = cut.storedEnd - start;
+      const lastCrc = crc32(bytes, last - start, stored);
+      const piece: Piece = { level: 0, start, end, writer: this.#writer, newestMs, stored, last, lastCrc };
+      const before = start < at ? NO_SMALL : small;
+      const isSmall = end < fileEnd && end - (before.pieces[0]?.start ?? start) < smallBytes;
+      const after = isSmall && { pieces: [...before.pieces, piece], crc: crc32On(before.crc, bytes.subarray(0, stored)) };
+      const key = pieceKey(piece, this.#fileSize);
+      return { piece, key, buffer, object: addSums(key, buffer, stored), small: after || NO_SMALL };
+    }
+  }
+
+  /** Buffers of whole pieces are used again, because the garbage collector would let many of them pile up. */
+  #bufferFor(length: number): Uint8Array {
+    const { pieceBytes, smallBytes } = this.#sizes;
+    if (length > pieceBytes || length < smallBytes) return Buffer.allocUnsafe(objectBytes(length));
+    return this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(objectBytes(pieceBytes));
+  }
+
+  /** Goes on behind files that have left the disk before their upload. */
+  #skipRemoved(): void {
+    const { bucket, logger, store } = this.#deps;
+    const { minimum } = store.watermarks;
+    if (minimum <= this.end) return;
+    const lastGap = this.gaps.at(-1);
+    const isLonger = lastGap?.[1] === this.end;
+    const from = isLonger ? lastGap[0] : this.end;
+    if (this.log.length === 0) this.start = minimum;
+    else this.gaps = [...this.gaps.slice(0, isLonger ? -1 : undefined), [from, minimum]];
+    this.end = minimum;
+    this.#small = NO_SMALL;
+    raiseFinding(logger, {
+      id: 'backup-gap',
+      severity: 'warning',
+      text: `The log from ${from} to ${minimum} left the disk before it was uploaded, so ${bucket.url} lacks it.`,
+      advice: 'A restore begins behind this gap. Give the broker more disk, so that it outlasts an outage of the bucket.',
+      forMs: 24 * 3_600_000,
+    });
+  }
+}

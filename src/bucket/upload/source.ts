@@ -1,0 +1,72 @@
+// What the uploader needs of a broker.
+
+import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import type { MessageStore } from '../../store/index.ts';
+import type { Bucket } from '../target/index.ts';
+
+export interface TableSource {
+  /** This is the table's name in the bucket, mostly its path in the store. */
+  readonly name: string;
+  readonly isProgress: boolean;
+  /** While this stays the same, the table is not read again. Without it, the table is read in every round. */
+  readonly version?: string | number | undefined;
+  /** Returns undefined if the table does not exist. */
+  read(): Promise<Uint8Array | undefined> | Uint8Array | undefined;
+}
+
+/** Tests make these small, so that short histories meet every limit. */
+export interface UploadSizes {
+  /** A piece has at most this many bytes, unless one record is longer. */
+  readonly pieceBytes: number;
+  /** Shorter pieces are merged, once they have this many bytes together or are `smallPieces` in number. */
+  readonly smallBytes: number;
+  readonly smallPieces: number;
+  /** This many entries make a page. */
+  readonly pageEntries: number;
+}
+
+export const DEFAULT_SIZES: UploadSizes = {
+  pieceBytes: 8 * 1024 * 1024,
+  smallBytes: 1024 * 1024,
+  smallPieces: 32,
+  pageEntries: 64,
+};
+
+export interface UploadDependencies {
+  readonly bucket: Bucket;
+  readonly store: Pick<MessageStore, 'config' | 'watermarks' | 'readRaw' | 'flushLog' | 'watchLog'>;
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** The settings are read at each use. */
+  readonly config: {
+    readonly brokerClusterName: string;
+    readonly brokerName: string;
+    readonly gantryBucketMaxLagMillis: number;
+    readonly gantryBucketTakeOver: number;
+  };
+  /** Returns the number of the election that made this broker master, or 0 with fixed roles. */
+  term(): number;
+  /** Lists the tables. They are read in this order, and other work may run in between. */
+  tables(): Iterable<TableSource>;
+  /** `Manifest` explains these two. */
+  readonly settings: Readonly<Record<string, string>>;
+  readonly entriesFrom?: number | undefined;
+  readonly sizes?: UploadSizes | undefined;
+}
+
+/** Fills `target` with written bytes of the local log. @throws GantryError IO, REMOVED */
+export async function readLocal(store: UploadDependencies['store'], offset: number, target: Uint8Array): Promise<void> {
+  for (let at = 0; at < target.length; ) {
+    const count = await new Promise<number>((resolve, reject) => {
+      const done = (error: GantryError | undefined, length: number) => (error ? reject(error) : resolve(length));
+      // The upload must keep up with the senders, so it does not share the budget of reads of old messages.
+      const copied = store.readRaw(offset + at, target.subarray(at), done, false);
+      if (copied >= 0) resolve(copied);
+    });
+    if (count === 0) throw new GantryError('REMOVED', `the log ends at ${offset + at}`);
+    at += count;
+  }
+}

@@ -1,0 +1,31 @@
+import type { BucketCounts, BucketFault } from '../target/index.ts';
+
+/**
+ * `standby`: this broker is no master. `starting`: it has not stored its first manifest yet. `failing`: the last try
+ * has failed, and is repeated. `refused`: the prefix is another's, until a person or an election changes that.
+ */
+export type UploadState = 'standby' | 'starting' | 'uploading' | 'failing' | 'refused';
+
+/** How the backup of one broker stands. It is plain JSON, and holds no secret. */
+export interface UploadStatus {
+  readonly url: string;
+  readonly state: UploadState;
+  /** Why the state is `failing` or `refused`. */
+  readonly problem?: string | undefined;
+  /** The kind of a failure, if it lies with the bucket. */
+  readonly fault?: BucketFault | undefined;
+  /** These four come from the last manifest that this broker has stored, and are 0 before the first. */
+  readonly epoch: number;
+  readonly start: number;
+  readonly end: number;
+  /** The bytes of the log in the bucket. */
+  readonly bytes: number;
+  /** The bytes of the log that left the disk before their upload. */
+  readonly gapBytes: number;
+  /** The confirmed bytes that no manifest has yet. */
+  readonly behindBytes: number;
+  /** What a restore would lack is at most this old. It is 0 if it would lack no message, and nothing fails. */
+  readonly behindMs: number;
+  readonly maxLagMs: number;
+  readonly counts: BucketCounts;
+}

@@ -1,0 +1,92 @@
+// Removes objects that are no longer needed. It goes only by manifests that count, since every later writer begins with
+// at least those. So it does no harm if its writer has been deposed meanwhile.
+
+import { endOfKey, type Manifest, manifestKey, manifestNames, PAGES, PIECES } from '../format/index.ts';
+import { listAll } from '../target/index.ts';
+import type { UploadDependencies } from './source.ts';
+
+/** A replaced piece stays this long, and for this many more manifests, for readers that have an older one. */
+const REPLACED_MS = 60_000;
+const REPLACED_MANIFESTS = 2;
+/** A manifest that is not full stays this long. */
+const ALL_MANIFESTS_MS = 24 * 3_600_000;
+const THIN_EVERY_MS = 3_600_000;
+
+export class Sweeper {
+  readonly #deps: UploadDependencies;
+  readonly #check: () => void;
+  #replaced: Array<{ key: string; sequence: number; atMs: number }> = [];
+  /** All that lay below this start of the log is gone. */
+  #expiredTo = 0;
+  #thinnedAtMs: number;
+  /** The manifests from this one back in time have been thinned out. */
+  #thinnedFrom: string | undefined;
+
+  constructor(deps: UploadDependencies, check: () => void) {
+    this.#deps = deps;
+    this.#check = check;
+    this.#thinnedAtMs = deps.clock.monotonic();
+  }
+
+  /** Notes pieces that `manifest` no longer names. */
+  noteReplaced(keys: readonly string[], { sequence }: Manifest): void {
+    const atMs = this.#deps.clock.monotonic();
+    this.#replaced.push(...keys.map((key) => ({ key, sequence, atMs })));
+  }
+
+  /** `manifest` must count. After a failure, the next call goes on. @throws BucketError */
+  async sweep(manifest: Manifest): Promise<void> {
+    const now = this.#deps.clock.monotonic();
+    for (let old = this.#replaced[0]; old !== undefined; old = this.#replaced[0]) {
+      if (now - old.atMs < REPLACED_MS || manifest.sequence < old.sequence + REPLACED_MANIFESTS) break;
+      await this.#delete(old.key);
+      this.#replaced.shift();
+    }
+    const hasExpired = manifest.expiredMs !== undefined && manifest.start > this.#expiredTo;
+    if (hasExpired) for (const prefix of [PIECES, PAGES]) await this.#removeBelow(prefix, manifest);
+    if (hasExpired || now - this.#thinnedAtMs >= THIN_EVERY_MS) {
+      await this.#thin(manifest, hasExpired);
+      this.#thinnedAtMs = now;
+    }
+    this.#expiredTo = manifest.start;
+  }
+
+  /** Goes by the names, so that it also finds what an interrupted upload or another history has left. */
+  async #removeBelow(prefix: string, { start, writer }: Manifest): Promise<void> {
+    for await (const { key } of listAll(this.#deps.bucket, prefix)) {
+      const end = endOfKey(key);
+      if (end === undefined) continue;
+      if (end > start) return;
+      if (key.slice(-writer.length) <= writer) await this.#delete(key);
+    }
+  }
+
+  /**
+   * Goes back in time from `newest`. A manifest may hold tables of later ones, up to the next full one. So only what
+   * lies behind a full manifest can go.
+   */
+  async #thin(newest: Manifest, hasExpired: boolean): Promise<void> {
+    const { bucket, clock } = this.#deps;
+    const oldMs = clock.now() - ALL_MANIFESTS_MS;
+    const stopAt = hasExpired ? undefined : this.#thinnedFrom;
+    let firstOldFull: string | undefined;
+    /** An old full manifest of this writer has been passed. A writer's last ones stay, as they alone name a fork. */
+    let thinnedWriter: string | undefined;
+    let isExpired = false;
+    for await (const { key, writer, timeMs, isFull } of manifestNames(bucket, manifestKey(newest))) {
+      if (isExpired || (!isFull && writer === thinnedWriter)) await this.#delete(key);
+      if (!isFull) continue;
+      isExpired ||= timeMs <= (newest.expiredMs ?? 0);
+      if (timeMs > oldMs) continue;
+      thinnedWriter = writer;
+      firstOldFull ??= key;
+      if (key === stopAt) break;
+    }
+    this.#thinnedFrom = firstOldFull;
+  }
+
+  #delete(key: string): Promise<void> {
+    this.#check();
+    return this.#deps.bucket.delete(key);
+  }
+}

@@ -1,0 +1,173 @@
+// Decides whether a master may write to a prefix, and from where it goes on (docs/formats/bucket.md, "One writer").
+//
+//   compare with the newest manifest ─► claim the next epoch ─► compare with the newest manifest again
+//
+// The first comparison keeps a stranger from deposing the rightful writer. The second one counts, because the writer
+// before may have added a manifest until the claim was there.
+
+import { GantryError } from '../../common/index.ts';
+import {
+  BucketDamage,
+  BucketLog,
+  EPOCHS,
+  earlierManifests,
+  epochOf,
+  LogIndex,
+  type Manifest,
+  manifestKey,
+  readStoreNote,
+  readTable,
+  writerId,
+  writerOfClaim,
+} from '../format/index.ts';
+import { type Bucket, listAll } from '../target/index.ts';
+import { compareLogs } from './compare-logs.ts';
+import type { DraftStart } from './log-draft.ts';
+import type { UploadDependencies } from './source.ts';
+import { type PackedTable, packTable, type TableCopy } from './table-draft.ts';
+
+/** This master must not write to the prefix as things stand. */
+export class Refusal extends GantryError {
+  /** Tells an operator what to do, in whole sentences. */
+  readonly advice: string;
+
+  constructor(reason: string, advice: string) {
+    super('BUCKET', reason);
+    this.advice = advice;
+  }
+}
+
+/** What a writer takes from the one before. */
+export interface Inheritance extends DraftStart, Pick<Manifest, 'storeId' | 'parent' | 'forks' | 'expiredMs'> {
+  readonly writer: string;
+  readonly progress: TableCopy;
+}
+
+const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
+const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
+
+/** Returns the writer with the highest claim, if that is higher than `writer`. */
+export async function laterWriter(bucket: Bucket, writer?: string): Promise<string | undefined> {
+  let latest: string | undefined;
+  for await (const { key } of listAll(bucket, EPOCHS, writer && `${EPOCHS}${writer}`)) {
+    latest = writerOfClaim(key) ?? latest;
+  }
+  return latest;
+}
+
+/**
+ * `deposed` is this master's id from before, if another writer has replaced it while it ran. `check` throws once it
+ * must leave the store alone.
+ * @throws Refusal, BucketError, BucketDamage, and errors of the local disk.
+ */
+export async function takeOver(
+  deps: UploadDependencies,
+  deposed: string | undefined,
+  check: () => void,
+): Promise<Inheritance> {
+  const { bucket, clock, config, logger, random, store } = deps;
+  const look = async (onDamage: (damage: BucketDamage) => void) => {
+    const log = await BucketLog.open(bucket, onDamage);
+    check();
+    return log && { head: log.manifest, keptEnd: await judge(deps, log, deposed) };
+  };
+  const first = await look(() => {});
+  // The manifest's epoch counts too, in case somebody has removed the claims.
+  const epochs = [await laterWriter(bucket), first?.head.writer].map((id) => (id === undefined ? 0 : epochOf(id)));
+  const writer = writerId(Math.max(...epochs) + 1, random.fraction());
+  check();
+  const claim = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };
+  await bucket.put(`${EPOCHS}${writer}`, Buffer.from(JSON.stringify({ ...claim, term: deps.term() })));
+  const found = await look((damage) => logger.warn(`${damage.message}; the backup goes on from the manifest before`));
+  const { minimum, committed } = store.watermarks;
+  const empty = { writer, start: minimum, end: minimum, gaps: [], log: [] };
+  if (found === undefined) {
+    const storeId = Array.from({ length: 4 }, () => random.int(0x10000).toString(16).padStart(4, '0')).join('');
+    return { ...empty, storeId, forks: [], progress: NO_PROGRESS };
+  }
+  const { head, keptEnd } = found;
+  const log = await new LogIndex(bucket).below(head.log, keptEnd);
+  const hasLog = keptEnd > head.start || (head.start >= minimum && head.start <= committed);
+  const gaps = head.gaps.flatMap(([from, to]) => (from < keptEnd ? [[from, Math.min(to, keptEnd)] as const] : []));
+  const sharedEnd = hasLog ? keptEnd : Math.min(keptEnd, minimum);
+  const isFork = sharedEnd < head.end;
+  if (isFork) {
+    logger.warn(
+      `${bucket.url} has the log of an earlier master up to ${head.end}, and this log differs from it behind ` +
+        `${sharedEnd}. The backup follows this log; the other messages stay in reach of ${manifestKey(head)}`,
+    );
+  }
+  return {
+    ...(hasLog ? { writer, start: head.start, end: keptEnd, gaps, log } : empty),
+    storeId: head.storeId,
+    parent: { key: manifestKey(head), end: sharedEnd },
+    forks: isFork ? [...head.forks, { epoch: epochOf(writer), at: sharedEnd }] : head.forks,
+    expiredMs: head.expiredMs,
+    progress: await progressWithin(deps, head, sharedEnd),
+  };
+}
+
+/** Returns up to where the log in the bucket stays. @throws Refusal */
+async function judge(deps: UploadDependencies, log: BucketLog, deposed: string | undefined): Promise<number> {
+  const { bucket, config, fs, store } = deps;
+  const { manifest: head } = log;
+  const { mappedFileSizeCommitLog, storePathRootDir } = store.config;
+  if (head.cluster !== config.brokerClusterName || head.brokerName !== config.brokerName) {
+    throw new Refusal(`it holds the backup of ${head.brokerName} in the cluster ${head.cluster}`, OWN_PREFIX);
+  }
+  if (head.fileSize !== mappedFileSizeCommitLog) {
+    throw new Refusal(`it holds a log with mappedFileSizeCommitLog=${head.fileSize}`, OWN_PREFIX);
+  }
+  const { sharedEnd, isProven } = await compareLogs(log, store);
+  const epoch = epochOf(head.writer);
+  if (config.gantryBucketTakeOver === epoch) return sharedEnd;
+
+  const refuse = (reason: string, advice: string): never => {
+    throw new Refusal(reason, `${advice} To let this broker take the prefix over, set gantryBucketTakeOver=${epoch}.`);
+  };
+  const note = readStoreNote(fs, storePathRootDir);
+  const isOwn = head.writer === note?.writer || head.writer === deposed;
+  const term = deps.term();
+  if (term < head.term && !isOwn) {
+    refuse(`the master of election ${head.term} has written there`, 'This broker should become a slave by itself.');
+  }
+  const isEmpty = head.start === head.end;
+  if (!isProven && !isEmpty && note?.storeId !== head.storeId) {
+    refuse(
+      "it holds the backup of another store: this store's log has nothing in common with it",
+      `If this broker has lost its store, get it back with "gantry restore". ${OWN_PREFIX}`,
+    );
+  }
+  if (sharedEnd < head.end && term <= head.term) {
+    refuse(
+      `it has messages from ${sharedEnd} to ${head.end} that this store lacks`,
+      'This store may be an old copy: restore a new one, or give this one another prefix.',
+    );
+  }
+  // Two copies of a store that both run as master would otherwise take the prefix from each other for ever.
+  if (deposed !== undefined && !isOwn && term === head.term && store.watermarks.confirmed <= head.end) {
+    refuse('another master with a copy of this store writes there', OWN_PREFIX);
+  }
+  return sharedEnd;
+}
+
+/** Returns the newest progress in the bucket that lies within the log up to `end`. */
+async function progressWithin(deps: UploadDependencies, head: Manifest, end: number): Promise<TableCopy> {
+  const { bucket, logger } = deps;
+  const warn = (damage: BucketDamage): void => logger.warn(`${damage.message}; the tables are uploaded again`);
+  for await (const manifest of earlierManifests(bucket, head, Number.POSITIVE_INFINITY, warn)) {
+    if (manifest.progressAt > end) continue;
+    try {
+      const tables: PackedTable[] = [];
+      for (const table of manifest.tables) {
+        if (table.isProgress) tables.push(await packTable(table.name, true, await readTable(bucket, table)));
+      }
+      return { tables, logEnd: manifest.progressAt, timeMs: manifest.completeMs };
+    } catch (error) {
+      if (!(error instanceof BucketDamage)) throw error;
+      warn(error);
+      break;
+    }
+  }
+  return NO_PROGRESS;
+}

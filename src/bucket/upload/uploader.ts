@@ -1,0 +1,254 @@
+// Keeps a bucket up to date with the log and the tables of a master. It runs beside the broker's work and never holds
+// that up: whatever the bucket does, the uploader only falls behind, says why, and tries again.
+
+import {
+  clearFinding,
+  errorText,
+  GantryError,
+  raiseFinding,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+} from '../../common/index.ts';
+import { epochOf, type Manifest } from '../format/index.ts';
+import { faultOf } from '../target/index.ts';
+import type { UploadDependencies } from './source.ts';
+import type { UploadStatus } from './status.ts';
+import { Refusal, takeOver } from './take-over.ts';
+import { Deposed, Writer } from './writer.ts';
+
+/** The time in ms between two looks for a full piece. */
+const LOOK_MS = 100;
+/**
+ * Rounds begin this part of gantryBucketMaxLagMillis apart, and the rest is left for their requests. With 10 s and two
+ * PUTs in a round, a quiet broker makes at most 18 PUTs in a minute.
+ */
+const ROUND_PART = 0.7;
+const FIRST_RETRY_MS = 500;
+/** A master that may not write asks again this many rounds later. */
+const REFUSED_ROUNDS = 4;
+
+const ADVICE = {
+  away: 'The broker keeps trying. Check the network and the server of the bucket.',
+  refusing: 'Check gantryBucket, its endpoint and region, and the credentials and their rights.',
+  full: 'Make room in the bucket, or raise its quota.',
+  missing: 'Check that the bucket exists.',
+  other: 'The broker keeps trying. "gantry backup verify" checks the bucket, and "gantry doctor" the local disk.',
+};
+
+/** What belongs to one time as master. */
+interface Tenure {
+  writer?: Writer | undefined;
+  /** The id under which this master wrote until another one took over. */
+  deposed?: string | undefined;
+  timer?: Timer | undefined;
+  isSweeping?: boolean;
+  failure?: { readonly error: unknown; readonly count: number } | undefined;
+  roundAtMs: number;
+  /** By the wall clock, the bucket has everything up to this time, or this master began then. */
+  completeMs: number;
+  /** These wait for the next round. */
+  waiting: Array<{ resolve(): void; reject(error: unknown): void }>;
+}
+
+export class Uploader {
+  readonly #deps: UploadDependencies;
+  readonly #seldom: SeldomWarning;
+  #tenure: Tenure | undefined;
+  #manifest: Manifest | undefined;
+  #expireBelow = 0;
+
+  constructor(deps: UploadDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    deps.store.watchLog({
+      cut: (offset) => {
+        if (this.#tenure?.writer?.survivesCut(offset) !== false) return;
+        this.stop();
+        this.start();
+      },
+    });
+  }
+
+  /** Returns the newest manifest that this broker has stored in its present time as master. It counts for good. */
+  get manifest(): Manifest | undefined {
+    return this.#manifest;
+  }
+
+  /** Tells whether this broker holds the newest epoch, as far as it knows. */
+  get isWriter(): boolean {
+    return this.writer !== undefined;
+  }
+
+  /** Returns the id in the names of this broker's objects, while it is the writer. */
+  get writer(): string | undefined {
+    return this.#tenure?.writer?.manifest?.writer;
+  }
+
+  get status(): UploadStatus {
+    const { bucket, clock, config, store } = this.#deps;
+    const tenure = this.#tenure;
+    const { start = 0, end = 0, gaps = [], writer } = this.#manifest ?? {};
+    const error = tenure?.failure?.error;
+    const { confirmed, minimum } = store.watermarks;
+    const behindBytes = tenure === undefined ? 0 : Math.max(0, confirmed - Math.max(end, minimum));
+    const isBehind = tenure !== undefined && (behindBytes > 0 || error !== undefined);
+    const gapBytes = gaps.reduce((sum, [from, to]) => sum + to - from, 0);
+    const working = this.isWriter ? 'uploading' : 'starting';
+    const troubled = error instanceof Refusal || error instanceof Deposed ? 'refused' : 'failing';
+    return {
+      url: bucket.url,
+      state: tenure === undefined ? 'standby' : error === undefined ? working : troubled,
+      problem: error === undefined ? undefined : errorText(error),
+      fault: faultOf(error),
+      epoch: writer === undefined ? 0 : epochOf(writer),
+      start,
+      end,
+      bytes: end - start - gapBytes,
+      gapBytes,
+      behindBytes,
+      behindMs: isBehind ? Math.max(0, clock.now() - tenure.completeMs) : 0,
+      maxLagMs: config.gantryBucketMaxLagMillis,
+      counts: { ...bucket.counts },
+    };
+  }
+
+  /** Call this when the broker has become master. */
+  start(): void {
+    const { clock } = this.#deps;
+    if (this.#tenure !== undefined) return;
+    this.#tenure = { roundAtMs: clock.monotonic(), completeMs: clock.now(), waiting: [] };
+    this.#wakeIn(this.#tenure, 0);
+  }
+
+  /** Call this before the broker ceases to be master. Requests that are under way may still arrive, but no new one. */
+  stop(): void {
+    const tenure = this.#tenure;
+    if (tenure === undefined) return;
+    this.#tenure = undefined;
+    this.#manifest = undefined;
+    this.#expireBelow = 0;
+    tenure.timer?.cancel();
+    for (const { reject } of tenure.waiting.splice(0)) reject(notMaster());
+    this.#clearFindings();
+  }
+
+  /** Runs a round without waiting for its time. Under a long backlog, one round does not catch up. @throws its error. */
+  uploadNow(): Promise<void> {
+    const tenure = this.#tenure;
+    if (tenure === undefined) return Promise.reject(notMaster());
+    return new Promise((resolve, reject) => {
+      tenure.waiting.push({ resolve, reject });
+      if (tenure.timer !== undefined) this.#wakeIn(tenure, 0);
+    });
+  }
+
+  /**
+   * Lets the log in the bucket begin at the start of a file. It resolves once a manifest says so. The older pieces and
+   * their tables are removed after that, in the background. @throws as `uploadNow`.
+   */
+  expireBelow(offset: number): Promise<void> {
+    this.#expireBelow = Math.max(this.#expireBelow, offset);
+    return this.uploadNow();
+  }
+
+  get #roundMs(): number {
+    return this.#deps.config.gantryBucketMaxLagMillis * ROUND_PART;
+  }
+
+  #wakeIn(tenure: Tenure, delayMs: number): void {
+    tenure.timer?.cancel();
+    tenure.timer = this.#deps.clock.after(delayMs, () => {
+      tenure.timer = undefined;
+      void this.#step(tenure);
+    });
+  }
+
+  async #step(tenure: Tenure): Promise<void> {
+    const { clock, logger } = this.#deps;
+    const waiting = tenure.waiting.splice(0);
+    let pauseMs: number;
+    try {
+      await this.#work(tenure, waiting.length > 0);
+      pauseMs = Math.min(LOOK_MS, tenure.roundAtMs - clock.monotonic());
+      for (const { resolve } of waiting) resolve();
+    } catch (error) {
+      for (const { reject } of waiting) reject(error);
+      if (this.#tenure !== tenure || reportBroken(logger, error)) return;
+      pauseMs = this.#failed(tenure, error);
+    }
+    if (this.#tenure === tenure) this.#wakeIn(tenure, tenure.waiting.length > 0 ? 0 : Math.max(0, pauseMs));
+  }
+
+  async #work(tenure: Tenure, isAsked: boolean): Promise<void> {
+    const { bucket, clock, logger } = this.#deps;
+    const check = (): void => {
+      if (this.#tenure !== tenure) throw notMaster();
+    };
+    const goesOn = (): boolean => clock.monotonic() < tenure.roundAtMs;
+    tenure.writer ??= new Writer(this.#deps, await takeOver(this.#deps, tenure.deposed, check), check);
+    const { writer } = tenure;
+    check();
+    if (!isAsked && goesOn() && tenure.failure === undefined) {
+      return writer.log.uploadWhole(() => goesOn() && tenure.waiting.length === 0);
+    }
+    tenure.roundAtMs = clock.monotonic() + this.#roundMs;
+    const isFirst = writer.manifest === undefined;
+    const completeMs = await writer.round(this.#expireBelow, goesOn);
+    check();
+    this.#manifest = writer.manifest;
+    tenure.completeMs = Math.max(tenure.completeMs, completeMs);
+    tenure.failure = undefined;
+    this.#clearFindings();
+    if (isFirst) logger.info(`the backup goes to ${bucket.url}, in epoch ${epochOf(writer.id)}`);
+    void this.#sweep(tenure, writer);
+  }
+
+  /** Runs beside the rounds, since there may be thousands of objects to remove. */
+  async #sweep(tenure: Tenure, writer: Writer): Promise<void> {
+    if (tenure.isSweeping) return;
+    tenure.isSweeping = true;
+    try {
+      await writer.sweeper.sweep(writer.manifest!);
+    } catch (error) {
+      if (this.#tenure !== tenure || reportBroken(this.#deps.logger, error)) return;
+      this.#seldom.warn('sweep', `old objects cannot be removed from the bucket (${errorText(error)}); tried again`);
+    } finally {
+      tenure.isSweeping = false;
+    }
+  }
+
+  /** Notes a failure, and returns the time until the next try. */
+  #failed(tenure: Tenure, error: unknown): number {
+    const { bucket, clock, config, logger } = this.#deps;
+    const count = (tenure.failure?.count ?? 0) + 1;
+    tenure.failure = { error, count };
+    if (error instanceof Deposed) {
+      tenure.deposed = tenure.writer!.id;
+      tenure.writer = undefined;
+      logger.warn(`the backup to ${bucket.url} is interrupted: ${error.message}`);
+      return this.#roundMs;
+    }
+    if (error instanceof Refusal) {
+      const text = `This broker has no backup. It does not write to ${bucket.url}, because ${error.message}.`;
+      clearFinding(logger, 'backup-failing');
+      raiseFinding(logger, { id: 'backup-refused', severity: 'warning', text, advice: error.advice });
+      return this.#roundMs * REFUSED_ROUNDS;
+    }
+    const fault = faultOf(error);
+    // A bucket that is busy for a moment is no news while the backup stays within its limit.
+    if (fault !== 'away' || clock.now() - tenure.completeMs > config.gantryBucketMaxLagMillis) {
+      const text = `The backup to ${bucket.url} fails: ${errorText(error)}.`;
+      raiseFinding(logger, { id: 'backup-failing', severity: 'warning', text, advice: ADVICE[fault ?? 'other'] });
+    }
+    return Math.min(this.#roundMs, FIRST_RETRY_MS * 2 ** (count - 1));
+  }
+
+  #clearFindings(): void {
+    for (const id of ['backup-failing', 'backup-refused']) clearFinding(this.#deps.logger, id);
+  }
+}
+
+function notMaster(): GantryError {
+  return new GantryError('BUCKET', 'only a master writes to the bucket');
+}
