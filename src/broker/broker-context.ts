@@ -8,6 +8,7 @@ import { hostText } from '../message/index.ts';
 import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
 import type { OpenTables } from '../tables/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
+import type { BackupDependencies, BrokerBackup } from './backup/broker-backup.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import { BrokerStats } from './broker-stats.ts';
 import { ConsumerManager } from './client/consumer-manager.ts';
@@ -54,6 +55,8 @@ export interface BrokerContext {
   readonly store: MessageStore;
   readonly arrivals: Arrivals;
   readonly role: Role;
+  /** It is undefined without gantryBucket. */
+  readonly backup: BrokerBackup | undefined;
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;
@@ -124,6 +127,8 @@ export interface BrokerContextOptions {
   readonly hasHaPort?: boolean;
   /** Tells snapshots about the server and the replicas. Without it, they show none. */
   readonly serverState?: ServerState;
+  /** Makes the backup, whose code is loaded only if it is needed. */
+  readonly createBackup?: ((deps: BackupDependencies) => BrokerBackup) | undefined;
 }
 
 const NOBODY: NameServers = {
@@ -242,5 +247,6 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     brokerAddress,
     storeHost,
   };
-  return { ...context, role: new Role({ ...context, announce, isFollowing }) };
+  const role = new Role({ ...context, announce, isFollowing });
+  return { ...context, role, backup: options.createBackup?.({ ...context, role }) };
 }

@@ -11,6 +11,7 @@ import {
   reportExposure,
   tlsOf,
 } from '../auth/index.ts';
+import type { Bucket } from '../bucket/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
   type Clock,
@@ -118,6 +119,8 @@ export interface BrokerDependencies {
   lookupNetwork?: LookupNetwork;
   /** @internal Opens the connections to name servers, controllers and other brokers. */
   dial?: Dial;
+  /** Takes the place of the bucket that gantryBucket names, if that is set. */
+  bucket?: Bucket;
   memoryBytes?: number;
   processId?: number;
 }
@@ -264,6 +267,7 @@ export class Broker {
         invoke: (...request) => client.invoke(...request),
         nameServers: () => registration?.knownAt() ?? [],
       };
+      const backups = config.gantryBucket === '' ? undefined : await import('./backup/broker-backup.ts');
       const context = createBrokerContext({
         ...deps,
         config: shared,
@@ -273,6 +277,7 @@ export class Broker {
         filters,
         ...(options.settings === undefined ? {} : { settings: options.settings }),
         reach: nameServers,
+        createBackup: backups && ((parts) => new backups.BrokerBackup(parts, deps.bucket)),
         hasHaPort: options.haPort !== undefined,
         serverState: {
           network: () => ({
@@ -292,6 +297,7 @@ export class Broker {
         },
       });
       undo.push(() => context.pop.close());
+      undo.push(async () => context.backup?.close());
       loadTables(context);
       undo.push(async () => context.timer.release());
       await context.timer.load();
@@ -450,6 +456,7 @@ export class Broker {
     context.coldData.stop();
     await server.close(STOP_GRACE_MS);
     this.#stopSteps++;
+    await context.backup?.uploadLast();
     await (this.#halting ?? this.#stopServices());
     this.#stopSteps++;
     await this.#running.replication?.close();
@@ -461,6 +468,7 @@ export class Broker {
       context.timer.release();
       await context.pop.close();
     }
+    context.backup?.close();
     await this.#running.tables.close();
     await client.close();
   }

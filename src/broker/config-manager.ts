@@ -65,6 +65,8 @@ export interface MovableTable {
 
 export abstract class ConfigManager {
   readonly path: string;
+  /** The name of the table's JSON file, also if it lies in RocksDB. */
+  readonly fileName: string;
   protected readonly deps: ConfigDependencies;
   /** This increases with every change. A save covers all changes up to the value at its start. */
   #changes = 0;
@@ -81,6 +83,7 @@ export abstract class ConfigManager {
 
   constructor(deps: ConfigDependencies, fileName: string, movable?: MovableTable) {
     this.deps = deps;
+    this.fileName = fileName;
     this.#movable = movable;
     this.#inRocksDb = movable && deps.tables?.table(movable.name);
     this.path = this.#inRocksDb?.path ?? `${deps.folder}/${fileName}`;
@@ -105,6 +108,11 @@ export abstract class ConfigManager {
     return this.#changes !== this.#saved;
   }
 
+  /** Rises with every change. */
+  get changeCount(): number {
+    return this.#changes;
+  }
+
   protected get lastChange(): number {
     return this.#changes;
   }
@@ -127,6 +135,11 @@ export abstract class ConfigManager {
 
   protected format(document: PrettyDocument): Iterable<string> {
     return prettyDocument(document);
+  }
+
+  /** Returns the same as `text`, in small pieces. The table may change between them. */
+  pieces(): Iterable<string> {
+    return this.encode();
   }
 
   text(): string {

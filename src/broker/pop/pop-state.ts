@@ -58,6 +58,8 @@ export class PopState {
   readonly waiting: PopLongPolling;
   readonly notifications: PopLongPolling;
   readonly order: QueueLevelConsumerManager;
+  /** The rows in kvStore, if a setting asks for it. */
+  readonly rows: KvPut['rows'] | undefined;
 
   readonly #deps: PopStateDependencies;
   readonly #kv: KvPut | undefined;
@@ -71,6 +73,7 @@ export class PopState {
     this.order = orders;
     orders.whenFree((topic, group, queueId) => this.wakeIfAny(topic, group, queueId));
     this.#kv = openKvStore(deps);
+    this.rows = this.#kv?.rows;
     this.revive = this.#kv ?? new RevivePut(deps);
     this.queues = new PopQueues({
       clock,

@@ -19,7 +19,14 @@ export type DutySet = 'master' | 'acting' | 'slave';
 export type DutyDependencies = EscapeDependencies &
   Pick<BrokerContext, 'logger' | 'store' | 'offsets' | 'schedule' | 'transactions' | 'timer' | 'pop' | 'revive'>;
 
+/** Work that only the master does, and no slave that acts for it. */
+export interface MasterDuty {
+  start(): void;
+  stop(): void;
+}
+
 export class Duties {
+  readonly others: MasterDuty[] = [];
   readonly #deps: DutyDependencies;
   #set: DutySet | undefined;
   #escapes: Escape[] = [];
@@ -40,6 +47,7 @@ export class Duties {
     timer.start();
     pop.start();
     revive.start();
+    if (set === 'master') for (const duty of this.others) duty.start();
   }
 
   /**
@@ -55,6 +63,7 @@ export class Duties {
 
   async stop(): Promise<void> {
     const { pop, revive, schedule, timer, transactions } = this.#deps;
+    for (const duty of this.others) duty.stop();
     this.#halves?.stop();
     await Promise.all(this.#escapes.map((one) => one.stop()));
     await revive.stop();

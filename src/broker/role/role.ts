@@ -5,7 +5,7 @@
 
 import { errorText } from '../../common/index.ts';
 import type { BrokerRole } from '../../store/index.ts';
-import { Duties, type DutyDependencies, type DutySet } from './duties.ts';
+import { Duties, type DutyDependencies, type DutySet, type MasterDuty } from './duties.ts';
 import { SlaveSynchronize, type SynchronizeDependencies } from './slave-synchronize.ts';
 
 export const MASTER_ID = 0;
@@ -87,6 +87,11 @@ export class Role {
   /** Runs `prepare` whenever a slave has its final log, before it accepts sends as master. */
   beforeLeading(prepare: () => Promise<void>): void {
     this.#beforeLeading.push(prepare);
+  }
+
+  /** Runs `duty` whenever this broker is the master. Call this before `start`. */
+  addMasterDuty(duty: MasterDuty): void {
+    this.#duties.others.push(duty);
   }
 
   start(): void {

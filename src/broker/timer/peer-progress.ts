@@ -4,8 +4,11 @@ import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { TimerState } from './timer-state.ts';
 
 const READ_TIME_AT = 0;
+const LOG_END_AT = 8;
+const QUEUE_OFFSET_AT = 16;
 const MASTER_OFFSET_AT = 24;
 const VERSION_AT = 32;
+const FILE_BYTES = 4096;
 
 export interface PeerProgress {
   readonly readMs: number;
@@ -30,6 +33,16 @@ export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8
   if (state.follows || isHolding) return bytes;
   writeI64(viewOf(bytes), READ_TIME_AT, state.appendedMs());
   writeI64(viewOf(bytes), MASTER_OFFSET_AT, state.queueOffset);
+  return bytes;
+}
+
+/** Returns the file config/timercheck with which a store that has no timer log goes on from that progress. */
+export function checkpointOfProgress(progress: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(FILE_BYTES);
+  const view = viewOf(bytes);
+  bytes.set(progress);
+  writeI64(view, LOG_END_AT, 0);
+  writeI64(view, QUEUE_OFFSET_AT, peekI64(view, MASTER_OFFSET_AT));
   return bytes;
 }
 

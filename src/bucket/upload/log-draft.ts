@@ -143,7 +143,13 @@ export class LogDraft {
         if (sent.length >= MAX_PUTS_AT_ONCE) await takeOldest();
         this.#check();
         const put = this.#deps.bucket.put(prepared.key, prepared.object);
-        sent.push({ prepared, failure: put.then(() => undefined, (error: unknown) => ({ error })) });
+        sent.push({
+          prepared,
+          failure: put.then(
+            () => undefined,
+            (error: unknown) => ({ error }),
+          ),
+        });
         [at, small] = [prepared.piece.end, prepared.small];
       }
     } finally {
@@ -195,7 +201,10 @@ export class LogDraft {
       const piece: Piece = { level: 0, start, end, writer: this.#writer, newestMs, stored, last, lastCrc };
       const before = start < at ? NO_SMALL : small;
       const isSmall = end < fileEnd && end - (before.pieces[0]?.start ?? start) < smallBytes;
-      const after = isSmall && { pieces: [...before.pieces, piece], crc: crc32On(before.crc, bytes.subarray(0, stored)) };
+      const after = isSmall && {
+        pieces: [...before.pieces, piece],
+        crc: crc32On(before.crc, bytes.subarray(0, stored)),
+      };
       const key = pieceKey(piece, this.#fileSize);
       return { piece, key, buffer, object: addSums(key, buffer, stored), small: after || NO_SMALL };
     }
@@ -224,7 +233,8 @@ export class LogDraft {
       id: 'backup-gap',
       severity: 'warning',
       text: `The log from ${from} to ${minimum} left the disk before it was uploaded, so ${bucket.url} lacks it.`,
-      advice: 'A restore begins behind this gap. Give the broker more disk, so that it outlasts an outage of the bucket.',
+      advice:
+        'A restore begins behind this gap. Give the broker more disk, so that it outlasts an outage of the bucket.',
       forMs: 24 * 3_600_000,
     });
   }

@@ -125,10 +125,7 @@ export class TableDraft {
   }
 
   /** Returns the same object as before if the content is the same. */
-  async #readTable(
-    source: TableSource,
-    before: ReadTable | undefined,
-  ): Promise<PackedTable | undefined> {
+  async #readTable(source: TableSource, before: ReadTable | undefined): Promise<PackedTable | undefined> {
     if (source.version !== undefined && source.version === before?.version) return before.table;
     const bytes = await source.read();
     if (bytes === undefined) return undefined;

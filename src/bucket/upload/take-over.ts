@@ -109,7 +109,7 @@ export async function takeOver(
 
 /** Returns up to where the log in the bucket stays. @throws Refusal */
 async function judge(deps: UploadDependencies, log: BucketLog, deposed: string | undefined): Promise<number> {
-  const { bucket, config, fs, store } = deps;
+  const { config, fs, store } = deps;
   const { manifest: head } = log;
   const { mappedFileSizeCommitLog, storePathRootDir } = store.config;
   if (head.cluster !== config.brokerClusterName || head.brokerName !== config.brokerName) {

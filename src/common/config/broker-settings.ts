@@ -7,6 +7,7 @@ import { STATISTICS } from './broker-metrics-settings.ts';
 import { POP } from './broker-pop-settings.ts';
 import { ROLES } from './broker-role-settings.ts';
 import { TRANSACTIONS } from './broker-transaction-settings.ts';
+import { BUCKET } from './bucket-settings.ts';
 import { type SettingTable, table } from './setting.ts';
 
 const OTHERS = {
@@ -300,6 +301,7 @@ export const BROKER_SETTINGS: SettingTable<
     typeof TRANSACTIONS,
     typeof LITE_TOPICS,
     typeof STATISTICS,
+    typeof BUCKET,
     typeof OTHERS,
   ]
-> = table('broker', BASICS, SENDS_AND_PULLS, ROLES, POP, TRANSACTIONS, LITE_TOPICS, STATISTICS, OTHERS);
+> = table('broker', BASICS, SENDS_AND_PULLS, ROLES, POP, TRANSACTIONS, LITE_TOPICS, STATISTICS, BUCKET, OTHERS);

@@ -24,6 +24,7 @@ export interface ChangePlan {
 
 /** Matches the keys of all settings whose value is a file or a folder. */
 export const NAMES_A_PATH: RegExp = /Path|Dir$|Home$/;
+const NAMES_A_BUCKET = /^gantryBucket(Endpoint|Region|Addressing|CredentialsFile)?$/;
 
 const PROTECTING_PARTS = ['TLS', 'access control', 'signatures', 'Dashboard'];
 
@@ -33,7 +34,7 @@ export function dangerOf({ key, fixed, secret }: Setting, tables: readonly Setti
     ({ part, settings }) => PROTECTING_PARTS.includes(part) && settings.some((setting) => setting.key === key),
   );
   if (protects || secret) return 'it decides who gets access';
-  if (NAMES_A_PATH.test(key)) return 'it decides where files are read and written';
+  if (NAMES_A_PATH.test(key) || NAMES_A_BUCKET.test(key)) return 'it decides where files are read and written';
   return fixed ? 'the files that are stored already depend on it' : undefined;
 }
 

@@ -122,6 +122,11 @@ export class Ledger {
     return this.#index.endTerm;
   }
 
+  /** From this physical offset on the log consists of entries. */
+  get entriesFrom(): number {
+    return this.#log.entriesFrom;
+  }
+
   /** Returns the last entry that can be read. */
   get writtenIndex(): number {
     return this.#index.lastBelow(this.#log.committed);

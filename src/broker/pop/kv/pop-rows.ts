@@ -125,6 +125,15 @@ export class PopRows {
     return found;
   }
 
+  /** Visits every row, after all earlier changes. The bytes are valid only during the call. */
+  async scanAll(visit: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
+    await this.written();
+    await this.#database.scan(this.#family, {}, (key, value) => {
+      visit(key, value);
+      return true;
+    });
+  }
+
   /** Calls `done` when the changes so far are durable, or have failed. */
   whenTried(done: (failure: string | undefined) => void): void {
     const last = this.#collected ?? this.#writing;

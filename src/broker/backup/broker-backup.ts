@@ -1,0 +1,116 @@
+// Connects a broker with its bucket. This file is loaded only if gantryBucket is set.
+
+import { type Bucket, BucketLog, openBucket, Uploader } from '../../bucket/index.ts';
+import { BROKER_SETTINGS, STORE_SETTINGS } from '../../common/config/index.ts';
+import { errorText, type Timer, withWallTime } from '../../common/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { BrokerTables, type TableDependencies } from './broker-tables.ts';
+
+export type BackupDependencies = TableDependencies &
+  Pick<BrokerContext, 'config' | 'clock' | 'random' | 'logger' | 'role'>;
+
+/** A stop waits this long for its last upload. */
+const LAST_UPLOAD_MS = 5000;
+/** With the settings that are `fixed`, these decide what a start makes of a store's files. */
+const LAYOUT_SETTINGS = [
+  'storeType',
+  'enableControllerMode',
+  'enableLmq',
+  'enableMultiDispatch',
+  'enableConsumeQueueExt',
+  'messageDelayLevel',
+  'timerRocksDBEnable',
+  'transRocksDBEnable',
+  'popConsumerKVServiceInit',
+  'popConsumerKVServiceEnable',
+];
+
+export class BrokerBackup {
+  readonly bucket: Bucket;
+  readonly uploader: Uploader;
+  readonly #deps: BackupDependencies;
+  #log: BucketLog | undefined;
+  #opening: Promise<BucketLog | undefined> | undefined;
+
+  /** Makes no request. @throws GantryError CONFIG_VALUE if the settings name no bucket. */
+  constructor(deps: BackupDependencies, bucket?: Bucket) {
+    const { clock, config, fs, logger, peerClock, random, role, store, topics } = deps;
+    const tables = new BrokerTables(deps);
+    const access = {
+      endpoint: config.gantryBucketEndpoint,
+      region: config.gantryBucketRegion,
+      addressing: config.gantryBucketAddressing,
+      credentialsFile: config.gantryBucketCredentialsFile,
+    };
+    this.#deps = deps;
+    this.bucket = bucket ?? openBucket(config.gantryBucket, access, { fs, clock: peerClock, random, env: process.env });
+    this.uploader = new Uploader({
+      bucket: this.bucket,
+      store,
+      fs,
+      clock: withWallTime(peerClock, clock),
+      random,
+      logger,
+      config,
+      // A DLedger leader begins its term with an entry. Under a controller, `Role` notes the epoch in the topics.
+      term: () =>
+        Math.max(0, store.ledger?.endTerm ?? (store.config.enableControllerMode ? topics.dataVersion.stateVersion : 0)),
+      tables: () => tables.list(),
+      settings: layoutSettings({ ...config, ...store.config }),
+      entriesFrom: store.ledger?.entriesFrom,
+    });
+    role.addMasterDuty(this.uploader);
+  }
+
+  /**
+   * Returns the reader of the log in the bucket, or undefined if that has no manifest. On a master it knows all that
+   * was uploaded. On a slave it learns of more only with `refresh`.
+   * @throws as `BucketLog.open`
+   */
+  async log(): Promise<BucketLog | undefined> {
+    const own = this.uploader.manifest;
+    if (own !== undefined) {
+      this.#log ??= new BucketLog(this.bucket, own);
+      this.#log.use(own);
+    }
+    if (this.#log !== undefined) return this.#log;
+    this.#opening ??= BucketLog.open(this.bucket, ({ message }) => this.#deps.logger.warn(message)).finally(() => {
+      this.#opening = undefined;
+    });
+    const opened = await this.#opening;
+    this.#log ??= opened;
+    return this.#log;
+  }
+
+  /** Uploads what a master has left, if the bucket takes it in time. It never rejects. */
+  async uploadLast(): Promise<void> {
+    const { logger, peerClock } = this.#deps;
+    const { state } = this.uploader.status;
+    if (state === 'standby' || state === 'refused') return;
+    let timer: Timer | undefined;
+    const late = new Promise<string>((resolve) => {
+      timer = peerClock.after(LAST_UPLOAD_MS, () => resolve(`it took more than ${LAST_UPLOAD_MS} ms`));
+    });
+    const failure = await Promise.race([late, this.uploader.uploadNow().then(() => undefined, errorText)]);
+    timer?.cancel();
+    const { behindBytes } = this.uploader.status;
+    if (failure === undefined && behindBytes === 0) return;
+    logger.warn(
+      `${this.bucket.url} lacks the last ${behindBytes} bytes of the log and the newest tables until a master runs ` +
+        `again: ${failure ?? 'the upload had not caught up'}`,
+    );
+  }
+
+  close(): void {
+    this.uploader.stop();
+    this.bucket.close();
+  }
+}
+
+/** Returns those of the settings that differ from their defaults. */
+function layoutSettings(values: Readonly<Record<string, unknown>>): Record<string, string> {
+  const rows = [...BROKER_SETTINGS.settings, ...STORE_SETTINGS.settings];
+  const chosen = rows.filter(({ key, fixed }) => fixed || LAYOUT_SETTINGS.includes(key));
+  const changed = chosen.filter(({ key, default: initial }) => (values[key] ?? initial) !== initial);
+  return Object.fromEntries(changed.map(({ key }) => [key, String(values[key])]));
+}

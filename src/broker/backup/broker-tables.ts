@@ -1,0 +1,126 @@
+// Lists what a broker has beside its log that the log can't restore (docs/formats/bucket.md, "Tables").
+
+import { encodeRow, QUEUE_ENDS, ROWS, type TableSource } from '../../bucket/index.ts';
+import { readWhole } from '../../io/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import type { ConfigManager } from '../config-manager.ts';
+import { bytesInTurns } from '../in-turns.ts';
+import { checkpointOfProgress } from '../timer/peer-progress.ts';
+
+export type TableDependencies = Pick<
+  BrokerContext,
+  | 'fs'
+  | 'peerClock'
+  | 'store'
+  | 'topics'
+  | 'mappings'
+  | 'groups'
+  | 'filters'
+  | 'requestModes'
+  | 'offsets'
+  | 'orders'
+  | 'schedule'
+  | 'timer'
+  | 'pop'
+>;
+
+export class BrokerTables {
+  readonly #deps: TableDependencies;
+  readonly #root: string;
+  /** Where the log ended at the last listing. */
+  #lastEnd = -1;
+  #deletions = 0;
+
+  constructor(deps: TableDependencies) {
+    this.#deps = deps;
+    this.#root = deps.store.config.storePathRootDir;
+    deps.store.watchLog({ topicDeleted: () => this.#deletions++ });
+  }
+
+  /**
+   * The order matters, as the broker goes on working. A pop moves an offset and notes its messages elsewhere, so the
+   * offsets come before those notes. And groups and topics come after the progress that refers to them.
+   */
+  *list(): Generator<TableSource> {
+    const { filters, groups, mappings, offsets, orders, pop, requestModes, schedule, store, topics } = this.#deps;
+    for (const table of [offsets, offsets.starts, orders, schedule.offsets]) yield this.#managed(table, true);
+    if (pop.rows !== undefined)
+      yield { name: `${ROWS}kvStore/popState`, isProgress: true, read: () => this.#popRows() };
+    yield this.#timer();
+    const version = `${store.watermarks.dispatched} ${this.#deletions}`;
+    yield { name: QUEUE_ENDS, isProgress: true, version, read: () => this.#inTurns(this.#queueEnds()) };
+    yield this.#file('gantry/deleted-topics.json');
+    if (store.config.enableControllerMode) yield this.#file('epochFileCheckpoint', store.config.storePathEpochFile);
+    for (const table of [topics, mappings, groups, filters, requestModes]) yield this.#managed(table, false);
+    yield* this.#accounts();
+  }
+
+  #managed(table: ConfigManager, isProgress: boolean): TableSource {
+    const read = () => this.#inTurns(table.pieces());
+    return { name: `config/${table.fileName}`, isProgress, version: table.changeCount, read };
+  }
+
+  #file(name: string, path?: string | null): TableSource {
+    return { name, isProgress: true, read: () => readWhole(this.#deps.fs, path || `${this.#root}/${name}`) };
+  }
+
+  /** A change of an account replaces several files in one step. So all are read in one step too. */
+  #accounts(): TableSource[] {
+    const { fs } = this.#deps;
+    return ['config/users', 'config/acls'].flatMap((folder) => {
+      const names = fs.stat(`${this.#root}/${folder}`) === undefined ? [] : fs.list(`${this.#root}/${folder}`);
+      return names
+        .filter((name) => /^(CURRENT|MANIFEST-\d+|OPTIONS-\d+|\d+\.(log|sst))$/.test(name))
+        .map((name) => {
+          const bytes = readWhole(fs, `${this.#root}/${folder}/${name}`);
+          return { name: `${folder}/${name}`, isProgress: false, read: () => bytes };
+        });
+    });
+  }
+
+  /**
+   * The timer's time moves on even if nothing happens, which is no reason for an upload. So it is read when the log has
+   * grown, and once more after that, when the last deliveries count as done.
+   */
+  #timer(): TableSource {
+    const { store, timer } = this.#deps;
+    const { wrote } = store.watermarks;
+    const isUsed = store.maxOffsetInQueue(TIMER_TOPIC, 0) > 0;
+    const version = isUsed ? `${this.#lastEnd} ${wrote}` : 'unused';
+    this.#lastEnd = wrote;
+    const read = (): Uint8Array | undefined => {
+      const progress = timer.liveProgress();
+      return progress && checkpointOfProgress(progress);
+    };
+    return { name: 'config/timercheck', isProgress: true, version, read };
+  }
+
+  *#queueEnds(): Generator<string> {
+    const { store } = this.#deps;
+    const byTopic = new Map<string, string[]>();
+    for (const { topic, queueId } of store.queues()) {
+      const end = store.maxOffsetInQueue(topic, queueId);
+      if (end > 0 && byTopic.get(topic)?.push(`"${queueId}":${end}`) === undefined) {
+        byTopic.set(topic, [`"${queueId}":${end}`]);
+      }
+      yield '';
+    }
+    let before = '{';
+    for (const [topic, ends] of byTopic) {
+      yield `${before}${JSON.stringify(topic)}:{${ends.join(',')}}`;
+      before = ',';
+    }
+    yield before === '{' ? '{}' : '}';
+  }
+
+  async #popRows(): Promise<Uint8Array> {
+    const rows: Uint8Array[] = [];
+    await this.#deps.pop.rows!.scanAll((key, value) => rows.push(encodeRow(key, value)));
+    return Buffer.concat(rows);
+  }
+
+  #inTurns(pieces: Iterable<string>): Promise<Uint8Array> {
+    return bytesInTurns(this.#deps.peerClock, pieces);
+  }
+}

@@ -1,0 +1,46 @@
+// Settings of the broker: the bucket to which a master uploads its log and tables.
+
+export const BUCKET = {
+  // Backup to a bucket.
+  gantryBucket: {
+    type: 'text',
+    default: '',
+    text: "Where a master keeps a running backup of its store: s3://NAME/PREFIX or file:///DIRECTORY. Give all brokers of a group the same value, and each group its own. The backup holds the users' passwords in clear text.",
+  },
+  gantryBucketEndpoint: {
+    type: 'text',
+    default: '',
+    text: "Address of a server that speaks S3's protocol, such as https://minio.example.com:9000. Without it, AWS's environment variables decide, and then the region.",
+  },
+  gantryBucketRegion: {
+    type: 'text',
+    default: '',
+    text: "Region of an S3 bucket. Without it, AWS's environment variables decide.",
+  },
+  gantryBucketAddressing: {
+    type: ['auto', 'path', 'host'],
+    default: 'auto',
+    text: 'Whether the name of an S3 bucket stands in the path of a request, or before the host name. With auto the endpoint decides.',
+  },
+  gantryBucketCredentialsFile: {
+    type: 'text',
+    default: '',
+    text: 'File with the credentials for S3. It is read again when they expire. Without it, they come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN.',
+  },
+  gantryBucketMaxLagMillis: {
+    type: 'long',
+    default: 10_000,
+    unit: 'ms',
+    min: 100,
+    max: 3_600_000,
+    live: true,
+    text: 'How far the backup may be behind the broker, and so how much a lost disk costs. A lower value makes more requests: while anything changes, 10,000 means up to 18 PUTs a minute, and 1,000 ten times as many.',
+  },
+  gantryBucketTakeOver: {
+    type: 'long',
+    default: 0,
+    min: 0,
+    live: true,
+    text: "Lets this master write to gantryBucket although the backup there has messages that its store lacks, as after a restore to an earlier time. The value is the epoch that the broker's refusal names, so it counts only once.",
+  },
+} as const;
