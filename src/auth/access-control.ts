@@ -24,7 +24,7 @@ const CHANGES: readonly Action[] = ['Create', 'Update', 'Delete'];
 
 /** Returns whether the audit log names the request even if it is allowed. */
 export function isChange(need: Need): boolean {
-  return CHANGES.includes(need.actions[0]!);
+  return need.isRoutine !== true && CHANGES.includes(need.actions[0]!);
 }
 
 export class AccessControl {

@@ -41,6 +41,8 @@ export interface Need {
   readonly type: 'Topic' | 'Group' | 'Cluster';
   readonly name: string;
   readonly actions: readonly Action[];
+  /** True if such requests come by the thousand, so that the audit log leaves out those that are allowed. */
+  readonly isRoutine?: boolean;
 }
 
 /** Finds a name whatever its case. */

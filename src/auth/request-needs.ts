@@ -185,6 +185,10 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [cluster(GET), 'GET_BROKER_MEMBER_GROUP', 'GET_BROKER_HA_STATUS', 'GET_BROKER_EPOCH_CACHE', 'GET_BROKER_LITE_INFO'],
   [cluster(GET), 'GET_COLD_DATA_FLOW_CTR_INFO', 'EXPORT_ROCKSDB_CONFIG_TO_JSON'],
   [cluster(GET), 'AUTH_GET_USER', 'AUTH_LIST_USER', 'AUTH_GET_ACL', 'AUTH_LIST_ACL'],
+  [cluster(GET), 'GANTRY_GET_DRAIN', 'GANTRY_GET_HANDOVER'],
+  [anyUser, 'GANTRY_IS_RELAYING'],
+  // The broker that forwards a request has checked its client.
+  [(request) => cluster(UPDATE)(request).map((need) => ({ ...need, isRoutine: true })), 'GANTRY_FORWARD'],
 ];
 
 const RULES = new Map<number, Rule>(

@@ -17,6 +17,7 @@ import { RebalanceLockManager } from './client/rebalance-lock-manager.ts';
 import { ColdDataControl } from './colddata/cold-data-control.ts';
 import type { ConfigDependencies } from './config-manager.ts';
 import { DoubleWriteCheck } from './doublewrite/double-write-check.ts';
+import { DrainMark } from './drain/drain-mark.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { isBound } from './lite/lite-metadata.ts';
 import { LiteService } from './lite/lite-service.ts';
@@ -86,6 +87,7 @@ export interface BrokerContext {
   readonly slowConsumers: SlowConsumers;
   readonly coldData: ColdDataControl;
   readonly lite: LiteService;
+  readonly drain: DrainMark;
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
   readonly watch: Watch;
@@ -227,6 +229,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     broadcasts: new BroadcastOffsetManager(config, clock, consumers, offsets),
     coldData: new ColdDataControl(clock, config, store.config),
     lite: new LiteService(shared),
+    drain: new DrainMark({ fs, logger, config, root: store.config.storePathRootDir, changed: () => topics.touchAll() }),
     stats,
     traffic,
     watch: new Watch(peerClock, store, stats, options.serverState),

@@ -64,7 +64,7 @@ import { createRegistration } from './register/create-registration.ts';
 import { findNameServers } from './register/find-name-servers.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
-import { registerRequestProcessors } from './request-processors.ts';
+import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
 import type { Replication } from './role/replication.ts';
 import { takeBackProgress } from './role/take-back.ts';
 import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
@@ -325,7 +325,9 @@ export class Broker {
         await replication.listen(host, options.haPort);
       }
       spread = createTopicSpread(context, nameServers);
-      const serving = await serveRequests(server, context, nameServers, deps.processId ?? process.pid);
+      const elector = ledger ?? replication?.elector;
+      const elections = elector && { elector, registration };
+      const serving = await serveRequests(server, context, nameServers, deps.processId ?? process.pid, elections);
       replication?.register(server);
 
       const running = {
@@ -596,6 +598,7 @@ function loadTables(context: BrokerContext): void {
   if (missing.includes(topics) && store.watermarks.wrote > 0) logger.warn(missingText(missing));
   for (const table of [mappings, filters, requestModes, orders]) table.load();
   transactions.metrics.load();
+  context.drain.load();
 }
 
 function createTopicSpread({ clock, config, logger, topics }: BrokerContext, peers: NameServers): TopicSpread {
@@ -616,12 +619,13 @@ async function serveRequests(
   context: BrokerContext,
   nameServers: NameServers,
   processId: number,
+  elections: ProcessorServices['elections'],
 ): Promise<Pick<RunningParts, 'routes' | 'hold'>> {
   const { clock, config, logger, peerClock, store } = context;
   const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
   const hold = new PullRequestHold(peerClock, store, context.arrivals);
   context.topics.whenDeleted((topic) => hold.answer(topic));
-  await registerRequestProcessors(server, context, { hold, routes, processId });
+  await registerRequestProcessors(server, context, { elections, hold, routes, processId });
   connectServer(server, context);
   return { routes, hold };
 }

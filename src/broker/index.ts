@@ -7,6 +7,9 @@ export { type BrokerContext, type BrokerContextOptions, createBrokerContext } fr
 export type { BrokerEvents } from './broker-events.ts';
 export { ConfigManager } from './config-manager.ts';
 export { CheckStatus } from './doublewrite/double-write-check.ts';
+export type { DrainState } from './drain/drain-requests.ts';
+export type { Remainder } from './drain/remains.ts';
+export type { HandoverPlan, HandoverState } from './handover/types.ts';
 export { copyOf, putInternal } from './internal-put.ts';
 export type { HandlerRegistry } from './requests/handler-registry.ts';
 export { registerProcessors } from './simple-processors.ts';

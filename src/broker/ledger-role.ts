@@ -1,9 +1,11 @@
 // Makes a broker's role follow its DLedger group: the leader is the master, all others are slaves.
 
 import { errorText, GantryError } from '../common/index.ts';
-import { LedgerServer, type LedgerServerOptions } from '../dledger/index.ts';
+import { LedgerCode, LedgerServer, type LedgerServerOptions } from '../dledger/index.ts';
 import type { BrokerContext } from './broker-context.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
+import type { Elector, Replica } from './role/elector.ts';
+import { registeredMembers } from './role/registered-members.ts';
 import { MASTER_ID } from './role/role.ts';
 import { pause, Rounds } from './role/rounds.ts';
 import { type RouteWatchDependencies, watchRoute } from './role/route-watch.ts';
@@ -14,8 +16,12 @@ const FIND_MASTER_MS = 1000;
 /** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
 const DRAIN_MS = 1000;
 const DRAIN_LOOK_MS = 10;
+const MEMBERS_MS = 3000;
+/** After these answers to a transfer, the successor may still win its election. */
+const OPEN_OUTCOMES: readonly number[] = [LedgerCode.NETWORK_ERROR, LedgerCode.TAKE_LEADERSHIP_FAILED];
 
-export class LedgerRole {
+export class LedgerRole implements Elector {
+  readonly kind = 'dledger';
   readonly #deps: Dependencies;
   readonly #server: LedgerServer;
   readonly #registration: NameServerRegistration;
@@ -84,6 +90,27 @@ export class LedgerRole {
     await this.#server.close();
   }
 
+  async replicas(): Promise<Replica[]> {
+    const addresses = await registeredMembers(this.#deps.reach, this.#deps.config, MEMBERS_MS);
+    return this.#server.member.others.map(({ id, inSync }) => {
+      return { id: slaveIdOf(id), address: addresses.get(slaveIdOf(id)), inSync };
+    });
+  }
+
+  neededReplicas(): number {
+    return this.replication.needed + 1;
+  }
+
+  async elect(slaveId: number): Promise<string | undefined> {
+    const { member } = this.#server;
+    const to = member.others.find(({ id }) => slaveIdOf(id) === slaveId)?.id ?? '';
+    const code = await new Promise<number | undefined>((resolve) => member.handOver(to, ({ code }) => resolve(code)));
+    if (code === undefined || code === LedgerCode.SUCCESS) return undefined;
+    const name = Object.entries(LedgerCode).find(([, known]) => known === code)?.[0] ?? `code ${code}`;
+    if (OPEN_OUTCOMES.includes(code)) throw new GantryError('RESPONSE', name);
+    return name;
+  }
+
   #changed(): void {
     if (this.#search.stopped) return;
     const { isMaster, term } = this.#server.member;
@@ -104,10 +131,14 @@ export class LedgerRole {
     });
   }
 
-  /** As in RocketMQ, the member n2 is the slave with the id 3. */
   #becomeSlave(): Promise<void> {
     const { role, store } = this.#deps;
     store.config.brokerRole = 'SLAVE';
-    return role.become({ brokerRole: 'SLAVE', brokerId: Number(store.config.dLegerSelfId!.slice(1)) + 1 });
+    return role.become({ brokerRole: 'SLAVE', brokerId: slaveIdOf(store.config.dLegerSelfId!) });
   }
+}
+
+/** As in RocketMQ, the member n2 is the slave with the id 3. */
+function slaveIdOf(member: string): number {
+  return Number(member.slice(1)) + 1;
 }

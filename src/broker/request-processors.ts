@@ -6,6 +6,9 @@ import type { RemotingServer } from '../remoting/index.ts';
 import { registerQueryAssignment } from './assignment/query-assignment.ts';
 import type { TopicRoutes } from './assignment/topic-routes.ts';
 import type { BrokerContext } from './broker-context.ts';
+import type { HandOverParts } from './handover/hand-over.ts';
+import { registerFixedRole, registerHandover } from './handover/handover-requests.ts';
+import { Relay } from './handover/relay.ts';
 import type { PullRequestHold } from './longpolling/pull-request-hold.ts';
 import { AckMessageProcessor } from './pop/ack-message.ts';
 import { ChangeInvisibleTimeProcessor } from './pop/change-invisible-time.ts';
@@ -25,13 +28,15 @@ export interface ProcessorServices {
   readonly routes: TopicRoutes;
   /** This goes into the message ids that the broker makes. */
   readonly processId: number;
+  /** Only a broker whose group elects its master has this. */
+  readonly elections?: Pick<HandOverParts, 'elector' | 'registration'> | undefined;
 }
 
 /** Registers all processors. It must be called before the server listens. */
 export async function registerRequestProcessors(
   server: RemotingServer,
   context: BrokerContext,
-  { hold, routes, processId }: ProcessorServices,
+  { elections, hold, routes, processId }: ProcessorServices,
 ): Promise<void> {
   const { random, store, storeHost } = context;
   const uniqueIds = new UniqueIds(
@@ -40,7 +45,10 @@ export async function registerRequestProcessors(
   );
   const deduplication = await SendDeduplication.open(context);
   const send = new SendMessageProcessor(context, uniqueIds, server.heldInput, deduplication);
-  const registry = withRoleGuard(server, context);
+  const handover = elections && { ...elections, server, hold, relay: new Relay(context) };
+  if (handover === undefined) registerFixedRole(server, context);
+  else registerHandover(context, handover);
+  const registry = withRoleGuard(handover?.relay.around(server) ?? server, context);
   registerProcessors(registry, context);
   registerQueryAssignment(server, context, routes);
   new NotificationProcessor(context).register(registry);

@@ -19,6 +19,7 @@ import { registerTopicAdmin } from './admin/topic-admin.ts';
 import type { BrokerContext } from './broker-context.ts';
 import { registerClientManage } from './client/client-manage.ts';
 import { registerLock } from './client/lock.ts';
+import { registerDrain } from './drain/drain-requests.ts';
 import { registerLite } from './lite/register-lite.ts';
 import { registerConsumerManage } from './offset/consumer-manage.ts';
 import { registerPeekMessage } from './pop/peek-message.ts';
@@ -63,6 +64,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerBrokerAdmin(registry, context);
   registerColdDataAdmin(registry, context);
   registerReplicaAdmin(registry, context);
+  registerDrain(registry, context);
   new ChangeFeed(context).register(registry);
   registerRocksDbAdmin(registry, context);
   refuseContainerRequests(registry);

@@ -2,3 +2,4 @@
 
 export { BallotFile } from './ballot-file.ts';
 export { LedgerServer, type LedgerServerOptions } from './ledger-server.ts';
+export { LedgerCode } from './protocol.ts';

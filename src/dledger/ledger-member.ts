@@ -143,6 +143,18 @@ export class LedgerMember {
     return { replicas, needed: Object.keys(this.#peers).length >> 1 };
   }
 
+  /** Lists the other members, and tells of each whether it follows this leader. */
+  get others(): Array<{ id: string; inSync: boolean }> {
+    const following = this.#leader?.followers.map(({ id }) => id) ?? [];
+    return this.#others.map((id) => ({ id, inSync: following.includes(id) }));
+  }
+
+  /** Hands the lead to another member. `reply` gets the code of the outcome. */
+  handOver(to: string, reply: Reply): void {
+    if (this.#leader === undefined || this.#isStopped) reply({ code: LedgerCode.NOT_LEADER });
+    else this.#leader.transfer(to, reply);
+  }
+
   start(): void {
     const { store, clock } = this.#options;
     const written = () => (this.#leader ?? this.#follower).written();

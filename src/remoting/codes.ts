@@ -170,6 +170,15 @@ export const RequestCode = {
   GET_LITE_GROUP_INFO: 200078,
   TRIGGER_LITE_DISPATCH: 200079,
   BATCH_ACK_MESSAGE: 200151,
+
+  // RocketMQ does not have these. docs/formats/replica-requests.md describes them.
+  GANTRY_DRAIN: 32410,
+  GANTRY_GET_DRAIN: 32411,
+  GANTRY_HAND_OVER: 32412,
+  GANTRY_GET_HANDOVER: 32413,
+  GANTRY_TAKE_OVER: 32414,
+  GANTRY_FORWARD: 32415,
+  GANTRY_IS_RELAYING: 32416,
 } as const;
 export type RequestCode = (typeof RequestCode)[keyof typeof RequestCode];
 

@@ -102,6 +102,11 @@ export class RemotingServer {
     return this.#channels;
   }
 
+  /** The number of requests that wait for their answer, on all connections. */
+  get inFlight(): number {
+    return [...this.#channels, ...this.#loopbacks].reduce((sum, channel) => sum + channel.inFlight, 0);
+  }
+
   /** Sets the handler of a request code. */
   register(code: number, handler: RequestHandler): void {
     this.#dispatcher.register(code, handler);

@@ -362,6 +362,9 @@ export const SOUND: Readonly<Partial<Record<keyof typeof RequestCode, Sound>>> =
 export const UNKNOWN_TO_JAVA: typeof SOUND = {
   DELETE_TOPIC_IN_BROKER_LIST: broker({}, '{"topicList":["BadGone"]}'),
   DELETE_SUBSCRIPTION_GROUP_LIST: broker({}, '{"groupNameList":["BadGone"],"cleanOffset":false}'),
+  GANTRY_DRAIN: broker({ graceMs: ['i', '86400000'] }),
+  GANTRY_GET_DRAIN: broker(),
+  GANTRY_GET_HANDOVER: broker(),
 };
 
 /** No number; too long for 64 bits; nothing; beyond 32 bits. */

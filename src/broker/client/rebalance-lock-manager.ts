@@ -10,6 +10,9 @@ interface Lock {
   renewedMs: number;
 }
 
+/** A lock in the form in which a master passes it to its successor. */
+export type HeldLock = Readonly<{ group: string; queue: string; clientId: string; ageMs: number }>;
+
 /** Expired locks are removed only when there are more locks than this. */
 const SWEEP_AT_LEAST = 10_000;
 
@@ -66,6 +69,30 @@ export class RebalanceLockManager {
       if (locks.get(key)?.clientId === clientId && locks.delete(key)) this.#count--;
     }
     if (locks.size === 0) this.#groups.delete(group);
+  }
+
+  held(): HeldLock[] {
+    this.#sweep();
+    const now = this.#clock.monotonic();
+    return [...this.#groups].flatMap(([group, locks]) =>
+      Array.from(locks, ([queue, lock]) => ({
+        group,
+        queue,
+        clientId: lock.clientId,
+        ageMs: Math.floor(now - lock.renewedMs),
+      })),
+    );
+  }
+
+  /** Takes these locks in place of its own. */
+  replace(held: readonly HeldLock[]): void {
+    const now = this.#clock.monotonic();
+    this.#groups.clear();
+    for (const { ageMs, clientId, group, queue } of held) {
+      const locks = this.#groups.get(group) ?? new Map<string, Lock>();
+      this.#groups.set(group, locks.set(queue, { clientId, renewedMs: now - ageMs }));
+    }
+    this.#count = held.length;
   }
 
   removeGroup(group: string): void {

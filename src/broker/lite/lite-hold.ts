@@ -47,6 +47,10 @@ export class LiteHold {
     this.#room.stop();
   }
 
+  answerAll(): void {
+    this.#room.answerAll();
+  }
+
   #lineOf({ channel, clientId }: HeldPop): Line<HeldPop, string> {
     // Unlike in RocketMQ, a pop whose connection has closed doesn't keep its place until its deadline.
     if (!this.#watched.has(channel)) channel.onClose(() => this.#room.sweep());

@@ -52,6 +52,10 @@ export class PullRequestHold implements ArrivalWaiter {
     this.#room.stop();
   }
 
+  answerAll(): void {
+    this.#room.answerAll();
+  }
+
   get size(): number {
     return this.#room.size;
   }

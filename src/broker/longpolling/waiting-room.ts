@@ -76,6 +76,8 @@ export class WaitingRoom<R extends WaitingRequest, K> {
   /** This timer runs only while there are lines. */
   #sweepTimer: Timer | undefined;
   #stopped = false;
+  /** Set while `answerAll` runs, so that a pop does not wait again. */
+  #isEmptying = false;
 
   constructor(clock: Clock, owner: RoomOwner<R, K>) {
     this.#clock = clock;
@@ -122,7 +124,7 @@ export class WaitingRoom<R extends WaitingRequest, K> {
     // Unlike RocketMQ, we don't wait longer than `pollTime` for a client whose clock is ahead.
     const waitMs = Math.min(request.deadline - this.#clock.now(), pollTime) - EARLY_MS;
     if (!this.#stopped && this.#size >= limits.maxPopPollingSize) return Polling.FULL;
-    if (!this.#stopped && waitMs < 0) return Polling.TIMEOUT;
+    if (!this.#stopped && (waitMs < 0 || this.#isEmptying)) return Polling.TIMEOUT;
     // The extra millisecond makes sure that the request gets TIMEOUT when it comes here again.
     const answerAt = this.#clock.monotonic() + waitMs + 1;
     return this.hold(request, answerAt, limits.popPollingSize) ? Polling.HELD : Polling.FULL;
@@ -152,6 +154,16 @@ export class WaitingRoom<R extends WaitingRequest, K> {
     const released: Array<Wait<R>> = [];
     for (const wait of waits.splice(0)) (test(wait) ? released : waits).push(wait);
     for (const { request } of released) this.#end(request);
+  }
+
+  /** Ends all waits as if their time were up. */
+  answerAll(): void {
+    this.#isEmptying = true;
+    try {
+      for (const line of this.#lines) this.release(line, () => true);
+    } finally {
+      this.#isEmptying = false;
+    }
   }
 
   /** Sweeps now, unless a sweep is under way. With many lines, other work runs in between. */

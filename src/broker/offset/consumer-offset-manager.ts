@@ -340,8 +340,13 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const topics of this.#byGroup.values()) yield* topics.values();
   }
 
-  protected override toSave(): PrettyDocument {
+  /** Takes the offsets that were only waiting for the log to be synced. */
+  settle(): void {
     for (const holdsBack of this.#saveListeners) if (holdsBack()) this.markChanged();
+  }
+
+  protected override toSave(): PrettyDocument {
+    this.settle();
     return super.toSave();
   }
 

@@ -100,6 +100,10 @@ export class PopLongPolling implements ArrivalWaiter {
     this.#room.stop();
   }
 
+  answerAll(): void {
+    this.#room.answerAll();
+  }
+
   get size(): number {
     return this.#room.size;
   }

@@ -130,6 +130,11 @@ export class PopState {
     this.notifications.notifyGroups(topic, queueId);
   }
 
+  /** Counts the open pops that are noted in RocksDB, up to `max`. */
+  async openInRows(max: number): Promise<number> {
+    return (await this.#kv?.rows.findDue(0, Number.MAX_SAFE_INTEGER, max))?.length ?? 0;
+  }
+
   /** Drops all pops and notifications that wait, and any later ones. The broker calls it before it closes its port. */
   stopWaiting(): void {
     this.waiting.stop();

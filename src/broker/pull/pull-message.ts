@@ -62,7 +62,7 @@ type Context = Pick<
 /** The bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
-const SUBSCRIPTION = 4;
+export const SUBSCRIPTION = 4;
 
 /** A pull takes at most this many bytes, whatever it asks for. */
 const MAX_PULL_BYTES = 128 * 1024 * 1024;

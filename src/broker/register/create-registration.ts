@@ -37,7 +37,7 @@ export function createRegistration(
       topics,
       mappings,
       nameServers: nameServers(),
-      permission: () => config.brokerPermission,
+      permission: () => context.drain.permission,
       periodMs: config.registerNameServerPeriod,
       quietMs: config.disappearTimeAfterStart,
       get requestTimeoutMs() {

@@ -34,6 +34,8 @@ export interface BrokerIdentity {
 export interface PeerOptions {
   readonly identity: BrokerIdentity;
   readonly term: () => number | undefined;
+  /** If this returns a promise, registrations wait for it. */
+  readonly pause?: () => Promise<void> | undefined;
   readonly bodies: RegistrationBodies;
   /** Opens a connection. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
@@ -172,6 +174,11 @@ export class NameServerPeer {
 
   async #run(): Promise<void> {
     while (!this.#closed && (this.#whole !== 'no' || this.#owed.size > 0)) {
+      const pause = this.#options.pause?.();
+      if (pause !== undefined) {
+        await pause;
+        continue;
+      }
       const served = this.#waiting;
       this.#waiting = [];
       try {

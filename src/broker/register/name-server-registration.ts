@@ -94,6 +94,7 @@ export class NameServerRegistration {
   /** Periodic registrations run from this time of the monotonic clock. */
   #periodsFrom = 0;
   #stopped = false;
+  #pause: Promise<void> | undefined;
 
   constructor(options: RegistrationOptions, deps: RegistrationDependencies) {
     this.#options = options;
@@ -101,6 +102,7 @@ export class NameServerRegistration {
     this.#peerOptions = {
       identity: options.identity,
       term: () => this.term,
+      pause: () => this.#pause,
       bodies: new RegistrationBodies(
         options.topics,
         options.permission ?? (() => READ_WRITE),
@@ -144,6 +146,18 @@ export class NameServerRegistration {
       }),
     );
     await this.registerAll();
+  }
+
+  /** Puts off all registrations until the returned function is called. */
+  pause(): () => void {
+    let resume: () => void;
+    this.#pause = new Promise((resolve) => {
+      resume = resolve;
+    });
+    return () => {
+      this.#pause = undefined;
+      resume();
+    };
   }
 
   /** Sends all topics to every name server. Resolves when each has succeeded or failed. */

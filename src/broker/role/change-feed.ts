@@ -16,7 +16,7 @@ import { GET_LOG_TAIL, GET_PROGRESS_CHANGES } from './peer-broker.ts';
 
 type Dependencies = Pick<
   BrokerContext,
-  'clock' | 'groups' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'
+  'clock' | 'drain' | 'groups' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'
 >;
 
 /** An answer takes no more entries of a table once it has this many characters of them. */
@@ -98,7 +98,7 @@ export class ChangeFeed {
    * Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes.
    */
   *#pieces(reader: Reader, page: number, withMetrics: boolean): Generator<string> {
-    const { groups, offsets, orders, role, schedule, store, timer } = this.#deps;
+    const { drain, groups, offsets, orders, role, schedule, store, timer } = this.#deps;
     const committed = ({ group, key, topic }: GroupOffsets): Entry => [key, offsets.find(group, topic)?.committed];
     yield '{"offsets":';
     const moreOffsets = yield* oldestOf(reader.offsets, committed);
@@ -118,6 +118,7 @@ export class ChangeFeed {
         offsetTable: new Map(schedule.offsets.entries()),
       },
       timer: checkpoint && Buffer.from(checkpoint).toString('base64'),
+      drainClosesAt: drain.isOn ? drain.closesAtMs : undefined,
       isMaster: !role.isSlave,
       logEnd: store.watermarks.wrote,
     };

@@ -20,11 +20,14 @@ export class CopyStatus {
   readonly #masterAddr: string;
   readonly #tables: ReadonlyMap<CopiedTable, { currentAtMs: number; failure: string | undefined }>;
   readonly #timer: Timer;
+  /** Until a table is copied, its time is this one. */
+  readonly #beganMs: number;
   #stopped = false;
 
   constructor(deps: Dependencies, masterAddr: string) {
     const currentAtMs = deps.peerClock.monotonic();
     this.#deps = deps;
+    this.#beganMs = currentAtMs;
     this.#masterAddr = masterAddr;
     this.#tables = new Map(TABLES.map((table) => [table, { currentAtMs, failure: undefined }]));
     this.#timer = deps.peerClock.every(CHECK_MS, () => this.#check());
@@ -33,6 +36,11 @@ export class CopyStatus {
   /** Notes that the copy equals the table as it was at a time of the monotonic clock. */
   copied(table: CopiedTable, atMs: number): void {
     Object.assign(this.#tables.get(table)!, { currentAtMs: atMs, failure: undefined });
+  }
+
+  /** Tells whether all copies are at least as new as a time of the monotonic clock. */
+  isCurrentAt(atMs: number): boolean {
+    return atMs > this.#beganMs && [...this.#tables.values()].every(({ currentAtMs }) => currentAtMs >= atMs);
   }
 
   /** Notes why tables were not copied. A lasting reason is logged once. */

@@ -61,6 +61,12 @@ export class Duties {
     this.start(set);
   }
 
+  /** Stops all duties until the next `change`. */
+  async rest(): Promise<void> {
+    await this.stop();
+    this.#set = undefined;
+  }
+
   async stop(): Promise<void> {
     const { pop, revive, schedule, timer, transactions } = this.#deps;
     for (const duty of this.others) duty.stop();

@@ -80,6 +80,10 @@ export class Group {
     });
   }
 
+  async namesrvAddr(): Promise<string> {
+    return (await this.#nameServer).address;
+  }
+
   /** With `before`, the broker starts on the disk of that stopped one. */
   async start(
     config: Partial<BrokerConfig> = {},

@@ -55,6 +55,8 @@ export interface Changes extends Pick<Progress, 'delays' | 'timer'> {
   readonly version: NonNullable<ReturnType<typeof readDataVersion>>;
   /** A text that changes whenever the table of groups does. */
   readonly groupsVersion: string;
+  /** Set while the broker is being drained. */
+  readonly drainClosesAt: number | undefined;
   readonly isMaster: boolean;
   readonly logEnd: number;
 }
@@ -215,6 +217,7 @@ function readChanges(json: JsonObject): Changes {
         ? undefined
         : { checkpoint: Buffer.from(timer, 'base64'), metrics: readObject(json, 'timerMetrics') },
     groupsVersion: JSON.stringify(field(readObject, 'groupsVersion')),
+    drainClosesAt: readInteger(json, 'drainClosesAt'),
     isMaster: field(readBoolean, 'isMaster'),
     logEnd: field(readInteger, 'logEnd'),
   };

@@ -19,7 +19,7 @@ import { Rounds } from './rounds.ts';
 
 export type ProgressDependencies = Pick<
   BrokerContext,
-  'config' | 'peerClock' | 'logger' | 'store' | 'offsets' | 'orders' | 'schedule' | 'timer'
+  'config' | 'drain' | 'peerClock' | 'logger' | 'store' | 'offsets' | 'orders' | 'schedule' | 'timer'
 >;
 
 /** The progress that was fetched, and waits for the log. */
@@ -151,7 +151,7 @@ export class ProgressCopy {
   }
 
   async #fetchChanges(nowMs: number): Promise<Omit<Waiting, 'askedAtMs'> | undefined> {
-    const { config, schedule, timer } = this.#deps;
+    const { config, drain, schedule, timer } = this.#deps;
     const withMetrics = nowMs - this.#metricsAtMs >= config.gantrySlaveSyncInterval;
     if (withMetrics) this.#metricsAtMs = nowMs;
     const pages: Changes[] = [];
@@ -171,6 +171,7 @@ export class ProgressCopy {
     steps.set('timer', () => last.timer && timer.adopt(last.timer.checkpoint, last.timer.metrics, 'all'));
     steps.set('consumer offsets', async () => {
       for (const page of pages) await this.#takeEntries(page);
+      if (!this.#rounds.stopped) drain.set(last.drainClosesAt);
     });
     return { logEnd: last.logEnd, groupsVersion: last.groupsVersion, steps };
   }

@@ -14,11 +14,12 @@ import {
   withBodyLimit,
 } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readInteger, readList, readText, toInteger } from '../json-fields.ts';
+import { readBoolean, readInteger, readList, readObject, readText, toInteger } from '../json-fields.ts';
 import { refused } from '../name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { BrokerIdentityFile } from './broker-identity.ts';
 import { ControllerClient } from './controller-client.ts';
+import type { Elector, Replica } from './elector.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { MASTER_ID } from './role.ts';
 import { Rounds } from './rounds.ts';
@@ -53,7 +54,8 @@ const CONTROLLER_FORGOT = {
   advice: "A Gantry controller learns it from the brokers within seconds. RocketMQ's needs its store back.",
 } as const;
 
-export class ReplicasManager {
+export class ReplicasManager implements Elector {
+  readonly kind = 'controller';
   readonly ha: AutoSwitchHAService;
   readonly #deps: Dependencies;
   readonly #controller: ControllerClient;
@@ -134,6 +136,41 @@ export class ReplicasManager {
         toJsonBytes({ brokerId, brokerName, clusterName, epochList, maxOffset }),
       );
     });
+  }
+
+  async replicas(): Promise<Replica[]> {
+    const { brokerName } = this.#deps.config;
+    const names = toJsonBytes([brokerName]);
+    const answer = await this.#controller.invoke(RequestCode.CONTROLLER_GET_SYNC_STATE_DATA, {}, names);
+    if (answer.code !== ResponseCode.SUCCESS) throw refused(answer, 'the controller does not list the replicas: ');
+    const set = readObject(readObject(parseJson(answer.body) as JsonObject, 'replicasInfoTable') ?? {}, brokerName);
+    const listed = (name: string, isMember: boolean): Replica[] =>
+      ((readList(set ?? {}, name) ?? []) as JsonObject[]).map((replica) => ({
+        id: readInteger(replica, 'brokerId') ?? -1,
+        address: readText(replica, 'brokerAddress'),
+        inSync: isMember && readBoolean(replica, 'alive') !== false,
+      }));
+    return [...listed('inSyncReplicas', true), ...listed('notInSyncReplicas', false)].filter(
+      ({ id }) => id !== this.#id,
+    );
+  }
+
+  neededReplicas(): number {
+    const { allAckInSyncStateSet, inSyncReplicas, minInSyncReplicas } = this.#deps.store.config;
+    return Math.max(minInSyncReplicas, allAckInSyncStateSet ? 1 : inSyncReplicas);
+  }
+
+  async elect(brokerId: number): Promise<string | undefined> {
+    const header = { brokerId, designateElect: true };
+    const answer = await this.#controller
+      .invoke(RequestCode.CONTROLLER_ELECT_MASTER, header)
+      .finally(() => this.refresh());
+    return answer.code === ResponseCode.SUCCESS ? undefined : refused(answer).message;
+  }
+
+  refresh(): void {
+    // A question that is under way may have been answered before the election.
+    void this.#polls.run().then(() => this.#polls.run());
   }
 
   async #poll(): Promise<void> {

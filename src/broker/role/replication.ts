@@ -19,6 +19,7 @@ import { readList, toInteger } from '../json-fields.ts';
 import type { NameServerRegistration } from '../register/name-server-registration.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { CopyBack, type CopyBackDependencies } from './copy-back.ts';
+import type { Elector } from './elector.ts';
 import { MemberGroup } from './member-group.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { ReplicasManager } from './replicas-manager.ts';
@@ -81,6 +82,11 @@ export class Replication {
       work: async () => (role.isOnline && !role.hasMaster ? registration.registerAll() : undefined),
       pauseMs: () => FIND_MASTER_MS + deps.topics.size,
     });
+  }
+
+  /** Undefined unless a controller elects the master. */
+  get elector(): Elector | undefined {
+    return this.#replicas;
   }
 
   /**

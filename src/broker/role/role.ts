@@ -65,6 +65,10 @@ export class Role {
     return this.#isOnline && (!this.isSlave || this.#isActing);
   }
 
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+
   get masterAddr(): string | undefined {
     return this.#synchronize?.masterAddr;
   }
@@ -128,6 +132,15 @@ export class Role {
     });
   }
 
+  /** Stops the duties of a master that hands over, until `resume` or `become` is called. */
+  rest(): Promise<void> {
+    return this.#inTurn(async () => (this.isSlave ? undefined : this.#duties.rest()));
+  }
+
+  resume(): Promise<void> {
+    return this.#inTurn(() => this.#duties.change(this.#dutySet));
+  }
+
   /** Lets a slave begin or end to stand in for its master. */
   act(isActing: boolean): Promise<void> {
     return this.#inTurn(async () => {
@@ -157,6 +170,11 @@ export class Role {
   /** Resolves when the tables have been copied from the master once more, or that has failed. */
   async synchronized(): Promise<void> {
     await this.#synchronize?.run();
+  }
+
+  /** Tells whether this slave has all tables of its master as they were at a time of the monotonic clock, or later. */
+  hasCopiedSince(atMs: number): boolean {
+    return this.#synchronize?.hasCopiedSince(atMs) === true;
   }
 
   async stop(): Promise<void> {

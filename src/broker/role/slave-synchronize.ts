@@ -57,6 +57,10 @@ export class SlaveSynchronize {
     return this.#versions.has(TOPICS);
   }
 
+  hasCopiedSince(atMs: number): boolean {
+    return this.#status.isCurrentAt(atMs);
+  }
+
   /** Copies all tables now. The offsets come last, because a topic's settings decide how its queues count. */
   async run(): Promise<void> {
     await this.#fetching.run();

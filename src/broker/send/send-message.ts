@@ -63,6 +63,7 @@ type Context = Pick<
   BrokerContext,
   | 'clock'
   | 'config'
+  | 'drain'
   | 'groups'
   | 'locks'
   | 'offsets'
@@ -346,6 +347,10 @@ export class SendMessageProcessor {
         ResponseCode.SYSTEM_ERROR,
         `broker unable to service, until ${start} (startAcceptSendRequestTimeStamp)`,
       );
+    }
+    if (request.now >= this.#context.drain.closesAtMs) {
+      const remark = `${config.brokerName} is being drained, and takes no more messages (gantry cluster drain)`;
+      return this.#refuse(request, ResponseCode.SERVICE_NOT_AVAILABLE, remark);
     }
     if (!isWriteable(config.brokerPermission) && topics.isOrderTopic(topic.name)) {
       return this.#refuse(

@@ -43,6 +43,8 @@ const REBALANCE_INTERVAL_MS = 20_000;
 const REBALANCE_RETRY_MS = 1000;
 /** A master that the name server no longer lists is given up unless it answers within this time. */
 const PROBE_MS = 500;
+/** A former master has this long to say that it forwards requests. A paused one delays the failover by as much. */
+const RELAY_PROBE_MS = 500;
 
 /** An answer, and the `ip:port` of the broker that gave it. */
 export interface Answered {
@@ -359,12 +361,25 @@ export class ClientInstance {
     if (!this.isRunning) return;
     this.logger.info(now === undefined ? `${brokerName} has no master` : `the master of ${brokerName} is ${now}`);
     this.#masterChanges++;
-    if (before !== undefined && now !== undefined) {
-      this.connections.abandon(before, `the master of ${brokerName} is ${now} now`);
-    }
+    if (before !== undefined && now !== undefined)
+      void this.#leave(before, `the master of ${brokerName} is ${now} now`);
     this.#watch?.wake();
     this.#pauses.wakeAll();
     void this.#followMaster(brokerName);
+  }
+
+  /** Gives up the requests that wait at a former master, unless it has handed over and passes them on. */
+  async #leave(address: string, reason: string): Promise<void> {
+    let isRelaying = false;
+    const probe = this.invokeBroker(address, RequestCode.GANTRY_IS_RELAYING, null, null, RELAY_PROBE_MS);
+    await endsWithin(
+      this.clock,
+      RELAY_PROBE_MS,
+      probe.then(({ ext }) => {
+        isRelaying = ext['isRelaying'] === 'true';
+      }),
+    );
+    if (!isRelaying && this.isRunning) this.connections.abandon(address, reason);
   }
 
   /** The other topics of the broker have changed too, and the new master may lack the newest offsets. */

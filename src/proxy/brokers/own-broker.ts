@@ -55,9 +55,9 @@ export class OwnBroker {
     return brokerName === this.name && this.isMaster;
   }
 
-  /** The setting brokerPermission, which limits the permissions of every topic. */
+  /** The setting brokerPermission, or less during a drain. It limits the permissions of every topic. */
   get permission(): number {
-    return this.broker.context.config.brokerPermission;
+    return this.broker.context.drain.permission;
   }
 
   /** A topic that has changed is a new object. */

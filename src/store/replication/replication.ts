@@ -85,6 +85,9 @@ export class Replication {
   }
 
   /** While this has a text, messages whose senders wait are refused with IN_SYNC_REPLICAS_NOT_ENOUGH. */
+  get shortage(): string | undefined {
+    return this.#deps.replicas.shortage;
+  }
   set shortage(reason: string | undefined) {
     this.#deps.replicas.shortage = reason;
   }

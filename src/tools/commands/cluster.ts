@@ -1,10 +1,12 @@
 // The commands that set up a cluster and change it while it runs. Each has a file of its own.
 
 import type { Command } from 'commander';
+import { addDrain } from './cluster-drain.ts';
+import { addHandover } from './cluster-handover.ts';
 import { addInit } from './cluster-init.ts';
 import { command, type Ends } from './frame.ts';
 
-const SUB_COMMANDS: ReadonlyArray<(cluster: Command, ends: Ends) => void> = [addInit];
+const SUB_COMMANDS: ReadonlyArray<(cluster: Command, ends: Ends) => void> = [addInit, addDrain, addHandover];
 
 export function addCluster(program: Command, ends: Ends): void {
   const cluster = command(program, 'cluster', 'Set up a replicated cluster, and change it while it runs.');

@@ -57,6 +57,13 @@ export function zeroOrMore(text: string): number {
   return Number(text);
 }
 
+/** Returns the milliseconds of a time span like 500ms, 30s or 2h. */
+export function timeSpan(text: string): number {
+  const [, amount, unit] = /^(\d{1,9})(ms|[smhd])$/.exec(text === '0' ? '0s' : text) ?? [];
+  if (unit === undefined) throw new InvalidArgumentError('It must look like 500ms, 30s, 10m, 2h or 3d.');
+  return Number(amount) * (UNIT_MS[unit] ?? 1);
+}
+
 /** A time without a zone is UTC, like the times that are printed. */
 export function pointInTime(text: string): number {
   const [, amount, unit] = /^(\d{1,9})([smhd])$/.exec(text) ?? [];

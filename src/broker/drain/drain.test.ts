@@ -1,0 +1,82 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { writeWhole } from '../../io/index.ts';
+import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { Broker } from '../broker.ts';
+import { GROUP, Group, HOUR_MS, TOPIC } from '../role/group.test.support.ts';
+import type { DrainState } from './drain-requests.ts';
+
+async function stateOf(group: Group, broker: Broker): Promise<DrainState> {
+  const { body } = await group.ask(broker, RequestCode.GANTRY_GET_DRAIN, { routes: true });
+  return JSON.parse(Buffer.from(body).toString());
+}
+
+async function routedPermission(group: Group): Promise<number | undefined> {
+  const nameServer = { address: await group.namesrvAddr() };
+  const { body, code } = await group.ask(nameServer, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic: TOPIC });
+  return code === 0 ? (parseJson(body) as { queueDatas: Array<{ perm: number }> }).queueDatas[0]?.perm : undefined;
+}
+
+test('a drain takes sends until routes have expired, outlasts a restart, reaches the slave, and can be undone', async (t) => {
+  const group = new Group(t);
+  const first = await group.start();
+  const slave = await group.startSlave();
+  assert.equal(await group.send(first), 0);
+  assert.deepEqual((await stateOf(group, first)).onlyHere, [TOPIC]);
+  assert.equal(
+    (await group.ask(slave, RequestCode.GANTRY_DRAIN, { graceMs: 0 })).code,
+    ResponseCode.SLAVE_NOT_AVAILABLE,
+  );
+  await group.ask(first, RequestCode.GANTRY_DRAIN, { graceMs: HOUR_MS });
+  await group.until(async () => (await routedPermission(group)) === 4 && slave.context.drain.isOn);
+  assert.equal(await group.send(first), 0);
+  group.aheadMs = HOUR_MS;
+  await group.ask(first, RequestCode.GANTRY_DRAIN, { graceMs: HOUR_MS });
+  assert.equal(await group.send(first), ResponseCode.SERVICE_NOT_AVAILABLE);
+  const sendBack = { group: GROUP, offset: 0, delayLevel: 1 };
+  assert.equal((await group.ask(first, RequestCode.CONSUMER_SEND_MSG_BACK, sendBack)).code, 0);
+
+  await first.stop();
+  const again = await group.start({}, {}, first);
+  await group.until(async () => (await routedPermission(group)) === 4);
+  assert.equal(await group.send(again), ResponseCode.SERVICE_NOT_AVAILABLE);
+  await group.ask(again, RequestCode.GANTRY_DRAIN, { undo: true });
+  await group.until(async () => (await routedPermission(group)) === 6 && !slave.context.drain.isOn);
+  assert.equal(await group.send(again), 0);
+
+  await again.stop();
+  writeWhole(again.context.fs, '/store/gantry/drain.json', '{"closesAtMs":');
+  await assert.rejects(group.start({}, {}, again), /drain\.json is damaged .* remove it/);
+});
+
+test('what holds a drain up is named, also a pop from before a restart', async (t) => {
+  const group = new Group(t);
+  let broker = await group.start();
+  const remains = async () => new Map((await stateOf(group, broker)).remains.map((one) => [one.name, one]));
+  assert.equal((await remains()).size, 0);
+  const half = { TRAN_MSG: 'true', PGROUP: 'P' };
+  for (const properties of [{}, {}, { DELAY: '2' }, { TIMER_DELAY_SEC: '86400' }, half])
+    assert.equal(await group.send(broker, properties), 0);
+  await group.send(broker, {}, 'Unread');
+  await group.pop(broker);
+  await broker.stop();
+  broker = await group.start({}, {}, broker);
+  await group.until(async () => {
+    const found = await remains();
+    return found.has('pops') && found.get('timers')?.untilMs !== undefined;
+  });
+  const found = await remains();
+  assert.deepEqual(
+    [...found.values()].map(({ count, isStuck, kind, name }) => `${kind} ${name} ${count} ${isStuck}`),
+    [
+      'group G 1 true',
+      'topic Unread 1 true',
+      'pops pops 1 false',
+      'delayed delayed 1 false',
+      'timers timers 1 false',
+      'transactions transactions 1 true',
+    ],
+  );
+  assert.match(found.get('G')!.text, /in T; no consumer is connected/);
+  assert.match(found.get('timers')!.text, /for T; one is due only at/);
+});

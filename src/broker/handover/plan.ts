@@ -1,0 +1,71 @@
+// Finds out which replica can take over from this master, and what an operator should know before.
+
+import { errorText } from '../../common/index.ts';
+import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { refused } from '../name-servers.ts';
+import type { Elector, Replica } from '../role/elector.ts';
+import type { Candidate, HandoverPlan, HandoverState } from './types.ts';
+
+export type PlanDependencies = Pick<BrokerContext, 'config' | 'pop' | 'reach' | 'store'>;
+
+const PROBE_MS = 3000;
+const FOREIGN = "it is RocketMQ's broker or an older Gantry, which takes no forwarded requests";
+
+/** `wanted` is the address or the id of a replica. Without it, the fit one with the lowest id is chosen. */
+export async function planHandover(deps: PlanDependencies, elector: Elector, wanted?: string): Promise<HandoverPlan> {
+  const replicas = (await elector.replicas()).sort((a, b) => a.id - b.id);
+  const candidates = await Promise.all(
+    replicas.map(async (replica) => ({ ...replica, obstacle: await obstacleOf(deps, replica) })),
+  );
+  const chosen = candidates.filter(({ address, id }) => [undefined, address, String(id)].includes(wanted));
+  const warnings = [...warningsOf(deps, elector, candidates)];
+  const lasting = await lastingObstacle(deps, chosen, wanted);
+  const successor = lasting === undefined ? chosen.find(({ obstacle }) => obstacle === undefined) : undefined;
+  const reasons = chosen.map(({ id, obstacle }) => `replica ${id}: ${obstacle}`).join('; ');
+  const obstacle = lasting ?? (successor === undefined ? `no replica can take over (${reasons})` : undefined);
+  return { candidates, successor, obstacle, mayPass: lasting === undefined, warnings };
+}
+
+async function lastingObstacle(
+  { config, pop }: PlanDependencies,
+  chosen: readonly Candidate[],
+  wanted: string | undefined,
+): Promise<string | undefined> {
+  if (chosen.length === 0) return `the group has no other replica${wanted === undefined ? '' : ` ${wanted}`}`;
+  if (chosen.every(({ obstacle }) => obstacle === FOREIGN)) {
+    return (
+      `no replica can take over: ${FOREIGN}. Stopping this master moves the role all the same, ` +
+      'but sends then fail until clients have a new route'
+    );
+  }
+  if (!config.popConsumerKVServiceEnable && (await pop.openInRows(1)) === 0) return undefined;
+  return (
+    'pops are noted in kvStore, which replicas do not get, so unacknowledged messages would not come back; ' +
+    'set popConsumerKVServiceEnable=false, and wait until those pops have ended'
+  );
+}
+
+async function obstacleOf({ reach }: PlanDependencies, { address, inSync }: Replica): Promise<string | undefined> {
+  if (!inSync) return 'it is not in sync';
+  if (address === undefined) return 'no name server knows it';
+  try {
+    const answer = await reach.invoke(address, RequestCode.GANTRY_GET_HANDOVER, {}, null, PROBE_MS);
+    if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return FOREIGN;
+    if (answer.code !== ResponseCode.SUCCESS) throw refused(answer, 'it refuses this master: ');
+    return (parseJson(answer.body) as unknown as HandoverState).isFollowing ? undefined : 'it does not follow yet';
+  } catch (error) {
+    return errorText(error);
+  }
+}
+
+function* warningsOf({ store }: PlanDependencies, elector: Elector, others: readonly Candidate[]): Iterable<string> {
+  const { dLegerSelfId, preferredLeaderId } = store.config;
+  const left = others.filter(({ inSync }) => inSync).length;
+  const needed = elector.neededReplicas();
+  if (left < needed)
+    yield `A send needs ${needed} brokers in sync, and only ${left} would be left. Sends will fail if you stop this one.`;
+  const preferred = preferredLeaderId?.split(';').map((id) => id.trim());
+  if (elector.kind === 'dledger' && preferred?.includes(dLegerSelfId!))
+    yield 'This member is named in preferredLeaderId. It gets the lead back after 15 s, and sends can fail then.';
+}

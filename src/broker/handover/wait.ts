@@ -1,0 +1,19 @@
+import type { BrokerContext } from '../broker-context.ts';
+import { pause } from '../role/rounds.ts';
+
+/** Clients wait during most of these waits, so they are looked after often. */
+const LOOK_MS = 5;
+
+/** Returns true as soon as `isMet` does, and false after `limitMs` or when the broker stops. */
+export async function reached(
+  { peerClock, role }: Pick<BrokerContext, 'peerClock' | 'role'>,
+  limitMs: number,
+  isMet: () => boolean | Promise<boolean>,
+): Promise<boolean> {
+  const endMs = peerClock.monotonic() + limitMs;
+  while (!(await isMet())) {
+    if (role.isStopped || peerClock.monotonic() >= endMs) return false;
+    await pause(peerClock, LOOK_MS);
+  }
+  return true;
+}

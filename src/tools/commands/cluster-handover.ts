@@ -1,0 +1,39 @@
+import { type Command, Option } from 'commander';
+import { clusterCommand, onCluster } from './cluster-command.ts';
+import { timeSpan } from './store/options.ts';
+
+export interface HandoverOptions {
+  yes?: boolean;
+  to?: string;
+  hold: number;
+  linger: number;
+  timeout: number;
+}
+
+export function addHandover(cluster: Command): void {
+  const span = (flags: string, description: string, byDefault: string): Option =>
+    new Option(flags, description).argParser(timeSpan).default(timeSpan(byDefault), byDefault);
+  clusterCommand(
+    cluster,
+    'handover',
+    'Move a master to a slave without a failed send. Without --yes it is a preview.',
+    {
+      notes: `The master holds requests for a moment, and then forwards them for clients that have an old route. When the
+command ends with 0, the broker may be stopped. On a slave there is nothing to do, which counts as done.`,
+      failsIf: 'the master has not moved, or clients still send to the former one',
+      examples: ['gantry cluster handover -b broker-a', 'gantry cluster handover -b 127.0.0.1:10911 --yes'],
+    },
+  )
+    .option('--yes', 'do it')
+    .option('--to <replica>', 'the id or host:port of the successor (default: the first that is in sync)')
+    .addOption(
+      span('--hold <time>', 'give up if the successor lacks something after requests waited so long', '1500ms'),
+    )
+    .addOption(span('--linger <time>', 'wait this long afterwards, until the routes of clients have expired', '35s'))
+    .addOption(span('--timeout <time>', 'wait this long for a successor, and again for late senders', '30s'))
+    .action(
+      onCluster(async (brokers, options: HandoverOptions) =>
+        (await import('../handover.ts')).handOver(brokers, options),
+      ),
+    );
+}
