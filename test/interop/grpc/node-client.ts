@@ -3,7 +3,7 @@
 
 import { once } from 'node:events';
 import { setTimeout as delay } from 'node:timers/promises';
-import { parseArgs } from 'node:util';
+import { format, parseArgs } from 'node:util';
 import {
   ConsumeResult,
   FilterExpression,
@@ -110,6 +110,26 @@ async function produce(): Promise<void> {
   await producer.shutdown();
 }
 
+/** Sends until standard input ends. The client repeats a send by itself, and its warning about that counts as a failure. */
+async function steady(): Promise<void> {
+  const warn = (text: string, ...values: unknown[]): void => {
+    if (text.startsWith('Failed to send')) line({ failed: format(text, ...values) });
+  };
+  const producer = new Producer({ ...common, logger: { ...common.logger, warn }, topic: o.topic });
+  await producer.startup();
+  let isOver = false;
+  void endOfInput().then(() => {
+    isOver = true;
+  });
+  for (let i = 0; !isOver; i++) {
+    await producer.send({ topic: o.topic, body: Buffer.from(`steady-${i}`) }).then(
+      ({ messageId }) => line({ sent: i, msgId: messageId }),
+      (error: unknown) => line({ failed: String(error) }),
+    );
+    await delay(20);
+  }
+}
+
 /** Leaves the first --fail deliveries of a message for later, a second or more, and acknowledges the next one. */
 async function simple(): Promise<void> {
   const consumer = new SimpleConsumer({ ...common, consumerGroup: o.group, subscriptions, awaitDuration: 5000 });
@@ -156,7 +176,7 @@ async function push(): Promise<void> {
   await endOfInput();
 }
 
-const commands: Record<string, () => Promise<void>> = { produce, simple, push };
+const commands: Record<string, () => Promise<void>> = { produce, steady, simple, push };
 await commands[positionals[0]!]!();
 // The client has timers that go on.
 process.exit(0);

@@ -8,6 +8,7 @@ import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
 import { controller } from './controller.ts';
 import { dashboard } from './dashboard.ts';
+import { dayTwo } from './day-two.ts';
 import { delayRetry } from './delay-retry.ts';
 import { clusterInit, compose, helm } from './deployments.ts';
 import { divergence } from './divergence.ts';
@@ -109,6 +110,7 @@ export const suites: readonly Suite[] = [
   controller,
   dledger,
   dledgerLong,
+  dayTwo,
   helm,
   compose,
   clusterInit,

@@ -39,7 +39,7 @@ final class Consume {
         consumer.setMessageModel(args.text("model", "cluster").equals("cluster")
             ? MessageModel.CLUSTERING : MessageModel.BROADCASTING);
         consumer.setMqClientApiTimeout(15_000);
-        consumer.setPollNameServerInterval(1000);
+        consumer.setPollNameServerInterval(args.number("route-ms", 1000));
         consumer.setPersistConsumerOffsetInterval(500);
         consumer.setConsumeThreadMin(4);
         consumer.setConsumeThreadMax(4);

@@ -33,6 +33,9 @@ public final class Main {
             case "recall":
                 Recall.run(args);
                 break;
+            case "steady":
+                Steady.run(args);
+                break;
             case "load":
                 Load.run(args);
                 break;
