@@ -9,6 +9,7 @@ import {
   PROXY_TABLES,
   replicaSettings,
   type SettingTexts,
+  weakenedSettings,
 } from '../common/config/index.ts';
 import { formatAddress, isWildcard } from './advertised-address.ts';
 import { CommandFailure, ExitCode } from './exit.ts';
@@ -109,7 +110,7 @@ export function planCluster(wish: ClusterWish): ClusterPlan {
       }),
     ]),
   ];
-  return { servers, namesrvAddr, warnings: warningsOf(wish, controllers, { ...safe.controllers[0], ...safe.broker }) };
+  return { servers, namesrvAddr, warnings: warningsOf(wish, controllers) };
 }
 
 function checkMachines({ hosts, listen, replicas }: ClusterWish, controllers: readonly string[]): void {
@@ -200,12 +201,8 @@ function metricsSettings(kind: ServerKind, first: number | undefined): SettingTe
   };
 }
 
-function warningsOf(wish: ClusterWish, controllers: readonly string[], safe: SettingTexts): string[] {
-  const warnings = Object.entries(wish.settings)
-    .filter(([key, value]) => Object.hasOwn(safe, key) && safe[key] !== value)
-    .map(([key, value]) => `${key}=${value} replaces ${safe[key]}, one of the settings with which nothing is lost`);
-  if (wish.replicas === 1) warnings.push('each message has one copy, and is lost with its disk');
-  if (wish.replicas === 2) warnings.push('a group of two refuses sends while one of them is away');
+function warningsOf(wish: ClusterWish, controllers: readonly string[]): string[] {
+  const warnings = weakenedSettings(wish.replicas, wish.settings);
   if (controllers.length < 3) warnings.push('no master is elected while a controller is away; three can spare one');
   if (wish.secrets === undefined) warnings.push('whoever reaches these ports can read and change all; see --acl');
   return warnings;

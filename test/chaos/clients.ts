@@ -114,11 +114,11 @@ export async function startRemotingClients({ namesrv }: Servers, load: Load): Pr
   };
 }
 
-export async function startGrpcClients({ credentials, proxy }: Servers, load: Load): Promise<Sender> {
+export async function startGrpcClients({ credentials, grpcAddr }: Servers, load: Load): Promise<Sender> {
   const login = credentials && {
     sessionCredentials: { accessKey: credentials.accessKey, accessSecret: credentials.secretKey },
   };
-  const base = { endpoints: proxy.addr, namespace: '', logger: load.logger, ...login };
+  const base = { endpoints: grpcAddr, namespace: '', logger: load.logger, ...login };
   for (const group of ['grpc', 'grpc-fifo'] as const) {
     for (const topic of READS[group]) {
       const subscriptions = new Map([[topic, '*']]);

@@ -20,8 +20,8 @@ export interface Scene {
 
 export interface Fault {
   readonly strike: (scene: Scene) => Promise<void>;
-  /** The modes that have this fault. Default: all. */
-  readonly only?: 'elections' | 'controller';
+  /** The modes that have this fault. In those that are `apart`, name server and proxy are two processes. Default: all. */
+  readonly only?: 'elections' | 'controller' | 'apart' | 'start';
   /** Where masters are elected, another broker must take messages while the fault lasts. */
   readonly failsOver?: true;
   /** The broker that goes on may have started again itself, and then knows only the progress that it had saved. */
@@ -79,6 +79,8 @@ async function storm(scene: Scene): Promise<void> {
 }
 
 const peers = ({ brokers, servers }: Scene): Server[] => [...brokers, ...servers.controllers];
+/** Under `gantry start`, the controller is in the supervisor. */
+const electors = (s: Scene): Server[] => [...peers(s), ...(s.servers.supervisor ? [s.servers.supervisor] : [])];
 const atOnce = async (): Promise<void> => {};
 
 export const FAULTS: Readonly<Record<string, Fault>> = {
@@ -90,12 +92,14 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'kill-all': { strike: (s) => down(peers(s), s.lasts), restarts: true },
   'pause-master': { strike: (s) => paused(s.master, s.lasts), failsOver: true },
   'pause-slave': { strike: (s) => paused(s.slave, s.lasts) },
-  'cut-master': { strike: (s) => apart(s, s.master, peers(s)), failsOver: true },
-  'cut-slave': { strike: (s) => apart(s, s.slave, peers(s)) },
+  'cut-master': { strike: (s) => apart(s, s.master, electors(s)), failsOver: true },
+  'cut-slave': { strike: (s) => apart(s, s.slave, electors(s)) },
   'cut-bridge': { strike: (s) => apart(s, s.master, [s.slave]), only: 'elections' },
   'lose-master': { strike: (s) => apart(s, s.master, [...s.servers.all, CLIENTS]), failsOver: true },
-  'kill-namesrv': { strike: (s) => down([s.servers.namesrv], s.lasts) },
-  'bounce-proxy': { strike: (s) => down([s.servers.proxy], atOnce) },
+  'kill-namesrv': { strike: (s) => down([s.servers.namesrv], s.lasts), only: 'apart' },
+  'bounce-proxy': { strike: (s) => down([s.servers.proxy], atOnce), only: 'apart' },
+  'kill-supervisor': { strike: (s) => down([s.servers.supervisor!], s.lasts), only: 'start', restarts: true },
+  'stop-supervisor': { strike: (s) => down([s.servers.supervisor!], atOnce, 'SIGTERM'), only: 'start', restarts: true },
   'wipe-slave': { strike: (s) => replaced(s, s.slave, 'nothing') },
   'restore-slave': { strike: (s) => replaced(s, s.slave, 'backup') },
   'full-slave': { strike: (s) => full(s, s.slave) },

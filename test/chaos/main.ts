@@ -8,6 +8,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { countText, durationText } from '../../src/common/index.ts';
 import { print, table } from '../../src/tools/output/index.ts';
 import { Child } from '../interop/child.ts';
+import { FAULTS } from './faults.ts';
 import { dealFaults, faultsOf, MODES, type Mode, type Plan } from './plan.ts';
 import type { Outcome } from './seed.ts';
 import { USER } from './servers.ts';
@@ -33,6 +34,8 @@ interface Result {
 const FIRST_PORT = 22_000;
 const PORTS_PER_JOB = 100;
 const MAX_JOBS = 50;
+/** The replicas of `gantry start` use the ports a thousand and two thousand above those of their job. */
+const MAX_JOBS_WITH_START = 10;
 
 function wholeUpTo(most: number): (text: string) => number {
   return (text) => {
@@ -47,8 +50,8 @@ const command = new Command('npm run chaos --')
   .option('--seeds <n>', 'so many seeds for each mode', wholeUpTo(10_000), 1)
   .option('--jobs <n>', 'so many clusters side by side', wholeUpTo(MAX_JOBS), 1)
   .option('--steps <n>', 'so many faults in each seed', wholeUpTo(1000), 4)
-  .option('--groups <n>', 'broker groups (default: two for even seeds, else one)', wholeUpTo(2))
-  .option('--faults <a,b>', `these faults in this order, of: ${faultsOf('controller').join(', ')}`, (text) =>
+  .option('--groups <n>', 'broker groups (default: two for even seeds and for start, else one)', wholeUpTo(2))
+  .option('--faults <a,b>', `these faults in this order, of: ${Object.keys(FAULTS).join(', ')}`, (text) =>
     text.split(','),
   )
   .option('--set <key=value...>', 'more settings for all brokers')
@@ -60,6 +63,8 @@ const options = command.opts<Options>();
 const plans = Array.from({ length: options.seeds }, (_, n) => options.seed + n).flatMap((seed) =>
   (command.processedArgs[0] as Mode[]).map((mode) => planOf(mode, seed)),
 );
+if (options.jobs > MAX_JOBS_WITH_START && plans.some(({ mode }) => mode === 'start'))
+  command.error(`the mode start allows at most ${MAX_JOBS_WITH_START} jobs`);
 const results: Result[] = [];
 await Promise.all(Array.from({ length: options.jobs }, (_, job) => work(job)));
 report();
@@ -69,7 +74,8 @@ function planOf(mode: Mode, seed: number): Plan {
   const faults = options.faults ?? dealFaults(mode, seed, options.steps);
   for (const name of faults) if (!faultsOf(mode).includes(name)) command.error(`${mode} has no fault ${name}`);
   const settings = Object.fromEntries((options.set ?? []).map((pair) => pair.split(/=(.*)/s, 2)));
-  return { mode, seed, groups: options.groups ?? 2 - (seed % 2), faults, acl: options.acl === true, settings };
+  const groups = options.groups ?? (mode === 'start' ? 2 : 2 - (seed % 2));
+  return { mode, seed, groups, faults, acl: options.acl === true, settings };
 }
 
 async function work(job: number): Promise<void> {

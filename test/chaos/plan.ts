@@ -3,7 +3,7 @@
 import { SeededRandom } from '../../src/common/index.ts';
 import { FAULTS } from './faults.ts';
 
-export const MODES = ['dledger', 'controller', 'pair'] as const;
+export const MODES = ['dledger', 'controller', 'pair', 'start'] as const;
 export type Mode = (typeof MODES)[number];
 
 export interface Plan {
@@ -19,7 +19,8 @@ export interface Plan {
 }
 
 export function faultsOf(mode: Mode): string[] {
-  const has = { elections: mode !== 'pair', controller: mode === 'controller' };
+  const isStart = mode === 'start';
+  const has = { elections: mode !== 'pair', controller: mode === 'controller', apart: !isStart, start: isStart };
   return Object.entries(FAULTS).flatMap(([name, { only }]) => (only === undefined || has[only] ? name : []));
 }
 

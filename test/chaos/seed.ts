@@ -161,10 +161,10 @@ async function untilHealthy({ all, namesrv }: Servers, after: string): Promise<v
   }
 }
 
-async function compareStores({ controllers, groups, proxy, requests }: Servers): Promise<void> {
+async function compareStores({ controllers, groups, proxy, requests, supervisor }: Servers): Promise<void> {
   const ends = await Promise.all(groups.map((brokers) => commonLogEnd(requests, brokers)));
   // Without the controllers, no election follows the stop of a master.
-  for (const servers of [[proxy, ...controllers], groups.flat()])
+  for (const servers of supervisor ? [[supervisor]] : [[proxy, ...controllers], groups.flat()])
     await Promise.all(servers.map((server) => server.stop('SIGTERM')));
   for (const [at, brokers] of groups.entries()) problems.push(...(await storeProblems(plan.mode, brokers, ends[at]!)));
 }

@@ -1,9 +1,9 @@
 // One server of the cluster: a real process on the loopback address, and what can be done to it.
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { Child } from '../interop/child.ts';
 import { untilReady } from '../interop/java-system.ts';
@@ -18,56 +18,112 @@ export const run: (command: string, args: string[]) => Promise<unknown> = promis
 const PRELOAD = new URL('preload.js', import.meta.url).href;
 const UNKNOWN_REQUEST = 9999;
 
-type Command = 'namesrv' | 'controller' | 'broker' | 'proxy';
+type Command = 'namesrv' | 'controller' | 'broker' | 'proxy' | 'start';
 
-export class Server {
+export abstract class Server {
   readonly name: string;
   readonly addr: string;
-  /** Its port for clients, and the neighbours that it may listen on too. */
-  readonly ports: readonly number[];
+  /** The ports that it may listen on. By default these are its port for clients and its neighbours. */
+  ports: readonly number[];
   readonly dir: string;
+  abstract readonly store: string;
+  abstract readonly confFile: string;
+  #troubles: Troubles = { cutPorts: [], isDiskFull: false, isHeld: false };
+
+  constructor(base: string, name: string, port: number) {
+    this.name = name;
+    this.addr = `${HOST}:${port}`;
+    this.ports = [port - 2, port - 1, port, port + 1];
+    this.dir = join(base, name);
+    mkdirSync(this.dir);
+    this.#saveTroubles();
+  }
+
+  /** The end of its log, if it has ended although nobody stopped it. */
+  abstract get death(): string | undefined;
+  abstract start(): Promise<void>;
+  /** @throws Error if an orderly stop ends with a failure. */
+  abstract stop(signal: 'SIGKILL' | 'SIGTERM'): Promise<void>;
+  abstract signal(signal: NodeJS.Signals): void;
+
+  trouble(change: Partial<Troubles>): void {
+    this.#troubles = { ...this.#troubles, ...change };
+    this.#saveTroubles();
+    this.signal('SIGUSR2');
+  }
+
+  /** Copies the store as it is at one moment, like the snapshot of a volume. `cp` keeps the holes of its large files. */
+  async backUp(): Promise<void> {
+    const backup = join(this.dir, 'backup');
+    mkdirSync(backup);
+    this.signal('SIGSTOP');
+    await run('cp', ['-a', '--', ...this.#ownFiles(), backup]).finally(() => this.signal('SIGCONT'));
+  }
+
+  async replaceStore(by: 'nothing' | 'backup'): Promise<void> {
+    const layoutFile = join(this.store, 'gantry/layout.json');
+    const layout = existsSync(layoutFile) ? readFileSync(layoutFile) : undefined;
+    for (const path of this.#ownFiles()) await rm(path, { recursive: true });
+    if (by === 'backup') await run('cp', ['-a', `${this.dir}/backup/.`, this.store]);
+    if (layout === undefined) return;
+    mkdirSync(dirname(layoutFile), { recursive: true });
+    writeFileSync(layoutFile, layout);
+  }
+
+  protected async answers(): Promise<boolean> {
+    return Boolean(await call(this.addr, UNKNOWN_REQUEST));
+  }
+
+  /** The first store of `gantry start` also holds the folders of all other servers. */
+  #ownFiles(): string[] {
+    const names = readdirSync(this.store).filter((name) => !['brokers', 'replicas', 'controllers'].includes(name));
+    return names.map((name) => join(this.store, name));
+  }
+
+  #saveTroubles(): void {
+    writeFileSync(join(this.dir, 'troubles.new'), JSON.stringify(this.#troubles));
+    renameSync(join(this.dir, 'troubles.new'), join(this.dir, 'troubles.json'));
+  }
+}
+
+/** A server that this run starts itself. */
+export class OwnProcess extends Server {
   readonly store: string;
   readonly confFile: string;
+  /** More words for its command line. */
+  protected words: readonly string[];
   readonly #command: Command;
-  #troubles: Troubles = { cutPorts: [], isDiskFull: false };
   #child: Child | undefined;
   /** From the first answer after a start until this run stops it. */
   #shouldRun = false;
 
   /** `conf` gets the folder for the server's store. */
   constructor(base: string, name: string, command: Command, port: number, conf: (store: string) => Conf) {
+    super(base, name, port);
     this.#command = command;
-    this.name = name;
-    this.addr = `${HOST}:${port}`;
-    this.ports = [port - 2, port - 1, port, port + 1];
-    this.dir = join(base, name);
+    this.words = command === 'proxy' ? ['--host', HOST] : [];
     this.store = join(this.dir, 'store');
     this.confFile = join(this.dir, command === 'proxy' ? 'conf.json' : 'conf');
-    mkdirSync(this.dir);
     const settings = conf(this.store);
     writeFileSync(
       this.confFile,
       command === 'proxy' ? JSON.stringify(settings) : confLines({ bindAddress: HOST, ...settings }),
     );
-    this.trouble({});
   }
 
-  /** The end of its log, if it has ended although nobody stopped it. */
   get death(): string | undefined {
     return this.#shouldRun && this.#child!.hasExited ? this.#child!.tail(5) : undefined;
   }
 
   async start(): Promise<void> {
     const { dir } = this;
-    const host = this.#command === 'proxy' ? ['--host', HOST] : [];
-    const args = ['--import', PRELOAD, GANTRY, this.#command, '-c', this.confFile, ...host];
+    const args = ['--import', PRELOAD, GANTRY, this.#command, '-c', this.confFile, ...this.words];
     const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, logFile: join(dir, 'process.log') };
     this.#child = Child.server(this.name, process.execPath, args, options);
-    await untilReady(this.#child, `${this.name} answers`, async () => Boolean(await call(this.addr, UNKNOWN_REQUEST)));
+    await untilReady(this.#child, `${this.name} answers`, () => this.answers());
     this.#shouldRun = true;
   }
 
-  /** @throws Error if an orderly stop ends with a failure. */
   async stop(signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
     this.#shouldRun = false;
     const { code } = await this.#child!.signal(signal);
@@ -76,23 +132,5 @@ export class Server {
 
   signal(signal: NodeJS.Signals): void {
     if (this.#shouldRun && !this.#child!.hasExited) process.kill(this.#child!.pid, signal);
-  }
-
-  trouble(change: Partial<Troubles>): void {
-    this.#troubles = { ...this.#troubles, ...change };
-    writeFileSync(join(this.dir, 'troubles.new'), JSON.stringify(this.#troubles));
-    renameSync(join(this.dir, 'troubles.new'), join(this.dir, 'troubles.json'));
-    this.signal('SIGUSR2');
-  }
-
-  /** Copies the store as it is at one moment, like the snapshot of a volume. `cp` keeps the holes of its large files. */
-  async backUp(): Promise<void> {
-    this.signal('SIGSTOP');
-    await run('cp', ['-a', this.store, `${this.store}-backup`]).finally(() => this.signal('SIGCONT'));
-  }
-
-  async replaceStore(by: 'nothing' | 'backup'): Promise<void> {
-    await rm(this.store, { recursive: true });
-    if (by === 'backup') await run('cp', ['-a', `${this.store}-backup`, this.store]);
   }
 }

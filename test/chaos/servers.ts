@@ -1,5 +1,6 @@
 // A cluster with the settings of the manual: a name server, a proxy, one or two broker groups, and controllers if they need any.
 
+import { replicaSettings } from '../../src/common/config/index.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { type Credentials, RemotingClient } from '../../src/remoting/index.ts';
 import { AdminRequests } from '../../src/survey/index.ts';
@@ -7,11 +8,15 @@ import { Ports } from '../interop/ports.ts';
 import type { Conf } from '../interop/replicas.ts';
 import { cutOff } from './loose-cables.ts';
 import type { Mode, Plan } from './plan.ts';
-import { HOST, Server } from './server.ts';
+import { HOST, OwnProcess, type Server } from './server.ts';
+import { Member, SupervisorProcess } from './supervised.ts';
 
 export interface Servers {
   readonly namesrv: Server;
   readonly proxy: Server;
+  readonly grpcAddr: string;
+  /** The process of `gantry start`. It is the name server and the proxy too, and has the controller inside. */
+  readonly supervisor?: Server;
   readonly controllers: readonly Server[];
   /** Faults hit the first group. A second one shows that they stay there. */
   readonly groups: ReadonlyArray<readonly Server[]>;
@@ -47,26 +52,22 @@ const BROKER: Conf = {
   transactionCheckMax: 1000,
 };
 
-function roleOf(mode: Mode, name: string, ports: readonly number[], at: number, controllerAddr: string): Conf {
+const ELECTIONS: Conf = {
+  controllerHeartBeatTimeoutMills: 4000,
+  haMaxTimeSlaveNotCatchup: 4000,
+  checkSyncStateSetPeriod: 1000,
+};
+
+function roleOf(mode: Mode, name: string, ports: readonly number[], at: number, controllers: string[]): Conf {
   if (mode === 'dledger') {
     const dLegerPeers = ports.map((port, n) => `n${n}-${HOST}:${port + 1}`).join(';');
     return { enableDLegerCommitLog: true, dLegerGroup: name, dLegerSelfId: `n${at}`, dLegerPeers };
   }
   const ha = { brokerIP2: HOST, haListenPort: ports[at]! + 1, totalReplicas: ports.length };
   if (mode === 'controller') {
-    const limits = {
-      controllerHeartBeatTimeoutMills: 4000,
-      haMaxTimeSlaveNotCatchup: 4000,
-      checkSyncStateSetPeriod: 1000,
-    };
-    return {
-      ...ha,
-      ...limits,
-      enableControllerMode: true,
-      controllerAddr,
-      allAckInSyncStateSet: true,
-      minInSyncReplicas: 2,
-    };
+    // These runs cut no power, and a sync for each send would only slow them. The mode `start` has it.
+    const safe = replicaSettings({ controllers, replicas: ports.length }).broker;
+    return { ...ha, ...ELECTIONS, ...safe, flushDiskType: 'ASYNC_FLUSH' };
   }
   // Without a controller, a master sends an empty slave only its last file. So one file holds the whole run.
   const pair = { ...ha, mappedFileSizeCommitLog: 64 * MIB };
@@ -75,18 +76,55 @@ function roleOf(mode: Mode, name: string, ports: readonly number[], at: number, 
     : { ...pair, brokerRole: 'SLAVE', brokerId: 1 };
 }
 
+type Processes = Omit<Servers, 'credentials' | 'requests'>;
+
 export async function startServers(dir: string, plan: Plan, portRange: string): Promise<Servers> {
+  const processes = await (plan.mode === 'start' ? startTogether : startApart)(dir, plan, portRange);
+  const credentials = plan.acl ? USER : undefined;
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger, credentials });
+  return { ...processes, credentials, requests: new AdminRequests((...request) => client.invoke(...request)) };
+}
+
+/** What the seed asks of all brokers. */
+function settingsOf(plan: Plan): Conf {
+  return {
+    ...(plan.faults.some((name) => name.startsWith('full-')) && { gantrySegments: 'buffered' }),
+    ...(plan.acl && { ...CHECKS, initAuthenticationUser: FIRST_USER }),
+    ...plan.settings,
+  };
+}
+
+/** Runs `gantry start --brokers GROUPS --replicas 3`. */
+async function startTogether(dir: string, plan: Plan, portRange: string): Promise<Processes> {
+  // Replicas are a thousand ports apart. The next range begins a hundred later, so their ports don't meet.
+  const first = Number.parseInt(portRange, 10);
+  const ports = { namesrv: first + 2, proxy: first + 7, broker: first + 12 };
+  const conf = { ...BROKER, ...ELECTIONS, ...settingsOf(plan), brokerName: 'broker-a' };
+  const supervisor = new SupervisorProcess(dir, ports, plan.groups, conf);
+  const groups = ['broker-a', 'broker-b'].slice(0, plan.groups).map((brokerName, group) =>
+    [0, 1, 2].map((at) => {
+      const name = at === 0 ? brokerName : `${brokerName}-${at}`;
+      const folder = at > 0 ? `/replicas/${name}` : group > 0 ? `/brokers/${name}` : '';
+      return new Member(dir, name, ports.broker + 10 * group + 1000 * at, supervisor, supervisor.store + folder);
+    }),
+  );
+  await supervisor.start();
+  const [grpcAddr, all] = [`${HOST}:${ports.proxy}`, [supervisor, ...groups.flat()]];
+  return { namesrv: supervisor, proxy: supervisor, supervisor, grpcAddr, controllers: [], groups, all };
+}
+
+async function startApart(dir: string, plan: Plan, portRange: string): Promise<Processes> {
   const ports = new Ports(portRange, 0);
   const take = (count: number): Promise<number[]> => Promise.all(Array.from({ length: count }, () => ports.take()));
   const [namesrvPort, proxyPort] = (await take(2)) as [number, number];
   const signed = plan.acl ? { ...INNER, gantrySignatureRequired: true } : {};
-  const namesrv = new Server(dir, 'namesrv', 'namesrv', namesrvPort, (store) => ({
+  const namesrv = new OwnProcess(dir, 'namesrv', 'namesrv', namesrvPort, (store) => ({
     ...signed,
     listenPort: namesrvPort,
     kvConfigPath: `${store}/kvConfig.json`,
   }));
   const namesrvAddr = namesrv.addr;
-  const proxy = new Server(dir, 'proxy', 'proxy', proxyPort, () => ({
+  const proxy = new OwnProcess(dir, 'proxy', 'proxy', proxyPort, () => ({
     namesrvAddr,
     ...(plan.acl && CHECKS),
     rocketMQClusterName: 'DefaultCluster',
@@ -95,26 +133,21 @@ export async function startServers(dir: string, plan: Plan, portRange: string): 
   }));
   const controllers = (await take(plan.mode === 'controller' ? 3 : 0)).map(
     (port, at, all) =>
-      new Server(dir, `controller-${at}`, 'controller', port, (controllerStorePath) => ({
+      new OwnProcess(dir, `controller-${at}`, 'controller', port, (controllerStorePath) => ({
         ...signed,
-        controllerDLegerGroup: 'controllers',
-        controllerDLegerPeers: all.map((peer, n) => `n${n}-${HOST}:${peer}`).join(';'),
-        controllerDLegerSelfId: `n${at}`,
+        ...replicaSettings({ controllers: all.map((peer) => `${HOST}:${peer}`), replicas: 3 }).controllers[at],
         controllerStorePath,
       })),
   );
-  const controllerAddr = controllers.map(({ addr }) => addr).join(';');
-  const segments = plan.faults.some((name) => name.startsWith('full-')) ? { gantrySegments: 'buffered' } : {};
+  const controllerAddrs = controllers.map(({ addr }) => addr);
   const groups: Server[][] = [];
   for (const brokerName of ['broker-a', 'broker-b'].slice(0, plan.groups)) {
     const members = (await take(plan.mode === 'pair' ? 2 : 3)).map(
       (listenPort, at, all) =>
-        new Server(dir, `${brokerName}${at}`, 'broker', listenPort, (storePathRootDir) => ({
+        new OwnProcess(dir, `${brokerName}${at}`, 'broker', listenPort, (storePathRootDir) => ({
           ...BROKER,
-          ...roleOf(plan.mode, brokerName, all, at, controllerAddr),
-          ...segments,
-          ...(plan.acl && { ...CHECKS, initAuthenticationUser: FIRST_USER }),
-          ...plan.settings,
+          ...roleOf(plan.mode, brokerName, all, at, controllerAddrs),
+          ...settingsOf(plan),
           brokerName,
           listenPort,
           namesrvAddr,
@@ -125,11 +158,8 @@ export async function startServers(dir: string, plan: Plan, portRange: string): 
   }
   await Promise.all([namesrv, ...controllers].map((server) => server.start()));
   await Promise.all([...groups.flat(), proxy].map((server) => server.start()));
-  const credentials = plan.acl ? USER : undefined;
-  const client = new RemotingClient({ clock: systemClock, logger: silentLogger, credentials });
-  const requests = new AdminRequests((...request) => client.invoke(...request));
   const all = [namesrv, proxy, ...controllers, ...groups.flat()];
-  return { namesrv, proxy, controllers, groups, all, credentials, requests };
+  return { namesrv, proxy, grpcAddr: proxy.addr, controllers, groups, all };
 }
 
 /** Cuts these links in both directions, and mends all others. */

@@ -131,7 +131,7 @@ export class Verdict {
   }
 
   #proxyAway(): Span[] {
-    const bounces = this.#episodes.filter(({ name }) => name === 'bounce-proxy');
+    const bounces = this.#episodes.filter(({ name }) => name === 'bounce-proxy' || name.endsWith('-supervisor'));
     return bounces.map(({ fromMs, toMs }) => [fromMs - FAILOVER_REPEAT_MS, toMs + REDIAL_MS]);
   }
 

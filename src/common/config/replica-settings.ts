@@ -38,3 +38,16 @@ export function replicaSettings(group: { controllers: readonly string[]; replica
     },
   };
 }
+
+/** Returns a warning for each way in which a group of this size, with these further settings, promises less. */
+export function weakenedSettings(replicas: number, given: SettingTexts): string[] {
+  const { broker, controllers } = replicaSettings({ controllers: [''], replicas });
+  const safe = { ...controllers[0], ...broker };
+  const warnings = Object.entries(given)
+    .filter(([key, value]) => Object.hasOwn(safe, key) && safe[key] !== value)
+    .map(([key, value]) => `${key}=${value} replaces ${safe[key]}, one of the settings with which nothing is lost`);
+  if (replicas === 1) warnings.push('each message has one copy, and is lost with its disk');
+  if (replicas === 2 && given['minInSyncReplicas'] !== '1')
+    warnings.push('a group of two refuses sends while one of them is away');
+  return warnings;
+}
