@@ -39,6 +39,8 @@ export interface ServerFacts {
   /** The only broker, or the first of `members`. */
   readonly broker: BrokerFacts | undefined;
   readonly members?: readonly MemberLine[];
+  /** The process of a master that has replicas. */
+  readonly masterPid?: number | undefined;
   /** The host:port of a broker container. */
   readonly container?: string;
   /** The host:port for gRPC clients. */
@@ -66,6 +68,7 @@ export function banner(facts: ServerFacts, gantry: string): string {
     if (broker.namesrvAddrs.length > 0) add('registers', `with ${broker.namesrvAddrs.join(', ')}`);
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
+  if (facts.masterPid !== undefined) add('failover', `to see one, end the master: kill -9 ${facts.masterPid}`);
   if (grpc !== undefined) add('gRPC', `RocketMQ 5 clients connect to ${grpc}`);
   if (facts.dashboard !== undefined) {
     const { url, password } = facts.dashboard;

@@ -18,9 +18,11 @@ import {
   memberSettings,
   memoryLimit,
   metricsOfMembers,
+  planReplicas,
   readLayout,
   removeLayout,
   Supervisor,
+  startReplicas,
   writeLayout,
 } from './container/index.ts';
 import { checkStoreDirectory } from './preflight.ts';
@@ -46,13 +48,15 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
   const first = { configFile: options.configFile, overrides };
   const settings = memberSettings(first, environment);
   const groups = brokerSpecs(first, settings, { host, names: layout.brokers, store });
-  // The members of a stage start side by side, after those of the stage before.
-  const stages = [groups];
-  const count = stages.flat().length;
+  const count = groups.length * layout.replicas;
   checkMemory(count);
   checkStoreDirectory(store, options.store === undefined ? 'storePathRootDir' : '--store');
   const front = await planFront(options, environment, host, store);
-  const folders = await checkMembers(stages.flat(), front, wish);
+  const { replicas } = layout;
+  const plan = replicas > 1 ? await planReplicas(groups, { ...front, replicas, settings, store }) : undefined;
+  wish.settings.warnings.push(...(plan?.warnings ?? []));
+  const folders = await checkMembers(plan?.groups.flat() ?? groups, front, wish);
+  const before = readLayout(store);
   return run(options, [wish.settings, front.namesrv, front.proxy], async (running, logger) => {
     const undoFolders = makeFolders(wish, folders, running, logger);
     const names = await openNames(front, settings, running, logger);
@@ -69,7 +73,9 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
       () => supervisor.stop(),
       () => supervisor.stopState,
     );
-    for (const stage of stages) await supervisor.start(stage);
+    if (plan === undefined) await supervisor.start(groups);
+    const elected =
+      plan && (await startReplicas(plan, { supervisor, namesrvAddr: names.namesrv, before, running, logger }));
     running.push(() => monitoring.unwatch());
     await monitoring.watch(metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))), () =>
       supervisor.members.some(({ isUp, spec }) => isUp && spec.kind === 'broker') ? undefined : 'no broker runs',
@@ -79,8 +85,11 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
     const namesrvAddr = settings.text('namesrvAddr') ?? names.namesrv;
     const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger);
     undoFolders.keep();
-    const broker = supervisor.members.find(({ spec }) => spec.kind === 'broker')?.facts?.broker;
-    return { ...names, broker, members: supervisor.lines, grpc };
+    const firstBroker = supervisor.members.find(({ spec }) => spec.name === groups[0]!.name)?.facts?.broker;
+    // A replica reports its start before the group has elected a master.
+    const asGroup = elected?.master === undefined ? {} : { advertised: elected.master, whyUnregistered: undefined };
+    const broker = firstBroker && { ...firstBroker, ...asGroup };
+    return { ...names, ...elected, broker, members: supervisor.lines, grpc };
   });
 }
 

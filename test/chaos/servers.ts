@@ -103,8 +103,8 @@ async function startTogether(dir: string, plan: Plan, portRange: string): Promis
   const supervisor = new SupervisorProcess(dir, ports, plan.groups, conf);
   const groups = ['broker-a', 'broker-b'].slice(0, plan.groups).map((brokerName, group) =>
     [0, 1, 2].map((at) => {
-      const name = at === 0 ? brokerName : `${brokerName}-${at}`;
-      const folder = at > 0 ? `/replicas/${name}` : group > 0 ? `/brokers/${name}` : '';
+      const name = at === 0 ? brokerName : `${brokerName}#${at}`;
+      const folder = at > 0 ? `/replicas/${brokerName}-${at}` : group > 0 ? `/brokers/${name}` : '';
       return new Member(dir, name, ports.broker + 10 * group + 1000 * at, supervisor, supervisor.store + folder);
     }),
   );

@@ -10,6 +10,10 @@ import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { InteropError } from './wait.ts';
 
+/** These programs are fetched from conda-forge, as these packages, unless they are on the PATH. */
+const PROGRAMS = { helm: 'kubernetes-helm', 'docker-compose': 'docker-compose', weed: 'seaweedfs=4.18' } as const;
+type Program = keyof typeof PROGRAMS;
+
 /** A tool set that a scenario can ask for. */
 export type Need =
   | 'java'
@@ -21,8 +25,7 @@ export type Need =
   | 'h2spec'
   | 'chromium'
   | 'conda'
-  | 'helm'
-  | 'docker-compose'
+  | Program
   | 'wine'
   | 'exfat';
 
@@ -136,7 +139,7 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
     tools.missing.conda = 'micromamba, which fetches other versions of Node, was not found';
     if (process.env['CI'] === 'true') throw new InteropError(tools.missing.conda);
   }
-  for (const need of ['helm', 'docker-compose'] as const) {
+  for (const need of Object.keys(PROGRAMS) as Program[]) {
     if (!needs.has(need)) continue;
     try {
       prepareProgram(need);
@@ -148,10 +151,10 @@ export function prepareTools(needs: ReadonlySet<Need>, log: (line: string) => vo
 }
 
 /** The program on the PATH, or else that of conda-forge. @throws InteropError if there is neither. */
-export function prepareProgram(name: 'helm' | 'docker-compose'): string {
+export function prepareProgram(name: Program): string {
   if (hasCommand(name)) return name;
   const folder = join(cacheDir(), name);
-  const wanted = name === 'helm' ? 'kubernetes-helm' : name;
+  const wanted = PROGRAMS[name];
   once(folder, (part) => run('micromamba', ['create', '-qy', '-p', `${part}/env`, '-c', 'conda-forge', wanted], part));
   return join(folder, 'env/bin', name);
 }

@@ -11,7 +11,7 @@ export { parsePeers } from './peers.ts';
 export { decodeProperties, editProperties, escapeValue, type PropertyEntry, parseProperties } from './properties.ts';
 export { PROXY_SETTINGS } from './proxy-settings.ts';
 export { TLS_SETTINGS } from './remoting-settings.ts';
-export { type ReplicaSettings, replicaSettings, type SettingTexts } from './replica-settings.ts';
+export { type ReplicaSettings, replicaSettings, type SettingTexts, weakenedSettings } from './replica-settings.ts';
 export {
   BROKER_TABLES,
   NAMESRV_TABLES,

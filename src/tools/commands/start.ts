@@ -13,6 +13,11 @@ export function addStart(program: Command, ends: Ends): void {
     .option('--brokers <count>', 'run this many brokers, each on its own core; auto: one for each core', (text) =>
       text === 'auto' ? text : wholeNumber(text),
     )
+    .option(
+      '--replicas <count>',
+      'keep this many copies of each broker, and elect a new master if one fails',
+      wholeNumber,
+    )
     .option('--namesrv-port <port>', 'port of the name server (default: 9876)')
     .option('--namesrv-config <file>', "read RocketMQ's configuration file of a name server")
     .option('--proxy-port <port>', 'port for gRPC clients (default: 8081)')
@@ -28,6 +33,7 @@ Examples:
   gantry start --port 0 --namesrv-port 0 --proxy-port 0 --json   free ports, for a test that reads them
   gantry start -c broker.conf
   gantry start --brokers 4
+  gantry start --replicas 3
   docker run -p 9876:9876 -p 10911:10911 -e GANTRY_ADVERTISE=localhost ...`,
     )
     .action(async (options: StartOptions) => {

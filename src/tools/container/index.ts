@@ -4,4 +4,5 @@ export { checkLayout, holdsMessages, type Layout, readLayout, removeLayout, writ
 export { metricsOfMembers } from './member-metrics.ts';
 export { type Claims, checkBroker, checkMemory, memberSettings, memoryLimit } from './member-settings.ts';
 export type { MemberFacts, MemberSpec } from './messages.ts';
+export { planReplicas, startReplicas } from './replicas.ts';
 export { Supervisor } from './supervisor.ts';

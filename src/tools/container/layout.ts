@@ -82,8 +82,10 @@ export function brokerNames(first: string, count: number, before: Layout | undef
 export function checkLayout(store: string, wanted: Layout): string[] {
   const before = readLayout(store);
   const further = [...foldersIn(`${store}/brokers`), ...foldersIn(`${store}/replicas`)];
-  const replicas = before?.replicas ?? 1;
-  if (replicas !== wanted.replicas && (replicas > 1 || [store, ...further].some(holdsMessages))) {
+  // More replicas copy what there is. With fewer, one that is left out could be the only one with the newest messages.
+  const copies = foldersIn(`${store}/replicas`).filter(holdsMessages);
+  const replicas = Math.max(before?.replicas ?? 1, ...copies.map((path) => Number(/-(\d)$/.exec(path)?.[1] ?? 0) + 1));
+  if (replicas > wanted.replicas) {
     throw new GantryError(
       'CONFIG_VALUE',
       `the store ${store} has ${countOf(replicas, 'replica')} of each broker, not ${wanted.replicas}; ` +
