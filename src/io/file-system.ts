@@ -90,8 +90,6 @@ export interface FileSystem {
   /** Removes a folder and all below it; nothing happens if it is not there. */
   removeTree(path: string): void;
   rename(from: string, to: string): void;
-  /** Gives a file a second name unless that is taken, in one step even on NFS. Not every disk can. */
-  link?(from: string, to: string): 'linked' | 'taken' | 'unsupported';
   /** Makes names in this folder durable. */
   syncDirectory(path: string): void;
   /**

@@ -185,18 +185,6 @@ export const nodeFileSystem: FileSystem = {
     attempt('rename', from, () => fs.renameSync(from, to));
   },
 
-  link(from, to) {
-    try {
-      fs.linkSync(from, to);
-      return 'linked';
-    } catch (error) {
-      const { code = '' } = error as NodeJS.ErrnoException;
-      if (code === 'EEXIST') return 'taken';
-      if (['EPERM', 'ENOTSUP', 'ENOSYS', 'EISDIR'].includes(code)) return 'unsupported';
-      throw ioError(error, 'link', to);
-    }
-  },
-
   syncDirectory(path) {
     // Windows cannot open a directory; there a rename is durable with the file's own metadata.
     if (process.platform === 'win32') return;

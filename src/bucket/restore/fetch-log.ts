@@ -2,8 +2,9 @@
 
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger } from '../../common/index.ts';
-import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
+import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
+import { later } from '../target/directory-files.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 
@@ -164,8 +165,4 @@ export class LogFetch {
 
 function isOfDisk(error: unknown): boolean {
   return error instanceof GantryError && (error.code === 'IO' || error.code === 'DISK_FULL');
-}
-
-function later(start: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => start((error) => (error === undefined ? resolve() : reject(error))));
 }

@@ -2,8 +2,8 @@
 // in `.partial`, and only then given its own, so that it appears whole or not at all.
 
 import { posix } from 'node:path';
-import { type Clock, errorText, GantryError, type Random } from '../../common/index.ts';
-import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { type Clock, durationText, errorText, GantryError, type Random } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
 import {
   type Bucket,
   type BucketCounts,
@@ -18,6 +18,7 @@ import {
   partsOf,
   zeroCounts,
 } from './bucket.ts';
+import { type DirectoryFiles, directoryFilesOf } from './directory-files.ts';
 
 export interface DirectoryBucketDependencies {
   readonly fs: FileSystem;
@@ -28,6 +29,11 @@ export interface DirectoryBucketDependencies {
 const PARTIAL = '.partial';
 /** A partial file of this age was left by a writer that was killed. */
 const ABANDONED_MS = 3_600_000;
+/** A request to a hanging disk holds one of Node's four threads, and the store needs them too. */
+const MAX_RUNNING = 2;
+/** A request fails if it has not ended after this time, its wait for a turn included. */
+export const MAX_REQUEST_MS = 60_000;
+const MAX_REMEMBERED_FOLDERS = 1000;
 const REFUSALS = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST']);
 
 export class DirectoryBucket implements Bucket {
@@ -35,6 +41,11 @@ export class DirectoryBucket implements Bucket {
   readonly counts: BucketCounts = zeroCounts();
   readonly #root: string;
   readonly #deps: DirectoryBucketDependencies;
+  readonly #files: DirectoryFiles;
+  /** Each of these starts a request that waits for its turn. The oldest comes first. */
+  readonly #waiting = new Set<() => void>();
+  readonly #durableFolders = new Set<string>();
+  #running = 0;
   #rootWasSeen = false;
   #nextSweepAt = Number.NEGATIVE_INFINITY;
 
@@ -43,48 +54,44 @@ export class DirectoryBucket implements Bucket {
     this.#root = root.replace(/(?<=.)\/+$/, '');
     this.url = `file://${this.#root.startsWith('/') ? '' : '/'}${this.#root}`;
     this.#deps = deps;
+    this.#files = directoryFilesOf(deps.fs);
   }
 
   get(key: string, range?: ByteRange): Promise<Uint8Array> {
     this.counts.gets++;
     return this.#request('read', key, async () => {
-      const path = this.#pathOf(key);
-      const file = this.#openIfThere(path);
-      if (file === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
-      try {
-        const start = range?.start ?? 0;
-        const length = Math.max(0, Math.min(file.size() - start, range?.length ?? Number.POSITIVE_INFINITY));
-        const bytes = await readAt(file, start, length);
-        this.counts.bytesRead += bytes.length;
-        return bytes;
-      } finally {
-        file.close();
-      }
+      const { start = 0, length = Number.POSITIVE_INFINITY } = range ?? {};
+      const bytes = await this.#files.read(this.#pathOf(key), start, length);
+      if (bytes === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
+      this.counts.bytesRead += bytes.length;
+      return bytes;
     });
   }
 
   put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {
-    this.counts.puts++;
-    return this.#request('write', key, async () => {
-      const { fs, random } = this.#deps;
+    const { random } = this.#deps;
+    const partial = `${this.#root}/${PARTIAL}/${random.int(2 ** 30)}-${random.int(2 ** 30)}-${++this.counts.puts}`;
+    const parts = partsOf(body).filter((part) => part.length > 0);
+    return this.#request('write', key, async (isGivenUp) => {
+      const files = this.#files;
       const path = this.#pathOf(key);
-      const folder = posix.dirname(path);
-      makeDirectoryDurably(fs, folder);
-      makeDirectoryDurably(fs, `${this.#root}/${PARTIAL}`);
+      await this.#makeFolder(posix.dirname(partial));
+      await this.#makeFolder(posix.dirname(path));
       this.#rootWasSeen = true;
-      this.#sweep();
-      const partial = `${this.#root}/${PARTIAL}/${random.int(2 ** 30)}-${random.int(2 ** 30)}-${this.counts.puts}`;
+      await this.#sweep();
       let stored = true;
       try {
-        const size = await writeSynced(fs, partial, partsOf(body));
-        if (options.ifAbsent) stored = this.#nameIfAbsent(partial, path);
-        else fs.rename(partial, path);
-        if (stored) this.counts.bytesWritten += size;
+        await files.write(partial, parts);
+        // The caller may have used the bytes for something else since.
+        if (isGivenUp()) return false;
+        if (options.ifAbsent) stored = await files.nameIfAbsent(partial, path);
+        else await files.rename(partial, path);
       } finally {
-        fs.remove(partial);
+        await files.remove(partial);
       }
       // An object that was found may be from an attempt that failed just here, so its name is synced as well.
-      await later((done) => fs.syncDirectoryLater(folder, done));
+      await files.syncDirectory(posix.dirname(path));
+      if (stored) this.counts.bytesWritten += parts.reduce((sum, part) => sum + part.length, 0);
       return stored;
     });
   }
@@ -95,7 +102,7 @@ export class DirectoryBucket implements Bucket {
       const folder = prefix.slice(0, prefix.lastIndexOf('/') + 1);
       if (folder !== '') checkKey(this.url, folder.slice(0, -1));
       const sizes = new Map<string, number>();
-      this.#collect(folder, prefix, options.page ?? options.after ?? '', sizes);
+      await this.#collect(folder, prefix, options.page ?? options.after ?? '', sizes);
       const { keys, next } = pageOf(sizes.keys(), prefix, options, MAX_PAGE_OBJECTS);
       return { objects: keys.map((key) => ({ key, size: sizes.get(key)! })), next };
     });
@@ -103,10 +110,7 @@ export class DirectoryBucket implements Bucket {
 
   delete(key: string): Promise<void> {
     this.counts.deletes++;
-    return this.#request('remove', key, async () => {
-      const path = this.#pathOf(key);
-      if (this.#deps.fs.stat(path) !== undefined) await later((done) => this.#deps.fs.removeLater(path, done));
-    });
+    return this.#request('remove', key, () => this.#files.remove(this.#pathOf(key)));
   }
 
   close(): void {}
@@ -116,109 +120,95 @@ export class DirectoryBucket implements Bucket {
     return `${this.#root}/${key}`;
   }
 
-  #openIfThere(path: string): FileHandle | undefined {
-    try {
-      return this.#deps.fs.open(path, 'read');
-    } catch (error) {
-      if (this.#deps.fs.stat(path) === undefined) return undefined;
-      throw error;
-    }
-  }
-
-  /** Without hard links, the look and the rename are two steps, between which only another process can come. */
-  #nameIfAbsent(partial: string, path: string): boolean {
-    const { fs } = this.#deps;
-    const linked = fs.link?.(partial, path) ?? 'unsupported';
-    if (linked !== 'unsupported') return linked === 'linked';
-    if (fs.stat(path) !== undefined) return false;
-    fs.rename(partial, path);
-    return true;
+  /** A folder that is there may have been made by a process that was killed before it had synced the name. */
+  async #makeFolder(folder: string): Promise<void> {
+    const files = this.#files;
+    const isThere = (await files.stat(folder)) !== undefined;
+    if (isThere && (this.#durableFolders.has(folder) || folder.length < this.#root.length)) return;
+    const parent = posix.dirname(folder);
+    if (parent === folder) return;
+    await this.#makeFolder(parent);
+    if (!isThere) await files.makeDirectory(folder);
+    // The folder above the bucket may not be ours to read.
+    if (!isThere || folder !== this.#root) await files.syncDirectory(parent);
+    if (this.#durableFolders.size >= MAX_REMEMBERED_FOLDERS) this.#durableFolders.clear();
+    this.#durableFolders.add(folder);
   }
 
   /**
-   * Adds the files below `folder` that can be on the page. A folder's keys go on with `/`, so they can sort after those
-   * of a neighbour whose name begins with the folder's. The walk therefore ends only at a name that sorts after all
-   * the keys of a page that is full.
+   * Adds the files below `folder` in the order of their keys, until there is one more than a page holds. The keys of a
+   * sub-folder go on with `/`, so they sort after a neighbour such as `name-1`, and such a sub-folder is put off.
    */
-  #collect(folder: string, prefix: string, after: string, sizes: Map<string, number>): void {
-    const { fs } = this.#deps;
-    let highest = '';
-    let files = 0;
-    for (const name of fs.list(`${this.#root}/${folder}`.slice(0, -1)).sort()) {
+  async #collect(folder: string, prefix: string, after: string, sizes: Map<string, number>): Promise<void> {
+    if (sizes.size > MAX_PAGE_OBJECTS) return;
+    const names = await this.#files.list(`${this.#root}/${folder}`.slice(0, -1));
+    const putOff: string[] = [];
+    for (const name of names.sort()) {
       const key = folder + name;
-      if (name.startsWith('.') || !key.startsWith(prefix)) continue;
-      if (key <= after && !after.startsWith(key)) continue;
-      if (files > MAX_PAGE_OBJECTS && key > highest) return;
-      const stat = fs.stat(`${this.#root}/${key}`);
-      if (stat?.isDirectory) this.#collect(`${key}/`, prefix, after, sizes);
-      else if (stat !== undefined && key > after) {
-        sizes.set(key, stat.size);
-        highest = key;
-        files++;
-      }
+      if (name.startsWith('.') || !key.startsWith(prefix) || (key <= after && !after.startsWith(key))) continue;
+      while (putOff.length > 0 && putOff.at(-1)! < key) await this.#collect(putOff.pop()!, prefix, after, sizes);
+      if (sizes.size > MAX_PAGE_OBJECTS) return;
+      const stat = await this.#files.stat(`${this.#root}/${key}`);
+      if (stat?.isDirectory) putOff.push(`${key}/`);
+      else if (stat !== undefined && key > after) sizes.set(key, stat.size);
     }
+    while (putOff.length > 0) await this.#collect(putOff.pop()!, prefix, after, sizes);
   }
 
-  #sweep(): void {
-    const { fs, clock } = this.#deps;
+  async #sweep(): Promise<void> {
+    const { clock } = this.#deps;
     if (clock.monotonic() < this.#nextSweepAt) return;
     this.#nextSweepAt = clock.monotonic() + ABANDONED_MS;
-    for (const name of fs.list(`${this.#root}/${PARTIAL}`)) {
+    for (const name of await this.#files.list(`${this.#root}/${PARTIAL}`)) {
       const path = `${this.#root}/${PARTIAL}/${name}`;
-      if (clock.now() - (fs.stat(path)?.modifiedMs ?? 0) > ABANDONED_MS) fs.remove(path);
+      const modifiedMs = (await this.#files.stat(path))?.modifiedMs ?? 0;
+      if (clock.now() - modifiedMs > ABANDONED_MS) await this.#files.remove(path);
     }
   }
 
-  async #request<T>(action: string, key: string, run: () => Promise<T>): Promise<T> {
-    try {
-      // A directory that has vanished was most likely unmounted. It must neither look empty nor be made anew.
-      if (this.#deps.fs.stat(this.#root) !== undefined) this.#rootWasSeen = true;
-      else if (this.#rootWasSeen) throw new Error('the directory is gone. Is its disk still mounted?');
-      return await run();
-    } catch (error) {
-      if (error instanceof BucketError) throw error;
-      this.counts.failures++;
-      const text = `cannot ${action} ${this.url}/${key}: ${errorText(error)}`;
-      throw new BucketError(faultOfDisk(error), text, { cause: error });
-    }
+  /** A request that is given up keeps its turn until the disk answers, since its thread is held until then. */
+  #request<T>(action: string, key: string, run: (isGivenUp: () => boolean) => Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      let isGivenUp = false;
+      const fail = (error: unknown): void => {
+        if (error instanceof BucketError || isGivenUp) return reject(error);
+        this.counts.failures++;
+        const text = `cannot ${action} ${this.url}/${key}: ${errorText(error)}`;
+        reject(new BucketError(faultOfDisk(error), text, { cause: error }));
+      };
+      const timer = this.#deps.clock.after(MAX_REQUEST_MS, () => {
+        this.#waiting.delete(start);
+        fail(new Error(`no answer from the disk for ${durationText(MAX_REQUEST_MS)}`));
+        isGivenUp = true;
+      });
+      const start = (): void => {
+        this.#waiting.delete(start);
+        this.#running++;
+        this.#requireRoot()
+          .then(() => run(() => isGivenUp))
+          .then(resolve, fail)
+          .finally(() => {
+            timer.cancel();
+            this.#running--;
+            this.#waiting.values().next().value?.();
+          });
+      };
+      if (this.#running < MAX_RUNNING) start();
+      else this.#waiting.add(start);
+    });
+  }
+
+  /** A directory that has vanished was most likely unmounted. It must neither look empty nor be made anew. */
+  async #requireRoot(): Promise<void> {
+    const wasSeen = this.#rootWasSeen;
+    if ((await this.#files.stat(this.#root)) !== undefined) this.#rootWasSeen = true;
+    else if (wasSeen) throw new Error('the directory is gone. Is its disk still mounted?');
   }
 }
 
 function faultOfDisk(error: unknown): 'full' | 'refusing' | 'away' {
-  if (!(error instanceof GantryError)) return 'away';
-  if (error.code === 'DISK_FULL') return 'full';
-  return REFUSALS.has((error.cause as NodeJS.ErrnoException | undefined)?.code ?? '') ? 'refusing' : 'away';
-}
-
-function later(start: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => start((error) => (error === undefined ? resolve() : reject(error))));
-}
-
-async function readAt(file: FileHandle, start: number, length: number): Promise<Uint8Array> {
-  const bytes = Buffer.allocUnsafeSlow(length);
-  let filled = 0;
-  while (filled < length) {
-    const got = await new Promise<number>((resolve, reject) =>
-      file.read(bytes, filled, length - filled, start + filled, (error, n) => (error ? reject(error) : resolve(n))),
-    );
-    if (got === 0) break;
-    filled += got;
-  }
-  return bytes.subarray(0, filled);
-}
-
-/** Returns the size of the file. */
-async function writeSynced(fs: FileSystem, path: string, parts: readonly Uint8Array[]): Promise<number> {
-  const file = fs.open(path, 'create');
-  try {
-    let size = 0;
-    for (const part of parts) {
-      if (part.length > 0) await later((done) => file.write(part, 0, part.length, size, done));
-      size += part.length;
-    }
-    await later((done) => file.sync(done));
-    return size;
-  } finally {
-    file.close();
-  }
+  if (error instanceof GantryError && error.code === 'DISK_FULL') return 'full';
+  const { code = '' } = ((error instanceof GantryError ? error.cause : error) ?? {}) as NodeJS.ErrnoException;
+  if (code === 'ENOSPC' || code === 'EDQUOT') return 'full';
+  return REFUSALS.has(code) ? 'refusing' : 'away';
 }

@@ -9,6 +9,7 @@ export {
   listAll,
 } from './bucket.ts';
 export { DirectoryBucket } from './directory-bucket.ts';
+
 export { type BucketOperation, MemoryBucket, type SeededFaults } from './memory-bucket.ts';
 export { type BucketDependencies, openBucket } from './open-bucket.ts';
 export type { BucketAccess } from './s3-address.ts';

@@ -5,8 +5,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { FakeClock, SeededRandom, systemClock, systemRandom } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, nodeFileSystem, writeWhole } from '../../io/index.ts';
 import { checkContract, keysOf } from './contract.test.support.ts';
+import { MAX_REQUEST_MS } from './directory-bucket.ts';
 import { DirectoryBucket, faultOf, MemoryBucket, openBucket } from './index.ts';
 
 const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: {} };
@@ -68,6 +70,20 @@ test('a directory says that it is full, or gone, and removes what a killed write
   await assert.rejects(bucket.get('a'), { fault: 'away', message: /still mounted/ });
   await assert.rejects(bucket.put('c', Buffer.from('c')), { fault: 'away' });
   assert.deepEqual([fs.list('/nfs'), bucket.counts.failures], [[], 3]);
+});
+
+test('requests to a hanging disk fail in time, hold only two threads, and store nothing later', async () => {
+  const { fs, clock, open } = onMemoryDisk();
+  const bucket = open();
+  const hold = fs.hold('write');
+  const puts = ['a', 'b', 'c'].map((key) => bucket.put(key, Buffer.from(key)).catch(faultOf));
+  await until(() => hold.waiting === 2);
+  clock.advance(MAX_REQUEST_MS);
+  assert.deepEqual(await Promise.all(puts), ['away', 'away', 'away']);
+  hold.end();
+  await bucket.put('d', Buffer.from('d'));
+  await until(() => fs.list('/nfs/bucket/.partial').length === 0);
+  assert.deepEqual(await keysOf(bucket), ['d']);
 });
 
 test('seeded faults of the bucket in memory lose answers and let puts arrive late', async () => {

@@ -1,0 +1,127 @@
+// The file operations of a bucket in a directory. On the machine's disk each of them runs off the event loop, because on
+// NFS even a `stat` waits for as long as the server is away. FileSystem has most of them only as blocking calls.
+
+import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { type Done, type FileSystem, nodeFileSystem } from '../../io/index.ts';
+
+export interface DirectoryFiles {
+  /** Returns undefined if there is nothing at that path. */
+  stat(path: string): Promise<{ size: number; isDirectory: boolean; modifiedMs: number } | undefined>;
+  /** A folder that does not exist has no names. */
+  list(folder: string): Promise<string[]>;
+  /** Returns undefined if there is no such file, and fewer bytes at its end. */
+  read(path: string, start: number, length: number): Promise<Uint8Array | undefined>;
+  /** Makes a new file whose content is durable. */
+  write(path: string, parts: readonly Uint8Array[]): Promise<void>;
+  rename(from: string, to: string): Promise<void>;
+  /** Gives a file the name `to` unless that is taken, and tells whether it did. The old name may stay. */
+  nameIfAbsent(from: string, to: string): Promise<boolean>;
+  /** Nothing happens if the file is not there. */
+  remove(path: string): Promise<void>;
+  makeDirectory(path: string): Promise<void>;
+  syncDirectory(path: string): Promise<void>;
+}
+
+export function directoryFilesOf(fs: FileSystem): DirectoryFiles {
+  return fs === nodeFileSystem ? MACHINE_FILES : filesOn(fs);
+}
+
+/** Turns the failure that a file is not there into undefined. */
+function unlessMissing(error: NodeJS.ErrnoException): undefined {
+  if (error.code !== 'ENOENT') throw error;
+  return undefined;
+}
+
+const MACHINE_FILES: DirectoryFiles = {
+  async stat(path) {
+    const found = await stat(path).catch(unlessMissing);
+    return found && { size: found.size, isDirectory: found.isDirectory(), modifiedMs: found.mtimeMs };
+  },
+  list: async (folder) => (await readdir(folder).catch(unlessMissing)) ?? [],
+  async read(path, start, length) {
+    const file = await open(path, 'r').catch(unlessMissing);
+    if (file === undefined) return undefined;
+    try {
+      const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min((await file.stat()).size - start, length)));
+      let filled = 0;
+      for (let got = -1; got !== 0 && filled < bytes.length; filled += got) {
+        got = (await file.read(bytes, filled, bytes.length - filled, start + filled)).bytesRead;
+      }
+      return bytes.subarray(0, filled);
+    } finally {
+      await file.close();
+    }
+  },
+  async write(path, parts) {
+    // A backup holds the users' passwords, so only its owner and group may read it.
+    const file = await open(path, 'wx', 0o660);
+    try {
+      for (const part of parts) {
+        for (let at = 0; at < part.length; ) at += (await file.write(part, at)).bytesWritten;
+      }
+      await file.datasync();
+    } finally {
+      await file.close();
+    }
+  },
+  rename,
+  async nameIfAbsent(from, to) {
+    try {
+      // A hard link looks and names in one step, even on NFS.
+      await link(from, to);
+      return true;
+    } catch (error) {
+      const { code = '' } = error as NodeJS.ErrnoException;
+      if (code === 'EEXIST') return false;
+      if (!['EPERM', 'ENOTSUP', 'ENOSYS', 'EISDIR'].includes(code)) throw error;
+    }
+    // This disk has no hard links, so another writer could come between the two steps.
+    if ((await this.stat(to)) !== undefined) return false;
+    await rename(from, to);
+    return true;
+  },
+  remove: (path) => rm(path, { force: true }),
+  makeDirectory: async (path) => void (await mkdir(path, { recursive: true })),
+  syncDirectory: (path) => later((done) => nodeFileSystem.syncDirectoryLater(path, done)),
+};
+
+/** Serves a disk in memory, or one with wrappers. */
+function filesOn(fs: FileSystem): DirectoryFiles {
+  return {
+    stat: async (path) => fs.stat(path),
+    list: async (folder) => fs.list(folder),
+    async read(path, start, length) {
+      if (fs.stat(path) === undefined) return undefined;
+      const file = fs.open(path, 'read');
+      try {
+        const bytes = Buffer.alloc(Math.max(0, Math.min(file.size() - start, length)));
+        return bytes.subarray(0, bytes.length === 0 ? 0 : file.readSync(bytes, 0, bytes.length, start));
+      } finally {
+        file.close();
+      }
+    },
+    async write(path, parts) {
+      const file = fs.open(path, 'create');
+      try {
+        for (const part of parts) await later((done) => file.write(part, 0, part.length, file.size(), done));
+        await later((done) => file.sync(done));
+      } finally {
+        file.close();
+      }
+    },
+    rename: async (from, to) => fs.rename(from, to),
+    async nameIfAbsent(from, to) {
+      const isAbsent = fs.stat(to) === undefined;
+      if (isAbsent) fs.rename(from, to);
+      return isAbsent;
+    },
+    remove: async (path) => fs.remove(path),
+    makeDirectory: async (path) => fs.makeDirectory(path),
+    syncDirectory: (path) => later((done) => fs.syncDirectoryLater(path, done)),
+  };
+}
+
+/** Turns an operation of FileSystem that calls back into a promise. */
+export function later(start: (done: Done) => void): Promise<void> {
+  return new Promise((resolve, reject) => start((error) => (error === undefined ? resolve() : reject(error))));
+}
