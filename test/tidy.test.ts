@@ -56,6 +56,7 @@ const FLOORS: Record<string, string[]> = {
     'dispatch',
     'read',
     'cut',
+    'repair',
     'recovery',
     'put',
     'flush',

@@ -47,6 +47,7 @@ import {
   MessageStore,
   type MessageStoreConfig,
   refuseHalfChangedStore,
+  type StoreDependencies,
 } from '../store/index.ts';
 import { layoutOf, OpenTables } from '../tables/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
@@ -64,6 +65,7 @@ import { createRegistration } from './register/create-registration.ts';
 import { findNameServers } from './register/find-name-servers.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
+import { LogCopies, runsRepair } from './repair/log-copies.ts';
 import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
 import type { Replication } from './role/replication.ts';
 import { takeBackProgress } from './role/take-back.ts';
@@ -123,6 +125,8 @@ export interface BrokerDependencies {
   bucket?: Bucket;
   memoryBytes?: number;
   processId?: number;
+  /** Whether self-repair runs. By default it does, unless `fs` or `clock` is not the real one. */
+  repairs?: boolean;
 }
 
 /** A stop waits this long for requests in progress. */
@@ -252,7 +256,11 @@ export class Broker {
       const port = early ?? config.listenPort;
       // All parts share this object, so that a change at run time reaches them.
       const shared: BrokerConfig = { ...config, listenPort: options.advertisedPort ?? port };
-      const { store, tables, filters, useTopics } = await openStore(options.storeConfig, shared, deps);
+      const invoke: NameServers['invoke'] = (...request) => client.invoke(...request);
+      const copies = new LogCopies({ ...options, ...deps, config: shared, invoke, hasReplicas: hasReplicaPort });
+      const repair = runsRepair(options.deps) ? copies.forStore : undefined;
+      const opening = openStore(options.storeConfig, shared, { ...deps, repair });
+      const { store, tables, filters, useTopics } = await opening.finally(() => copies.endStart());
       undo.push(() => store.close());
       undo.push(() => tables.close());
       await tables.open(Math.max(1000, config.memTableFlushIntervalMs));
@@ -264,7 +272,7 @@ export class Broker {
       let replication: Replication | undefined;
       let ledger: LedgerRole | undefined;
       const nameServers: NameServers = {
-        invoke: (...request) => client.invoke(...request),
+        invoke,
         nameServers: () => registration?.knownAt() ?? [],
       };
       const backups = config.gantryBucket === '' ? undefined : await import('./backup/broker-backup.ts');
@@ -345,6 +353,7 @@ export class Broker {
         ...serving,
       };
       const broker = new Broker(port, running);
+      copies.use(broker);
       await options.beforeServing?.(broker);
       broker.#startServices();
       undo.push(() => broker.#stopServices());
@@ -557,7 +566,7 @@ interface OpenedStore {
 async function openStore(
   storeConfig: BrokerOptions['storeConfig'],
   config: BrokerConfig,
-  deps: ReturnType<typeof withDefaults>,
+  deps: ReturnType<typeof withDefaults> & Pick<StoreDependencies, 'repair'>,
 ): Promise<OpenedStore> {
   const { fs, clock, logger } = deps;
   const { storePathRootDir: root, enableLmq = false } = storeConfig;

@@ -23,6 +23,7 @@ import { registerDrain } from './drain/drain-requests.ts';
 import { registerLite } from './lite/register-lite.ts';
 import { registerConsumerManage } from './offset/consumer-manage.ts';
 import { registerPeekMessage } from './pop/peek-message.ts';
+import { registerLogRange } from './repair/replica-source.ts';
 import type { HandlerRegistry } from './requests/handler-registry.ts';
 import { ChangeFeed } from './role/change-feed.ts';
 import { registerRecallMessage } from './send/recall-message.ts';
@@ -66,6 +67,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerReplicaAdmin(registry, context);
   registerDrain(registry, context);
   new ChangeFeed(context).register(registry);
+  registerLogRange(registry, context.store);
   registerRocksDbAdmin(registry, context);
   refuseContainerRequests(registry);
   registerResumeCheck(registry, context);

@@ -2,7 +2,7 @@
 
 import { countOf } from '../common/index.ts';
 import { isCounted } from '../message/index.ts';
-import { folderNotePath, readFolderNote, segmentName } from '../store/index.ts';
+import { folderNotePath, readFolderNote, segmentName, sumsFolder } from '../store/index.ts';
 import { changeFile, copyRange } from './file-changes.ts';
 import type { Journal } from './journal.ts';
 import { requireSettings } from './settings.ts';
@@ -127,7 +127,7 @@ function renameStep(log: LogFiles, files: LogFiles['files']): Step {
   };
 }
 
-function replaceStep({ log, queues, writableFs: fs }: StoreDirectory, damage: readonly Damage[]): Step {
+function replaceStep({ root, log, queues, writableFs: fs }: StoreDirectory, damage: readonly Damage[]): Step {
   const { records, runs, bytesOf } = planReplacements(log, queues, damage);
   const lost = records.filter(({ topic, sysFlag }) => topic !== undefined && isCounted(sysFlag));
   const names = lost
@@ -139,6 +139,8 @@ function replaceStep({ log, queues, writableFs: fs }: StoreDirectory, damage: re
     run(journal) {
       let next = 0;
       for (const { start, end } of runs) {
+        // The checksums describe the bytes that are given up here. The broker makes new ones.
+        journal.setAside(`${sumsFolder(root)}/${segmentName(log.baseOf(start))}`);
         journal.keep(log.pathOf(start), start % log.fileBytes, end - start);
         changeFile(fs, log.pathOf(start), (file) => {
           for (; next < records.length && records[next]!.start < end; next++) {

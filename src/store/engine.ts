@@ -25,6 +25,7 @@ import { markBoot } from './notes/boot.ts';
 import { MessageAppender, PutMessageStatus, StageTimes } from './put/index.ts';
 import { MessageReader } from './read/message-reader.ts';
 import { OlderReads } from './read/older-reads.ts';
+import { type RepairFigures, SelfRepair } from './repair/index.ts';
 import { Replication, type ReplicationDependencies } from './replication/replication.ts';
 import { Retention, TopicDeletion } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
@@ -55,6 +56,8 @@ export interface StoreFigures {
   readonly keyReads: number;
   /** Counts the records that a query by key has read and that turned out to have another key. */
   readonly keyStrangers: number;
+  /** It is undefined if self-repair is off. */
+  readonly repair: RepairFigures | undefined;
 }
 
 /** Holds all parts of one open store. */
@@ -82,6 +85,7 @@ export class Engine {
   /** Runs the syncs that senders wait for. There is none with ASYNC_FLUSH. */
   readonly #lane: SyncLane | undefined;
   readonly #survey: TimeSurvey;
+  readonly #repair: SelfRepair | undefined;
   #rows: MessageRows | undefined;
 
   constructor(deps: StoreParts) {
@@ -126,11 +130,16 @@ export class Engine {
     const cutting: ReplicationDependencies = {
       ...all,
       cutIdleIndex: (offset) => deps.cutIdleIndex(offset).then(() => this.#rows?.beforeCut(offset)),
-      onCut: (offset) => this.#logCut(offset, 'the log was cut'),
+      onCut: (offset) => {
+        this.#repair?.cut(offset);
+        this.#logCut(offset, 'the log was cut');
+      },
     };
     this.replication = new Replication(cutting);
     this.ledger = entries && new Ledger({ ...all, ...cutting, writer: entries, replication: this.replication });
     this.compaction = openCompaction(deps, log, this.reader);
+    this.#repair = deps.mender && new SelfRepair(all, deps.mender);
+    if (this.#repair !== undefined) this.turns.onProgress(() => this.#repair?.logGrew());
     dispatcher.startAt(report.confirmed);
     checkpoint.mark?.follow(() => ({ flushed: log.flushed, newest: this.appender.lastStoreTimestamp }));
     logger.failStop?.onFailure((failure) => this.#invariantBroken(failure));
@@ -158,6 +167,7 @@ export class Engine {
       readCache: this.#deps.logCache.size,
       keyReads: this.reader.keyReads,
       keyStrangers: this.reader.keyStrangers,
+      repair: this.#repair?.figures,
     };
   }
 
@@ -209,7 +219,7 @@ export class Engine {
       this.#rows.start();
     }
     compaction?.start();
-    for (const part of [this.turns, this.pool, this.derived, this.disk, this.retention]) part?.start();
+    for (const part of [this.turns, this.pool, this.derived, this.disk, this.retention, this.#repair]) part?.start();
     this.doubleWrite?.fill.start({ clock, logger, log: this.log, askFlush: () => this.derived.flush() });
   }
 
@@ -233,6 +243,7 @@ export class Engine {
     await this.turns.quiet(true);
     await this.#rows?.close();
     if (this.log.isHalted) return this.release();
+    this.#repair?.save();
     const compacted = (await this.compaction?.close()) ?? true;
     const failure = await this.#closeLog();
     this.turns.progress();
@@ -251,6 +262,7 @@ export class Engine {
 
   async #stopTimers(): Promise<void> {
     for (const part of [this.doubleWrite?.fill, this.turns, this.pool, this.disk]) part?.stop();
+    if (this.#repair !== undefined) await this.#repair.stop();
     await this.retention.stop();
     await this.#survey.stop();
   }

@@ -27,6 +27,7 @@ import { type RecoveryReport, Stopwatch } from './recovery/report.ts';
 import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
 import { startStore } from './recovery/start.ts';
 import { findQueues, readNotes, type SavedStore, type StartDependencies } from './recovery/survey.ts';
+import type { FindSources, Mender } from './repair/index.ts';
 import { parseHours } from './retention/index.ts';
 import { ShareParser } from './scan/share-parser.ts';
 import { planSegments, ReadCache, ReadLane, type SegmentFile, type SegmentPlan } from './segment/index.ts';
@@ -57,6 +58,11 @@ export interface StoreDependencies {
   random?: Random;
   /** Computes the filter bits of a dispatched message under `enableConsumeQueueExt`. By default there are none. */
   filterBits?: FilterBits;
+  /**
+   * Turns self-repair on, unless gantrySelfRepair is false. `sources` finds other copies of the log, from which damage
+   * is mended. Without it, damage to the log is only reported.
+   */
+  repair?: { readonly sources?: FindSources | undefined } | undefined;
 }
 
 const LOG_BLOCK_BYTES = 256 * 1024;
@@ -85,6 +91,8 @@ export interface StoreParts {
   deleted: DeletedTopics;
   dispatcher: LogDispatcher;
   report: RecoveryReport;
+  /** Undefined if self-repair is off. */
+  mender: Mender | undefined;
   /**
    * Cuts the files of an index that is turned off to the log's end. Otherwise the start that turns it on again would
    * trust keys of records that are gone. @throws GantryError IO, DISK_FULL.
@@ -116,6 +124,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
     root,
     folders,
     parser,
+    repair: deps.repair,
     saveEveryMs: deps.recoverySaveMs ?? SAVE_EVERY_MS,
   };
   try {
@@ -207,6 +216,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
     deleted,
     dispatcher,
     report,
+    mender: saved.mender,
     cutIdleIndex: async (offset) => {
       if (index === undefined) await cutIdleIndex(indexOptionsOf(saved, true), offset);
     },

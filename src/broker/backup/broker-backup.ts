@@ -36,14 +36,8 @@ export class BrokerBackup {
   constructor(deps: BackupDependencies, bucket?: Bucket) {
     const { clock, config, fs, logger, peerClock, random, role, store, topics } = deps;
     const tables = new BrokerTables(deps);
-    const access = {
-      endpoint: config.gantryBucketEndpoint,
-      region: config.gantryBucketRegion,
-      addressing: config.gantryBucketAddressing,
-      credentialsFile: config.gantryBucketCredentialsFile,
-    };
     this.#deps = deps;
-    this.bucket = bucket ?? openBucket(config.gantryBucket, access, { fs, clock: peerClock, random, env: process.env });
+    this.bucket = bucket ?? bucketOf(deps);
     this.uploader = new Uploader({
       bucket: this.bucket,
       store,
@@ -105,6 +99,22 @@ export class BrokerBackup {
     this.uploader.stop();
     this.bucket.close();
   }
+}
+
+/** Makes no request. @throws GantryError CONFIG_VALUE if the settings name no bucket. */
+export function bucketOf({
+  config,
+  fs,
+  peerClock,
+  random,
+}: Pick<BrokerContext, 'config' | 'fs' | 'peerClock' | 'random'>): Bucket {
+  const access = {
+    endpoint: config.gantryBucketEndpoint,
+    region: config.gantryBucketRegion,
+    addressing: config.gantryBucketAddressing,
+    credentialsFile: config.gantryBucketCredentialsFile,
+  };
+  return openBucket(config.gantryBucket, access, { fs, clock: peerClock, random, env: process.env });
 }
 
 /** Returns those of the settings that differ from their defaults. */

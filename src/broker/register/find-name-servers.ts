@@ -18,13 +18,7 @@ export function findNameServers(
 ): NameServerList {
   const { config, logger, peerClock, settings } = deps;
   let named = splitEntries(options.given);
-  const entries = (): string[] => {
-    // As in RocketMQ, the address server is asked only if no name server is named.
-    if (named.length === 0 && config.fetchNamesrvAddrByAddressServer) {
-      return [addressServerUrl(config.rmqAddressServerDomain, config.rmqAddressServerSubGroup)];
-    }
-    return config.fetchNameSrvAddrByDnsLookup ? named.map(asDnsName) : named;
-  };
+  const entries = (): string[] => nameServerEntries(config, named);
   const list = new NameServerList(entries(), {
     clock: peerClock,
     logger,
@@ -45,6 +39,15 @@ export function findNameServers(
     });
   });
   return list;
+}
+
+/** Returns what is looked up to find the name servers. */
+export function nameServerEntries(config: BrokerContext['config'], named: string[]): string[] {
+  // As in RocketMQ, the address server is asked only if no name server is named.
+  if (named.length === 0 && config.fetchNamesrvAddrByAddressServer) {
+    return [addressServerUrl(config.rmqAddressServerDomain, config.rmqAddressServerSubGroup)];
+  }
+  return config.fetchNameSrvAddrByDnsLookup ? named.map(asDnsName) : named;
 }
 
 /** An entry that can't be a DNS name, such as an IPv6 address, stays as it is. */

@@ -52,6 +52,8 @@ export class Group {
   readonly logger: CollectingLogger = new CollectingLogger();
   /** Ms that the brokers' time of day is ahead. */
   aheadMs = 0;
+  /** Whether the brokers that start from now on run self-repair. */
+  repairs = false;
   readonly #clock: Clock = {
     now: () => systemClock.now() + this.aheadMs,
     monotonic: () => systemClock.monotonic(),
@@ -98,7 +100,7 @@ export class Group {
       namesrvAddrs: (await this.#nameServer).address,
       host: '127.0.0.1',
       haPort: 0,
-      deps: { fs, clock: this.#clock, peerClock: systemClock, logger: this.logger },
+      deps: { fs, clock: this.#clock, peerClock: systemClock, logger: this.logger, repairs: this.repairs },
     });
     this.#brokers.push(broker);
     return broker;

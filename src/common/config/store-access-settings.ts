@@ -63,6 +63,27 @@ export const PUTS_AND_READS = {
     default: 'refuse',
     text: 'What a start does if it finds a damaged message that had been safe on disk. refuse stops with an error. cut removes this message and all later ones, as RocketMQ does. skip leaves out only the damaged one.',
   },
+  gantrySelfRepair: {
+    type: 'bool',
+    default: true,
+    text: 'Keep checksums of the whole log, look for damage in the background, and mend it from a replica or the bucket. Turning it off removes the checksums.',
+  },
+  gantryCheckBytesPerSecond: {
+    type: 'long',
+    default: 8_388_608,
+    unit: 'bytes',
+    min: 0,
+    live: true,
+    text: 'How much of the log the background check reads in a second, at most. While messages arrive, it also takes at most 1 % of the time. With 0 only reads and starts find damage.',
+  },
+  gantryCheckPauseMillis: {
+    type: 'long',
+    default: 60_000,
+    unit: 'ms',
+    min: 0,
+    live: true,
+    text: 'How long the background check rests at the end of the log before it begins again.',
+  },
   gantryMaxDispatchBehindBytes: {
     type: 'long',
     default: 268_435_456,

@@ -23,7 +23,24 @@ interface ReadLog {
   chunkAt(offset: number): Chunk | undefined;
 }
 
+/** Self-repair checks and mends what is read from the disk (../repair/read-guard.ts). */
+export interface ReadGuard {
+  /** Tries to mend a record that has failed its check. Resolves with whether it is worth reading again. */
+  mendRecord(offset: number, size: number): Promise<boolean>;
+  /** Fills `target` with checked bytes of one file, after a repair if they need one. The error may be STORE_DAMAGED. */
+  read(offset: number, target: Uint8Array, isPaced: boolean, done: Done): void;
+  /** Returns whether the reader of a damaged record should wait for a repair. `ready` then tells it to read again. */
+  holds(offset: number, size: number, ready: Ready): boolean;
+  /**
+   * Returns up to `length` checked bytes for the repair of another copy, or none if the log lacks them.
+   * @throws GantryError STORE_DAMAGED, REMOVED, IO.
+   */
+  serve(offset: number, length: number): Promise<Uint8Array>;
+}
+
 export class LogReads {
+  /** It is undefined if self-repair is off. */
+  guard: ReadGuard | undefined;
   /** The block of the read cache that was copied from last, and its offset in the log. */
   lastBlock: Block | undefined;
   lastStart = 0;
@@ -96,6 +113,11 @@ export class LogReads {
   /** Reads from the file without the rate limit of old messages, for those who must keep up with the senders. */
   readUnpaced(offset: number, length: number, target: Uint8Array, done: Done): void {
     this.#readFile(this.#unpaced, offset, length, target, done);
+  }
+
+  /** Fills `target` from the file, even if the bytes are in memory too. */
+  readStored(offset: number, target: Uint8Array, isPaced: boolean, done: Done): void {
+    this.#readFile(isPaced ? this.#paced : this.#unpaced, offset, target.length, target, done);
   }
 
   #readFile(lane: ReadLane, offset: number, length: number, target: Uint8Array, done: Done): void {

@@ -238,6 +238,15 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     return this.#folders.handle(file).readSync(target, 0, length, byte - file.base) / CQ_UNIT_BYTES;
   }
 
+  mendUnit(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean {
+    const file = segmentAt(queue.files, queueOffset * CQ_UNIT_BYTES);
+    if (file === undefined || queue.inTail(queueOffset)) return false;
+    const handle = this.#folders.handle(file);
+    handle.writeSync(unit, 0, CQ_UNIT_BYTES, queueOffset * CQ_UNIT_BYTES - file.base);
+    this.#options.cache.forget(file);
+    return true;
+  }
+
   readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number> {
     const end = Math.min(queue.maxOffset, queueOffset + count);
     const file = segmentAt(queue.files, queueOffset * CQ_UNIT_BYTES);

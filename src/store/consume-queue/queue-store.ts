@@ -44,6 +44,11 @@ export interface QueueStore {
     queueOffset: number,
     time: number,
   ): UnitPut;
+  /**
+   * Writes a unit over a damaged one, without a sync: if a power cut undoes that, it is found again. Returns false if
+   * the unit is not read from a file. @throws GantryError IO, DISK_FULL.
+   */
+  mendUnit?(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean;
   /** Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. */
   beginAt(queue: ConsumeQueue, queueOffset: number): void;
   /**

@@ -14,6 +14,7 @@ import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } fr
 import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst, type StoreTimeOf } from './index-scan.ts';
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
+import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
 
 /** The limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
@@ -42,6 +43,7 @@ export class IndexService implements DerivedStore {
   #whenSealed: Array<() => void> = [];
   /** Why no more keys are taken until the next start, or undefined while all is well. */
   #standstill: string | undefined;
+  readonly #lost = new LostKeys();
 
   private constructor(options: IndexOptions, loaded: LoadedIndex) {
     this.#fs = options.fs;
@@ -163,6 +165,11 @@ export class IndexService implements DerivedStore {
     const hash = queryHash(topic, key, type);
     const seen = new Set<number>();
     const files = this.#files.slice();
+    for (const unit of this.#lost.of(hash).toReversed()) {
+      if (unit.storeTimestamp < begin || unit.storeTimestamp > end) continue;
+      seen.add(unit.physicalOffset);
+      yield unit;
+    }
     for (let i = files.length - 1; i >= 0; i--) {
       const file = files[i]!;
       if (file.damaged || file.matches(begin, end)) {
@@ -180,6 +187,24 @@ export class IndexService implements DerivedStore {
       }
       if (!file.damaged && file.header.beginTimestamp < begin) return;
     }
+  }
+
+  /** Returns those of `keys`, which are in log order, that a look-up would miss. @throws GantryError IO. */
+  async findLost(keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
+    const lost: ExpectedKey[] = [];
+    for (const file of this.#files.slice()) {
+      // The keys of a file's first and last record may lie in its neighbours.
+      const [from, to] = [file.header.beginPhyOffset, Math.min(file.header.endPhyOffset, this.#durableOffset)];
+      if (to <= keys[0]!.physicalOffset || from >= keys.at(-1)!.physicalOffset || !this.#files.includes(file)) continue;
+      const own = keys.filter((key) => key.physicalOffset > from && key.physicalOffset < to && !this.#lost.has(key));
+      if (own.length > 0) for (const key of await keysNotIn(this.#fs, file, own)) lost.push(key);
+    }
+    return lost;
+  }
+
+  /** Lets look-ups find a key that the files have lost, until the store closes. Returns false if there is no room. */
+  keepLost(key: ExpectedKey): boolean {
+    return this.#lost.add(key);
   }
 
   // --- Closing and cutting

@@ -158,7 +158,7 @@ export class MessageReader {
     return this.#copy.run(result, target, at, ready);
   }
 
-  async recordAt(offset: number): Promise<Uint8Array | undefined> {
+  async recordAt(offset: number, mayMend = true): Promise<Uint8Array | undefined> {
     const head = await this.#bytes(offset, HEAD_BYTES);
     if (head === undefined) return undefined;
     // The caller may name any offset, so the bytes are read only if they begin with a record that has this offset.
@@ -170,6 +170,7 @@ export class MessageReader {
     const record = new RecordView();
     const outcome = readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.BODY_CRC, record);
     if (outcome === RecordOutcome.RECORD && record.physicalOffset === offset) return bytes;
+    if (mayMend && (await this.#log.reads.guard?.mendRecord(offset, size))) return await this.recordAt(offset, false);
     this.#notes.record(offset, record.reason);
     return undefined;
   }

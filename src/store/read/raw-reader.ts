@@ -52,7 +52,9 @@ export class RawReader {
       const reason = isCut ? new GantryError('REMOVED', `the log was cut while it was read at ${offset}`) : error;
       done(reason, reason === undefined ? length : 0);
     };
-    if (isPaced) log.reads.read(offset, length, target, ended);
+    const { guard } = log.reads;
+    if (guard !== undefined) guard.read(offset, target.subarray(0, length), isPaced, ended);
+    else if (isPaced) log.reads.read(offset, length, target, ended);
     else log.reads.readUnpaced(offset, length, target, ended);
   }
 }

@@ -72,10 +72,14 @@ export class RecordCopy {
       view ??= viewOf(target);
       const isHot = position >= hotFrom;
       const verify = isHot ? Verify.STRUCTURE : Verify.BODY_CRC;
-      if (
-        (isHot && isRecordOf(view, to, size, position, result.queueId)) ||
-        (this.#isWhole(target, view, to, size, position, verify) && this.#isOfQueue(result, i, target))
-      ) {
+      const isPlain = isHot && isRecordOf(view, to, size, position, result.queueId);
+      const fault = isPlain ? undefined : this.#faultOf(target, view, to, size, position, verify);
+      if (fault !== undefined && this.#log.reads.guard?.holds(position, size, ready)) {
+        result.copied = i;
+        return false;
+      }
+      if (fault !== undefined) this.#notes.record(position, fault);
+      if (isPlain || (fault === undefined && this.#isOfQueue(result, i, target))) {
         to += size;
         i++;
       } else removeRecord(result, i);
@@ -212,13 +216,20 @@ export class RecordCopy {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes());
   }
 
-  /** Returns whether the bytes are the record that the unit points to. Unlike this, RocketMQ sends them unchecked. */
-  #isWhole(bytes: Uint8Array, view: DataView, at: number, size: number, offset: number, verify: Verify): boolean {
+  /** Returns why the bytes are not the record that the unit points to. Unlike this, RocketMQ sends them unchecked. */
+  #faultOf(
+    bytes: Uint8Array,
+    view: DataView,
+    at: number,
+    size: number,
+    offset: number,
+    verify: Verify,
+  ): string | undefined {
     const record = this.#record;
     const outcome = readRecord(bytes, view, at, at + size, verify, record);
-    if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset) return true;
-    this.#notes.record(offset, outcome === RecordOutcome.BAD ? record.reason : NOT_NAMED);
-    return false;
+    if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset)
+      return undefined;
+    return outcome === RecordOutcome.BAD ? record.reason : NOT_NAMED;
   }
 
   /**

@@ -8,13 +8,16 @@
 // Gantry's own mark tells how far the log was durable. In a store that Java left, it was durable up to the last record
 // that was stored by checkpoint.physicMsgTimestamp.
 //
-// All this happens before the first change on disk, so a refused start leaves every file as it was; only a slow check
-// notes its progress. Unlike Gantry by default, RocketMQ cuts the log at the first bad record, whatever stands behind
+// If the log has another copy, the damage is first mended from that (../repair).
+//
+// All else happens before the first change on disk, so a refused start leaves every file as it was; only a slow
+// check notes its progress. Unlike Gantry by default, RocketMQ cuts the log at the first bad record, whatever stands behind
 // it. The setting `gantryDamagedRecord=cut` does the same.
 
 import { GantryError } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
 import type { Durable } from '../checkpoint/index.ts';
+import { keyOf, mendBlocks, mendRuns } from '../repair/index.ts';
 import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from '../scan/resync.ts';
 import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
 import { segmentAt } from '../segment/index.ts';
@@ -86,12 +89,20 @@ export class DamageCheck {
    * STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
    */
   async check(from: number): Promise<void> {
-    const { files } = this.#input;
-    if (this.#plan.onDamage === 'cut') return;
-    const { checked } = this;
+    const { files, mender } = this.#input;
+    const mends = mender?.hasSources === true;
+    if (this.#plan.onDamage === 'cut' && !mends) return;
+    const { checked, records } = this;
     const limit = checked.to > checked.from ? checked.from : Number.POSITIVE_INFINITY;
     if (from >= limit) return;
-    const first = await this.#findFirst(from, limit);
+    // The sums come first, as they also show damage that a record's own checks miss.
+    if (mends) await mendBlocks(mender, files, from, limit);
+    let first = await this.#findFirst(from, limit);
+    while (mends && first !== undefined && (await mendRuns(mender, (await this.#survey(from, first)).runs))) {
+      this.records = records;
+      first = await this.#findFirst(from, limit);
+    }
+    if (this.#plan.onDamage === 'cut') return;
     if (first !== undefined) {
       const survey = await this.#survey(from, first);
       if (this.#plan.onDamage === 'refuse') throw this.#refusal(survey);
@@ -321,9 +332,12 @@ export class DamageCheck {
   }
 
   #refusal({ runs, behind }: DamageMap): GantryError {
-    const { root, checkpoint } = this.#input;
+    const { root, checkpoint, mender } = this.#input;
     const durable = this.#durable;
     const first = runs[0]!;
+    const why = mender?.book.open.get(keyOf({ kind: 'records', start: first.start }))?.why;
+    const tried = why === undefined ? '' : `It cannot be mended: ${why}. `;
+    const changed = (mender?.book.mended.log ?? 0) > 0 ? 'Other places were mended' : 'Nothing was changed';
     const proof =
       durable !== undefined
         ? `below what was durable (offset ${durable.flushed})`
@@ -336,7 +350,7 @@ export class DamageCheck {
     return new GantryError(
       'STORE_DAMAGED',
       `${describeRun(first)}, ${proof}${more}; ${what}. ` +
-        'Nothing was changed. Restore the file from a copy, or set gantryDamagedRecord=skip, which puts a marked record in its place and keeps ' +
+        `${tried}${changed}. Restore the file from a copy, or set gantryDamagedRecord=skip, which puts a marked record in its place and keeps ` +
         `what lies behind it, or =cut, which cuts the log there, as RocketMQ does, and keeps the bytes in ${root}/gantry/cut`,
     );
   }
@@ -366,6 +380,11 @@ export class DamageCheck {
       propertyCrc,
     );
     this.replacedFrom = Math.min(this.replacedFrom, first.start);
+    const { mender } = this.#input;
+    for (const { start, end } of runs) {
+      mender?.sums.drop(start, end);
+      mender?.book.close((place) => place.start < end && start < place.end);
+    }
     skipRuns(this.#input, runs, placeholders, propertyCrc, survey);
     for (const run of runs) {
       const inRun = placeholders.filter(

@@ -33,8 +33,9 @@
 // Three rules fix the order of the steps:
 //
 //   - What can refuse the start comes first, so that a refused start leaves the store as it was. Above the dashed
-//     line, only the check changes files: it notes its progress if it is slow, and replaces records under
-//     gantryDamagedRecord=skip. Damage that only round 2 reaches refuses the start later, with the log unchanged.
+//     line, only the check changes files: it notes its progress if it is slow, mends damage from another copy of the
+//     log, and replaces records under gantryDamagedRecord=skip.
+//     Damage that only round 2 reaches refuses the start later, with the log unchanged.
 //   - A start may itself be killed at any moment. So the checkpoint's claim is lowered, durably, before the units
 //     below it are built again, and long steps save their progress (checked-ranges.ts, save-progress.ts).
 //   - After a kill, the bytes that a start reads may be in the system's memory only. They are synced before they
@@ -49,6 +50,7 @@ import { assertFitsLog } from '../cut/invariants.ts';
 import { reserveOffsets, savedConfirmOffset } from '../cut/unconfirmed.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
+import { removeSums } from '../repair/index.ts';
 import { segmentAt } from '../segment/index.ts';
 import { isConfirmedByOthers } from '../store-config.ts';
 import { recordBeginsAt } from './claims.ts';
@@ -100,6 +102,7 @@ export async function startStore(
   watch.end('index');
 
   markRunning(found, options.processId);
+  cutSums(found, Number.POSITIVE_INFINITY);
   await loader.beginChanges(plain);
   const cutQueues = repairQueues(found, plan, options.topicNames());
   const dispatcher = options.newDispatcher(index);
@@ -113,6 +116,7 @@ export async function startStore(
     await syncs.stop();
     throw error;
   }
+  cutSums(found, report.end);
   report.tookMs = watch.total;
   if (plan.scan !== undefined) logger.info(describeRecovery(report));
   await loader.finish(plain);
@@ -200,6 +204,18 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
   const plan = planAfterReplacing(intended, files, damage.replacedFrom);
   logger.debug(`the plan of the scan: ${describeScan(plan)}`);
   return plan;
+}
+
+/**
+ * Removes the sums from `end` on, and those that another broker may have made wrong. The latter must go before this
+ * start writes a checkpoint, after which the store counts as Gantry's again.
+ */
+function cutSums({ fs, root, mender }: FoundStore, end: number): void {
+  if (mender === undefined) return removeSums(fs, root);
+  const offset = Math.min(end, mender.trustedEnd);
+  if (offset < Number.POSITIVE_INFINITY) mender.sums.cut(offset);
+  mender.book.close(({ start }) => start >= end);
+  mender.trustedEnd = Number.POSITIVE_INFINITY;
 }
 
 /**

@@ -7,6 +7,7 @@ import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogFolders } from '../folders/index.ts';
 import { DeletedTopics } from '../notes/deleted-topics.ts';
 import { eachBound, loadQueueBounds, type QueueBound, type QueueBounds } from '../notes/queue-bounds.ts';
+import { type FindSources, Mender, SumTable, sumsFolder, trustedEnd } from '../repair/index.ts';
 import type { ShareParser } from '../scan/share-parser.ts';
 import type { ReadCache, SegmentFile } from '../segment/index.ts';
 import { isConfirmedByOthers, type MessageStoreConfig } from '../store-config.ts';
@@ -30,6 +31,8 @@ export interface StartDependencies {
   /** Notes how to close something that was opened, in case the start fails. */
   readonly onFailure: (close: () => unknown) => void;
   readonly onDamagedDatabase: () => void;
+  /** See `StoreDependencies.repair`. */
+  readonly repair: { readonly sources?: FindSources | undefined } | undefined;
 }
 
 /** The log's files, and what earlier runs have saved about the store. */
@@ -42,6 +45,8 @@ export interface SavedStore extends StartDependencies {
   /** How far Gantry had synced the log; undefined if another broker wrote the checkpoint last. */
   readonly durable: Durable | undefined;
   readonly bounds: QueueBounds;
+  /** Undefined if self-repair is off. */
+  readonly mender: Mender | undefined;
 }
 
 /** The same with its queues. The ends of the plain ones are known. */
@@ -63,9 +68,19 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: durable !== undefined, deleted, logger });
   // A Java broker may have added records without a change of the offset in the checkpoint.
   if (durable === undefined) bounds.times = undefined;
-  const saved = { ...deps, clean, files, checkpoint, deleted, durable, bounds };
+  const saved = { ...deps, clean, files, checkpoint, deleted, durable, bounds, mender: menderOf(deps, files, durable) };
   if (files.length === 0) checkLogIsNotMissing({ ...saved, logFolder: deps.folders.name });
   return saved;
+}
+
+/** Sums that exist are kept in step with the log, even if the program that opens the store has not asked for them. */
+function menderOf(deps: StartDependencies, files: SegmentFile[], durable: Durable | undefined): Mender | undefined {
+  const { fs, root, config, repair } = deps;
+  if (!config.gantrySelfRepair || (repair === undefined && fs.stat(sumsFolder(root)) === undefined)) return undefined;
+  const sums = new SumTable(fs, root, config.mappedFileSizeCommitLog);
+  const mender = new Mender({ ...deps, files, sums, sources: repair?.sources });
+  if (durable === undefined) mender.trustedEnd = trustedEnd(sums, files);
+  return mender;
 }
 
 /** @throws GantryError CONFIG_VALUE, CONFIG_UNSUPPORTED, STORE_FILE_SIZE, STORE_DAMAGED, IO. */

@@ -193,6 +193,14 @@ export class Replication {
     }
   }
 
+  /**
+   * Returns up to `length` bytes of one file, with which another replica mends its log. There are none if this log
+   * lacks them, and the result is undefined if self-repair is off. @throws GantryError STORE_DAMAGED, REMOVED, IO.
+   */
+  readForRepair(offset: number, length: number): Promise<Uint8Array> | undefined {
+    return this.#deps.log.reads.guard?.serve(offset, length);
+  }
+
   /** Tells whether a record or a filler starts at `offset`. */
   isBoundary(offset: number): Promise<boolean> {
     return this.#deps.reader.isBoundary(offset);

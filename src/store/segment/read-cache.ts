@@ -66,6 +66,11 @@ export class ReadCache {
   #visits = 0;
   /** This field exists only so that the compiler keeps the reads of `#warm`. */
   warmed = 0;
+  /**
+   * Sees each block that comes from the disk. If it returns a promise, the block's readers wait for that. It may mend
+   * the file and call `forget` meanwhile, so that they read the block again.
+   */
+  onLoaded: ((file: SegmentFile, position: number, bytes: Uint8Array) => Promise<unknown> | undefined) | undefined;
 
   /** `readsAhead` says whether the next block may be fetched early. */
   constructor(lane: ReadLane, blockBytes: number, budgetBytes: number, readsAhead: () => boolean = () => true) {
@@ -238,7 +243,7 @@ export class ReadCache {
       waiters: [],
     };
     this.#blocks.set(key, block);
-    this.#lane.read(file, bytes, valid, start, (error, got) => {
+    const loaded = (error: GantryError | undefined, got: number): void => {
       block.loading = false;
       // Bytes read before an error stay valid. Only waiters that need more get the error.
       block.valid = got;
@@ -247,6 +252,11 @@ export class ReadCache {
       const waiters = block.waiters;
       block.waiters = [];
       for (const { needed, ready } of waiters) ready(needed <= got ? undefined : failure);
+    };
+    this.#lane.read(file, bytes, valid, start, (error, got) => {
+      const repair = this.onLoaded?.(file, start, bytes.subarray(0, got));
+      if (repair === undefined) loaded(error, got);
+      else this.#lane.after(repair, () => loaded(error, got));
     });
     return block;
   }

@@ -99,6 +99,11 @@ export class ReadLane {
     this.#pump();
   }
 
+  /** Calls `done` when `work`, which must not reject, has ended. It is guarded like the callback of a read. */
+  after(work: Promise<unknown>, done: () => void): void {
+    void work.then(this.#logger === undefined ? done : guarded(this.#logger, done));
+  }
+
   /** Sets whether a sync is being waited for. If so, reads run one at a time. */
   yieldTo(sync: boolean): void {
     this.#yielding = sync;

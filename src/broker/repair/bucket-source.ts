@@ -1,0 +1,19 @@
+// Shows the log in a bucket as a source for repairs.
+
+import type { BucketLog } from '../../bucket/index.ts';
+import type { LogSource } from '../../store/index.ts';
+
+/** `open` returns undefined if nothing has been uploaded yet. */
+export function bucketSource(open: () => Promise<BucketLog | undefined>): LogSource {
+  return {
+    name: 'the bucket',
+    async read(offset, length) {
+      const log = await open();
+      if (log === undefined) return new Uint8Array(0);
+      // A slave learns of new uploads only when it looks.
+      if (offset + length > log.manifest.end) await log.refresh();
+      const end = Math.min(offset + length, log.manifest.end);
+      return end > offset && log.has(offset, end) ? await log.read(offset, end) : new Uint8Array(0);
+    },
+  };
+}

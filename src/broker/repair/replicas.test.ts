@@ -1,0 +1,186 @@
+// Three brokers on real sockets mend each other's logs, under each kind of replication.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { readBrokerSettings, readNamesrvSettings } from '../../common/config/index.ts';
+import { SeededRandom, silentLogger, systemClock, systemRandom } from '../../common/index.ts';
+import { Controller } from '../../controller/index.ts';
+import { MemoryFileSystem } from '../../io/index.ts';
+import { decodeMessages } from '../../message/index.ts';
+import { RemotingClient, RemotingServer, ResponseCode } from '../../remoting/index.ts';
+import { flipMany, logBytes } from '../../store/repair/rot.test.support.ts';
+import type { Broker } from '../broker.ts';
+import { Group, stored } from '../role/group.test.support.ts';
+import { GET_LOG_RANGE, replicaSource } from './replica-source.ts';
+
+const FILE = 65_536;
+const MESSAGES = 120;
+const STORE = { gantryCheckPauseMillis: 100, gantryCheckBytesPerSecond: 1e9 };
+
+/** Starts the member with a number, on the disk of a stopped one if that is given. */
+type Start = (member: number, before?: Broker) => Promise<Broker>;
+
+function fixedRoles(group: Group): Start {
+  return (member, before) =>
+    group.start({ brokerId: member }, { ...STORE, brokerRole: member === 0 ? 'ASYNC_MASTER' : 'SLAVE' }, before);
+}
+
+async function underController(group: Group, t: TestContext): Promise<Start> {
+  const text = 'controllerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-127.0.0.1:0';
+  const fs = new MemoryFileSystem({ clock: systemClock });
+  const controller = await Controller.start({
+    settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
+    storePath: '/controller',
+    deps: { fs, clock: systemClock, logger: group.logger, random: systemRandom },
+  });
+  t.after(() => controller.stop());
+  return (_, before) =>
+    group.start({ controllerAddr: controller.address }, { ...STORE, enableControllerMode: true }, before);
+}
+
+async function inLedger(group: Group, t: TestContext): Promise<Start> {
+  // Each port stays taken until its broker needs it.
+  const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
+  t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
+  const ports = await Promise.all(holders.map((holder) => holder.listen('127.0.0.1', 0)));
+  const ledger = {
+    enableDLegerCommitLog: true,
+    dLegerGroup: 'g',
+    dLegerPeers: ports.map((port, i) => `n${i}-127.0.0.1:${port}`).join(';'),
+  };
+  return async (member, before) => {
+    await holders[member]!.close(0);
+    return group.start({}, { ...STORE, ...ledger, dLegerSelfId: `n${member}` }, before);
+  };
+}
+
+/** Flips 1,000 bits in the log of the running master, and then 1,000 in that of a stopped slave. */
+async function rot(group: Group, start: Start): Promise<void> {
+  group.repairs = true;
+  const brokers = [await start(0), await start(1), await start(2)];
+  const master = () => brokers.find(({ context }) => !context.role.isSlave) ?? brokers[0]!;
+  await group.until(() => brokers.every(({ context }) => !context.role.isSlave || context.role.hasMaster));
+  // A slave that joins late begins with its master's last file, so all must have the first message.
+  for (let n = 0; n < MESSAGES; n++) {
+    const properties = { KEYS: `k${n}`, text: `${n}`.padEnd(1500, '.') };
+    await group.until(async () => (await group.send(master(), properties)) === ResponseCode.SUCCESS);
+    if (n === 0) await group.until(() => brokers.every((broker) => stored(broker) > 0));
+  }
+  const end = master().context.store.watermarks.wrote;
+  await group.until(() => brokers.every(({ context }) => context.store.watermarks.dispatched >= end));
+  const folderOf = ({ context }: Broker): string => context.store.figures.logFolder;
+  const logOf = (broker: Broker): Buffer => logBytes(broker.context.fs, folderOf(broker), end);
+  const figuresOf = ({ context }: Broker) => context.store.figures.repair!;
+  const sound = logOf(master());
+  // The sum of the newest bytes is made within a second, before the pass goes on.
+  const passes = brokers.map((broker) => figuresOf(broker).passes);
+  await group.until(() => brokers.every((broker, i) => figuresOf(broker).passes > passes[i]! + 1));
+
+  const first = master();
+  flipMany(first.context.fs, folderOf(first), FILE, end, 1000, new SeededRandom(1));
+  assert.ok(!logOf(first).equals(sound));
+  await group.until(() => logOf(first).equals(sound));
+
+  const member = brokers.findLastIndex((broker) => broker !== first && broker !== master());
+  await brokers[member]!.stop();
+  flipMany(brokers[member]!.context.fs, folderOf(brokers[member]!), FILE, end, 1000, new SeededRandom(2));
+  const second = await start(member, brokers[member]);
+  brokers[member] = second;
+  await group.until(() => second.context.role.hasMaster || !second.context.role.isSlave);
+
+  for (const broker of [first, second]) {
+    const texts = new Set<string | undefined>();
+    for (let offset = 0; offset < stored(broker); ) {
+      const { body, ext } = await group.pull(broker, offset);
+      for (const { properties } of decodeMessages(body)) texts.add(properties.get('text'));
+      offset = Number(ext['nextBeginOffset']);
+    }
+    assert.deepEqual(
+      [...texts],
+      Array.from({ length: MESSAGES }, (_, n) => `${n}`.padEnd(1500, '.')),
+    );
+  }
+  await group.until(() =>
+    brokers.every((broker) => logOf(broker).equals(sound) && figuresOf(broker).unmended.log === 0),
+  );
+  const told = brokers.map(({ context }) => context.logger.findings!.list().some(({ id }) => id === 'store-mended'));
+  assert.deepEqual(
+    told,
+    brokers.map((broker) => broker === first || broker === second),
+  );
+  await group.until(async () => (await group.send(master())) === ResponseCode.SUCCESS);
+  await group.copied(master(), second);
+}
+
+test('1,000 flipped bits in one replica of three are mended', { concurrency: true }, async (t) => {
+  const kinds = {
+    'with fixed roles': fixedRoles,
+    'under a controller': underController,
+    'in a DLedger group': inLedger,
+  };
+  const run = ([name, kind]: [string, (group: Group, t: TestContext) => Start | Promise<Start>]) =>
+    t.test(name, async (t) => {
+      const group = new Group(t);
+      await rot(group, await kind(group, t));
+    });
+  await Promise.all(Object.entries(kinds).map(run));
+});
+
+test('a broker without replicas mends its log from its bucket, while it runs and at its start', async (t) => {
+  const group = new Group(t);
+  group.repairs = true;
+  const start = (before?: Broker) => group.start({ gantryBucket: 'file:///bucket' }, STORE, before);
+  const first = await start();
+  for (let n = 0; n < 60; n++) await group.send(first, { text: `${n}`.padEnd(1500, '.') });
+  const { fs, store, backup } = first.context;
+  const end = store.watermarks.wrote;
+  await group.until(() =>
+    backup!.uploader.uploadNow().then(
+      () => backup!.uploader.manifest?.end === end,
+      () => false,
+    ),
+  );
+  const { passes } = store.figures.repair!;
+  await group.until(() => store.figures.repair!.passes > passes + 1);
+  const sound = logBytes(fs, '/store/commitlog', end);
+  flipMany(fs, '/store/commitlog', FILE, end, 100, new SeededRandom(3));
+  await group.until(() => logBytes(fs, '/store/commitlog', end).equals(sound));
+
+  await first.stop();
+  flipMany(fs, '/store/commitlog', FILE, end, 100, new SeededRandom(4));
+  const second = await start(first);
+  await group.until(() => logBytes(fs, '/store/commitlog', end).equals(sound));
+  assert.equal(stored(second), 60);
+});
+
+test('under ACL only a signed request gets bytes of the log, and wrong fields are refused', async (t) => {
+  const user = '{"username":"root","password":"secret-word"}';
+  const text = [
+    'authenticationEnabled=true',
+    'authorizationEnabled=true',
+    `initAuthenticationUser=${user}`,
+    'innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"secret-word"}',
+  ].join('\n');
+  const group = new Group(t, readBrokerSettings({ file: { path: 'broker.conf', text } }));
+  group.repairs = true;
+  const broker = await group.start();
+  await group.send(broker);
+  const stranger = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => stranger.close());
+  const unsigned = await stranger.invoke(broker.address, GET_LOG_RANGE, { offset: 0, length: 50 }, null, 60_000);
+  assert.deepEqual([unsigned.code, unsigned.body.length], [ResponseCode.NO_PERMISSION, 0]);
+
+  const { wrote } = broker.context.store.watermarks;
+  const ask = (offset: number | string, length: number | string) =>
+    group.ask(broker, GET_LOG_RANGE, { offset, length });
+  assert.deepEqual(Buffer.from((await ask(0, 2 ** 40)).body), logBytes(broker.context.fs, '/store/commitlog', wrote));
+  assert.equal((await ask(2 ** 50, 10)).body.length, 0);
+  for (const bad of ['-1', 'x', '', '1.5', '99999999999999999999']) {
+    assert.deepEqual([(await ask(bad, 1)).code, (await ask(0, bad)).code], [1, 1]);
+  }
+});
+
+test('a peer that does not know the request is named as one that cannot serve', async () => {
+  const answer = { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED } as Awaited<ReturnType<Group['ask']>>;
+  await assert.rejects(replicaSource(async () => answer, 'peer:1').read(0, 1), /a Java broker or an older Gantry/);
+});

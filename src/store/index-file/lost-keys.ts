@@ -1,0 +1,95 @@
+// Compares an index file with keys that the log says it must hold, and keeps those that it has lost.
+//
+// Units lie in the order of the log, so those of neighbouring records are read at once. That shows damaged units. It
+// does not show a damaged slot or link, which hides sound units from a look-up. So one key is looked up as well, and
+// all of them if that one is not found.
+
+import { peekI64, viewOf } from '../../common/index.ts';
+import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { type IndexFile, type IndexUnit, walkChain } from './index-file.ts';
+import { UNIT_BYTES } from './index-format.ts';
+
+/** At most this many lost keys are kept, which takes about 10 MB. */
+export const MAX_LOST_KEYS = 100_000;
+
+export interface ExpectedKey extends IndexUnit {
+  readonly hash: number;
+}
+
+export class LostKeys {
+  readonly #byHash = new Map<number, IndexUnit[]>();
+  #count = 0;
+
+  of(hash: number): readonly IndexUnit[] {
+    return this.#byHash.get(hash) ?? [];
+  }
+
+  has({ hash, physicalOffset }: ExpectedKey): boolean {
+    return this.of(hash).some((unit) => unit.physicalOffset === physicalOffset);
+  }
+
+  /** Returns false if there is no room. */
+  add(key: ExpectedKey): boolean {
+    if (this.#count >= MAX_LOST_KEYS) return false;
+    this.#count++;
+    const units = this.#byHash.get(key.hash);
+    if (units === undefined) this.#byHash.set(key.hash, [key]);
+    else units.push(key);
+    return true;
+  }
+}
+
+/** `keys` are in the order of the log, and their units must have been written. @throws GantryError IO. */
+export async function keysNotIn(fs: FileSystem, file: IndexFile, keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
+  const isFound = async ({ hash, physicalOffset }: ExpectedKey): Promise<boolean> => {
+    for await (const unit of walkChain(fs, file, hash, 0, Number.MAX_SAFE_INTEGER, () => {})) {
+      if (unit.physicalOffset === physicalOffset) return true;
+    }
+    return false;
+  };
+  const handle = fs.open(file.path, 'read');
+  const doubtful = await withoutUnit(handle, file, keys).finally(() => handle.close());
+  const sample = keys[keys.length >> 1]!;
+  const lost: ExpectedKey[] = [];
+  for (const key of (await isFound(sample)) ? doubtful : keys) if (!(await isFound(key))) lost.push(key);
+  return lost;
+}
+
+async function withoutUnit(handle: FileHandle, file: IndexFile, keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
+  const read = (unit: number, count: number): Promise<DataView> => {
+    const bytes = new Uint8Array(count * UNIT_BYTES);
+    return new Promise((resolve, reject) => {
+      const position = file.layout.unitPosition(unit);
+      handle.read(bytes, 0, bytes.length, position, (error) => (error ? reject(error) : resolve(viewOf(bytes))));
+    });
+  };
+  const end = file.header.indexCount;
+  let first = 1;
+  for (let high = end; first < high; ) {
+    const middle = (first + high) >>> 1;
+    const view = await read(middle, 1);
+    // The newest units may be in memory only, and are zeros in the file.
+    const isWritten = view.getInt32(0) !== 0 || peekI64(view, 4) !== 0;
+    if (isWritten && peekI64(view, 4) < keys[0]!.physicalOffset) first = middle + 1;
+    else high = middle;
+  }
+  // Each record may have a unit for its tag too, and records without keys have nothing else.
+  const count = Math.min(end - first, 2 * keys.length + 16_384);
+  const view = await read(first, count);
+  const missing: ExpectedKey[] = [];
+  let from = 0;
+  for (const key of keys) {
+    const { hash, physicalOffset } = key;
+    const offsetAt = (unit: number): number => peekI64(view, unit * UNIT_BYTES + 4);
+    // One unit with too high an offset is damaged. Two in a row belong to later records.
+    const isBehind = (unit: number): boolean =>
+      offsetAt(unit) > physicalOffset && (unit + 1 === count || offsetAt(unit + 1) > physicalOffset);
+    let unit = from;
+    for (; unit < count && !isBehind(unit); unit++) {
+      if (offsetAt(unit) < physicalOffset) from = unit + 1;
+      else if (offsetAt(unit) === physicalOffset && view.getInt32(unit * UNIT_BYTES) === hash) break;
+    }
+    if (unit === count || isBehind(unit)) missing.push(key);
+  }
+  return missing;
+}

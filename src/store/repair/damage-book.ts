@@ -1,0 +1,119 @@
+// Remembers what was mended and what could not be, and tells of both: in the broker's log, as findings for `doctor`,
+// and as figures for the metrics.
+
+import { bytesText, type Clock, clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';
+
+/** `doctor` mentions a repair for this long. */
+const MENDED_FINDING_MS = 24 * 3_600_000;
+/** Beyond this many places the oldest are forgotten. The next pass finds them again. */
+const MAX_PLACES = 2000;
+/** After this many lines about single repairs within a minute, only the finding and the metrics count on. */
+const MAX_LINES = 100;
+
+/** A damaged range of one file of the log, in physical offsets. */
+export interface Place {
+  /** A block has a sum that says what it should hold. Records are known to be damaged by their own CRC or fields. */
+  readonly kind: 'block' | 'records';
+  readonly start: number;
+  readonly end: number;
+  readonly reason: string;
+}
+
+export function keyOf({ kind, start }: Pick<Place, 'kind' | 'start'>): string {
+  return `${kind} ${start}`;
+}
+
+export interface RepairFigures {
+  /** Count the repairs since the start: ranges of the log, units of queues, and keys of the index. */
+  readonly mended: Readonly<Record<Part, number>>;
+  /** Count what is known to be damaged now. */
+  readonly unmended: Readonly<Record<Part, number>>;
+  /** The bytes of the log that the background pass has read since the start, and how often it has reached the end. */
+  readonly checkedBytes: number;
+  readonly passes: number;
+}
+type Part = 'log' | 'queues' | 'index';
+
+export class DamageBook {
+  readonly mended: Record<Part, number> = { log: 0, queues: 0, index: 0 };
+  /** The places that could not be mended, by `keyOf`. The one that was tried last comes last. */
+  readonly open: Map<string, Place & { triedAt: number; why: string }> = new Map();
+  readonly #logger: Logger;
+  readonly #clock: Clock;
+  #lines = 0;
+  #linesSince = Number.NEGATIVE_INFINITY;
+
+  constructor(logger: Logger, clock: Clock) {
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  /** Returns the places that could not be mended, in log order, without those that begin inside of another. */
+  get places(): Array<Place & { why: string }> {
+    let covered = 0;
+    return [...this.open.values()]
+      .sort((a, b) => a.start - b.start || b.end - a.end)
+      .filter(({ start, end }) => {
+        const isApart = start >= covered;
+        covered = Math.max(covered, end);
+        return isApart;
+      });
+  }
+
+  /** Notes a repair. `line` says what was damaged and what was done. */
+  noteMended(part: Part, line: string): void {
+    this.mended[part]++;
+    const now = this.#clock.monotonic();
+    if (now - this.#linesSince > 60_000) [this.#lines, this.#linesSince] = [0, now];
+    if (++this.#lines <= MAX_LINES) this.#logger.warn(line);
+    if (this.#logger.findings === undefined) return;
+    const { log, queues, index } = this.mended;
+    const counts = [
+      log > 0 && `${countOf(log, 'range')} of the log`,
+      queues > 0 && `${countOf(queues, 'unit')} of queues`,
+      index > 0 && `${countOf(index, 'key')} of the index`,
+    ];
+    raiseFinding(this.#logger, {
+      id: 'store-mended',
+      severity: 'warning',
+      text: `This broker has found damage on its disk and mended it: ${counts.filter(Boolean).join(', ')}.`,
+      advice: 'Nothing needs to be restored, but check the disk ("smartctl -a", "dmesg"). The log names each place.',
+      forMs: MENDED_FINDING_MS,
+    });
+  }
+
+  /** Notes that a place could not be mended. `why` says what each source has answered. */
+  noteOpen(place: Place, why: string): void {
+    const isNew = !this.open.delete(keyOf(place));
+    if (this.open.size >= MAX_PLACES) this.open.delete(this.open.keys().next().value!);
+    this.open.set(keyOf(place), { ...place, why, triedAt: this.#clock.monotonic() });
+    if (isNew && this.open.size > 1 && this.open.size <= MAX_LINES) this.#logger.error(`${describe(place)}: ${why}`);
+    if (isNew || this.open.size <= MAX_LINES) this.#tell();
+  }
+
+  /** Forgets places that are sound again, or are not in the log any more. */
+  close(isOver: (place: Place) => boolean): void {
+    const before = this.open.size;
+    for (const [key, place] of this.open) if (isOver(place)) this.open.delete(key);
+    if (this.open.size < before) this.#tell();
+  }
+
+  #tell(): void {
+    const places = this.places;
+    if (places.length === 0) return clearFinding(this.#logger, 'log-damaged');
+    const first = places[0]!;
+    const bytes = bytesText(places.reduce((sum, { start, end }) => sum + end - start, 0));
+    raiseFinding(this.#logger, {
+      id: 'log-damaged',
+      severity: 'error',
+      text: `The log is damaged in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
+      advice:
+        'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then no replica or bucket gets ' +
+        'them from here. To give them up, stop the broker, run "gantry store repair DIRECTORY --write", and remove gantry/sums.',
+    });
+  }
+}
+
+function describe({ start, end, reason }: Place): string {
+  return `the bytes from ${start} to ${end} are damaged (${reason}) and cannot be mended`;
+}

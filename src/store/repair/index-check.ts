@@ -1,0 +1,65 @@
+// Finds keys that the index has lost. An index file cannot be rewritten while it is in use, so the index keeps such
+// keys in memory, where look-ups find them. After a restart the next pass finds them again.
+
+import { clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';
+import { type RecordView, SysFlag } from '../../message/index.ts';
+import type { RecordProperties } from '../dispatch/record-properties.ts';
+import { type ExpectedKey, type IndexService, keyHash } from '../index-file/index.ts';
+import type { DamageBook } from './damage-book.ts';
+
+const SPACE = 0x20;
+
+export class IndexCheck {
+  /** Counts the lost keys for which the memory had no room, in the present or the last pass. */
+  unmended = 0;
+  readonly #index: IndexService;
+  readonly #logger: Logger;
+  readonly #book: DamageBook;
+  #keys: ExpectedKey[] = [];
+  #unmendedInPass = 0;
+
+  constructor(index: IndexService, logger: Logger, book: DamageBook) {
+    this.#index = index;
+    this.#logger = logger;
+    this.#book = book;
+  }
+
+  /** Notes the keys of a sound record. Tags are left out, since older versions of RocketMQ do not index them. */
+  expect(bytes: Uint8Array, record: RecordView, seed: number, properties: RecordProperties): void {
+    if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
+    const { physicalOffset, storeTimestamp } = record;
+    const { keysStart, keysEnd, uniqKeyStart, uniqKeyEnd } = properties;
+    if (uniqKeyEnd > uniqKeyStart)
+      this.#keys.push({ hash: keyHash(seed, bytes, uniqKeyStart, uniqKeyEnd), physicalOffset, storeTimestamp });
+    for (let start = keysStart, end = start; start < keysEnd; start = ++end) {
+      while (end < keysEnd && bytes[end] !== SPACE) end++;
+      if (end > start) this.#keys.push({ hash: keyHash(seed, bytes, start, end), physicalOffset, storeTimestamp });
+    }
+  }
+
+  /** Looks for what was noted. The result counts only if `holds` says that the log is as it was. */
+  async compare(holds: () => boolean): Promise<void> {
+    const keys = this.#keys;
+    this.#keys = [];
+    const lost = keys.length > 0 && holds() ? await this.#index.findLost(keys) : [];
+    if (lost.length === 0 || !holds()) return;
+    for (const key of lost) {
+      const line = `the index had lost a key of the record at ${key.physicalOffset}; look-ups find it again`;
+      if (this.#index.keepLost(key)) this.#book.noteMended('index', line);
+      else this.unmended = Math.max(this.unmended, ++this.#unmendedInPass);
+    }
+    if (this.unmended === 0) return;
+    raiseFinding(this.#logger, {
+      id: 'index-damaged',
+      severity: 'warning',
+      text: `The index has lost ${countOf(this.unmended, 'key')} more than fit into memory. Look-ups miss their messages.`,
+      advice: 'Stop the broker and run "gantry store rebuild DIRECTORY --write".',
+    });
+  }
+
+  endPass(): void {
+    this.unmended = this.#unmendedInPass;
+    this.#unmendedInPass = 0;
+    if (this.unmended === 0) clearFinding(this.#logger, 'index-damaged');
+  }
+}

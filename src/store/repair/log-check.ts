@@ -1,0 +1,172 @@
+// Checks one piece of a running store: the blocks against their sums, the records by their own CRC, and the queues and
+// the index against the records. What is damaged is mended if possible. Sound bytes that have no sum get one.
+
+import { ByteTable, copyBytes } from '../../common/index.ts';
+import { BLANK_BYTES, ENTRY_HEAD_BYTES, RecordView, Verify } from '../../message/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import { RecordProperties } from '../dispatch/record-properties.ts';
+import { topicSeeds } from '../index-file/index.ts';
+import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
+import { frameAt, isFiller } from '../scan/resync.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import type { Place } from './damage-book.ts';
+import type { IndexCheck } from './index-check.ts';
+import type { Mender } from './mender.ts';
+import type { QueueCheck } from './queue-check.ts';
+import { BLOCK_BYTES, isZeros, Rest } from './sum-table.ts';
+
+export const STEP_BYTES: number = 16 * BLOCK_BYTES;
+/** A size above this is taken for damage, and the search for the next record decides. */
+const MAX_RECORD_BYTES = 256 * 1024 * 1024;
+
+export interface LogCheckDependencies {
+  readonly log: CommitLog;
+  readonly mender: Mender;
+  readonly queues: QueueCheck;
+  readonly index: IndexCheck | undefined;
+}
+
+export class LogCheck {
+  /** Counts the bytes that were read. */
+  checkedBytes = 0;
+  /** Whether the last step has mended bytes of the log. */
+  hasMended = false;
+  readonly #deps: LogCheckDependencies;
+  readonly #reader = new LogReader();
+  readonly #record = new RecordView();
+  readonly #properties = new RecordProperties();
+  /** The start of the filler at which the last walk has ended. */
+  #fillerAt = 0;
+
+  constructor(deps: LogCheckDependencies) {
+    this.#deps = deps;
+  }
+
+  /**
+   * Checks about STEP_BYTES from `from` on. A frame or filler must begin at `from`, and everything below `limit` must be
+   * durable and dispatched. Returns where the next step begins. @throws GantryError IO, DISK_FULL.
+   */
+  async step(from: number, limit: number, wanted: number = STEP_BYTES): Promise<number> {
+    const { log, mender, queues, index } = this.#deps;
+    const { sums } = mender;
+    const { cuts } = log;
+    const file = segmentAt(log.files, from)!;
+    const holds = (): boolean => log.cuts === cuts && !log.isClosed && log.minimum <= from;
+    const start = sums.blockOf(from);
+    const end = Math.min(limit, sums.blockEnd(Math.min(file.end, from + wanted) - 1));
+    // The last block is read whole, since its sum may reach beyond the limit.
+    const readEnd = Math.min(log.committed, sums.blockEnd(end - 1));
+    let bytes = await mender.read(file, start, readEnd);
+    if (!holds()) return from;
+    this.checkedBytes += end - from;
+    const unmended: Place[] = [];
+    const bad = mender.badBlocks(start, bytes);
+    for (const place of bad) if (!(await mender.mend(place))) unmended.push(place);
+    this.hasMended = bad.length > unmended.length;
+    if (this.hasMended && holds()) bytes = await mender.read(file, start, readEnd);
+    if (!holds()) return from;
+
+    const found = this.#walk(bytes.subarray(from - start, end - start), from, file.end, unmended);
+    const reached = this.#reader.position;
+    const { wantedBytes, reason } = this.#reader;
+    const soundEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
+    // A sum that has failed stays as it is, and one that is continued over sound bytes fails just the same.
+    sums.extend(from, bytes.subarray(from - start, soundEnd - start));
+    if (found === Found.FILE_END) await this.#checkFileEnd(file, soundEnd, holds);
+    await queues.compare(holds);
+    await index?.compare(holds);
+    if (!holds()) return from;
+    if (reached > from) return reached;
+    if (found === Found.TOO_FEW_BYTES) {
+      // The limit may lie inside of a record, since a Java master confirms any offset.
+      if (from + wantedBytes > limit && from + wantedBytes <= log.committed && limit < file.end) return from;
+      const isLong = wantedBytes > wanted && from + wantedBytes <= Math.min(limit, file.end);
+      if (isLong && wantedBytes <= MAX_RECORD_BYTES) return await this.step(from, limit, wantedBytes);
+    }
+    const why = found === Found.DAMAGE ? reason : `a record claims ${wantedBytes} bytes`;
+    const place = await this.damagedFrom(file, from, why);
+    if (!holds()) return from;
+    // After a repair the caller comes back to the same place, which gives these records their sums and units.
+    this.hasMended = await mender.mend(place);
+    return this.hasMended ? from : place.end;
+  }
+
+  /** Returns the range from a damaged frame to the next sound one, or to the end of the file or the log. */
+  async damagedFrom(file: SegmentFile, start: number, reason: string): Promise<Place> {
+    const stop = Math.min(file.end, this.#deps.log.committed);
+    return { kind: 'records', start, end: await this.nextFrame(file, start + 1, stop), reason };
+  }
+
+  /** Returns the start of the first sound frame in [from, stop) of a file; `stop` if there is none. */
+  async nextFrame(file: SegmentFile, from: number, stop: number): Promise<number> {
+    const { log, mender } = this.#deps;
+    for (let at = from; at < stop && log.files.includes(file) && !log.isClosed; at += STEP_BYTES) {
+      const bytes = await mender.read(file, at, Math.min(stop, at + STEP_BYTES + RECORD_HEAD_BYTES));
+      if (!log.files.includes(file) || log.isClosed) break;
+      const headBytes = file.base >= log.entriesFrom ? ENTRY_HEAD_BYTES : 0;
+      for (const record of recordStarts(bytes, at)) {
+        const frame = record - headBytes;
+        if (frame >= from && frameAt(file, frame, Verify.BODY_CRC) !== undefined) return frame;
+      }
+      const filler = fillerIn(bytes, at, file);
+      if (filler !== undefined) return filler;
+    }
+    return stop;
+  }
+
+  /** Passes the sound records at the front of `bytes` to the checks of queues and index. */
+  #walk(bytes: Uint8Array, from: number, fileEnd: number, unmended: readonly Place[]): Found {
+    const { queues, index } = this.#deps;
+    const [reader, record, properties] = [this.#reader, this.#record, this.#properties];
+    const topics = new ByteTable<{ name: string; seed: number }>();
+    reader.setWindow(bytes, from, bytes.length, fileEnd);
+    for (;;) {
+      const at = reader.position;
+      const found = reader.next(Verify.BODY_CRC, record);
+      if (found === Found.FILE_END) this.#fillerAt = at;
+      if (found !== Found.RECORD) return found;
+      // A record in a damaged block may have a wrong topic or queue offset, which must not reach a sound queue.
+      if (unmended.length > 0 && unmended.some(({ start, end }) => start < reader.position && at < end)) continue;
+      let topic = topics.find(bytes, record.topicStart, record.topicEnd);
+      if (topic === undefined) {
+        const own = copyBytes(bytes, record.topicStart, record.topicEnd);
+        const name = Buffer.from(own).toString();
+        topic = { name, seed: topicSeeds(name).key };
+        topics.add(topic, own);
+      }
+      properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
+      queues.expect(bytes, record, topic.name, properties);
+      index?.expect(bytes, record, topic.seed, properties);
+    }
+  }
+
+  /** Checks the unused end of a file, or notes what it holds. The filler's head ends at `from`. */
+  async #checkFileEnd(file: SegmentFile, from: number, holds: () => boolean): Promise<void> {
+    const { mender } = this.#deps;
+    const { sums } = mender;
+    let isEmpty = true;
+    for (let start = sums.blockOf(from - 1); start < file.end && holds(); start += STEP_BYTES) {
+      const bytes = await mender.read(file, start, Math.min(file.end, start + STEP_BYTES));
+      if (!holds()) return;
+      for (const place of mender.badBlocks(start, bytes)) await mender.mend(place);
+      for (let at = Math.max(0, from - start); at < bytes.length; at += BLOCK_BYTES)
+        isEmpty &&= isZeros(bytes.subarray(at, at + BLOCK_BYTES));
+    }
+    if (holds()) sums.endFile(from, isEmpty ? Rest.ZEROS : Rest.ANY);
+  }
+}
+
+/** Returns the start of the file's filler, if it lies in `bytes`. Its size field is the distance to the file's end. */
+function fillerIn(bytes: Uint8Array, start: number, file: SegmentFile): number | undefined {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  // The plain filler has its magic behind the size, and DLedger's has it in front.
+  for (const [magic, before] of [['cbd43194', 4] as const, ['ffffffff', 0] as const]) {
+    const needle = Buffer.from(magic, 'hex');
+    for (let at = buffer.indexOf(needle, before); at >= 0; at = buffer.indexOf(needle, at + 1)) {
+      const [filler, sizeAt] = [start + at - before, before > 0 ? at - 4 : at + 4];
+      if (sizeAt + 4 <= buffer.length && buffer.readInt32BE(sizeAt) === file.end - filler && isFiller(file, filler))
+        return filler;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,359 @@
+// Puts damaged bytes of the log right, with bytes from another copy. A start and the running store both use it.
+//
+//   what is damaged       the fetched bytes count if                             after a power cut in the middle
+//   a block with a sum    they have that sum                                     the sum still fails
+//   records without one   they are sound, and provably of our history (history.ts)   the records are still invalid
+//
+// So a repair needs no journal: whatever was interrupted is found and done again. Repairs run one at a time. The log
+// may be cut or lose files while one waits for a source, so it looks again just before each write.
+
+import { type Clock, errorText, GantryError, type Logger, viewOf } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import { headBytesAt, Verify } from '../../message/index.ts';
+import { frameAt, isFiller } from '../scan/resync.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import { DamageBook, keyOf, type Place } from './damage-book.ts';
+import { contradicts, framesOf, isSameRecord, WITNESS_BYTES } from './history.ts';
+import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
+import { type FindSources, type LogSource, readFrom } from './log-source.ts';
+import { type BlockSum, fitsSum, isZeros, Rest, type SumTable } from './sum-table.ts';
+
+/** A place that could not be mended, and a source that has failed to answer, are left alone for this long. */
+export const RETRY_MS = 10_000;
+/** The sources are looked up again after this time. */
+const SOURCES_MS = 2000;
+/** A failure that took this long was a wait for a source that is away. */
+const SLOW_FAILURE_MS = 1000;
+/** So many records behind the damage are asked for as witnesses, since one of ours may be damaged unnoticed. */
+const MAX_WITNESSES = 4;
+const MAGIC_AT = 4;
+
+export interface MenderDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly root: string;
+  /** The log's own list, which changes as it grows and shrinks. */
+  readonly files: readonly SegmentFile[];
+  readonly sums: SumTable;
+  /** Undefined if the log has no other copy. */
+  readonly sources: FindSources | undefined;
+}
+
+/** What the running log has to do with a repair. */
+export interface MendedLog {
+  /** Changes with each cut. */
+  readonly cuts: number;
+  /** Called when bytes of a file have changed. */
+  changed(file: SegmentFile, place: Place): void;
+  /** The system reports a failed sync only once, and the log's own bytes may be among those that it has dropped. */
+  syncFailed(error: GantryError): void;
+}
+
+/** Thrown to end a repair whose bytes have left the log, or whose store closes. */
+const OVERTAKEN = new GantryError('REMOVED', 'the log has changed meanwhile');
+
+export class Mender {
+  readonly sums: SumTable;
+  readonly book: DamageBook;
+  readonly hasSources: boolean;
+  /** During a start, the sums from this offset on may be those of bytes that another broker has cut. */
+  trustedEnd: number = Number.POSITIVE_INFINITY;
+  /** The places that the start has mended. What was derived from them is checked once the store runs. */
+  readonly mendedAtStart: Place[] = [];
+  readonly #deps: MenderDependencies;
+  readonly #kept: KeptBytes;
+  #log: MendedLog = { cuts: 0, changed: (_, place) => this.mendedAtStart.push(place), syncFailed: () => {} };
+  /** The repairs that run or wait, by kind and start. */
+  readonly #asked = new Map<string, Promise<boolean>>();
+  #last: Promise<unknown> = Promise.resolve();
+  #found: { at: number; sources: readonly LogSource[]; failure?: string } | undefined;
+  readonly #away = new Map<string, { at: number; why: string }>();
+  #isStopped = false;
+  #endWait: (() => void) | undefined;
+
+  constructor(deps: MenderDependencies) {
+    this.#deps = deps;
+    this.sums = deps.sums;
+    this.book = new DamageBook(deps.logger, deps.clock);
+    this.hasSources = deps.sources !== undefined;
+    this.#kept = new KeptBytes(deps.fs, deps.clock, deps.root);
+  }
+
+  follow(log: MendedLog): void {
+    this.#log = log;
+  }
+
+  /** Resolves when no repair touches a file any more. It does not wait for a source. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#endWait?.();
+    await this.#last;
+  }
+
+  /** Returns the blocks that fail their sums. `bytes` begin with a block. A sum that reaches behind them is passed. */
+  badBlocks(start: number, bytes: Uint8Array): Place[] {
+    const { sums } = this;
+    const bad: Place[] = [];
+    for (let block = start; block < start + bytes.length; block = sums.blockEnd(block)) {
+      const [sum, end] = [sums.get(block), sums.blockEnd(block)];
+      const own = bytes.subarray(block - start, end - start);
+      if (sum === undefined || sum.used > own.length || isIntact(sum, own)) continue;
+      bad.push({ kind: 'block', start: block, end, reason: 'their checksum is wrong' });
+    }
+    return bad;
+  }
+
+  /** Resolves with whether the place is sound now, or has left the log. Only a broken invariant rejects it. */
+  mend(place: Place): Promise<boolean> {
+    const key = keyOf(place);
+    const asked = this.#asked.get(key);
+    if (asked !== undefined) return asked;
+    if (this.hasFailedLately(place)) return Promise.resolve(false);
+    const { cuts } = this.#log;
+    const repair = this.#last.then(() => this.#try(place, cuts)).finally(() => this.#asked.delete(key));
+    this.#asked.set(key, repair);
+    this.#last = repair.catch(() => {});
+    return repair;
+  }
+
+  hasFailedLately(place: Place): boolean {
+    const open = this.book.open.get(keyOf(place));
+    return open !== undefined && this.#deps.clock.monotonic() - open.triedAt < RETRY_MS;
+  }
+
+  /** Reads bytes of one file. A block that the disk cannot read comes back as zeros, and so counts as damaged. */
+  async read(file: SegmentFile, start: number, end: number): Promise<Uint8Array> {
+    const bytes = new Uint8Array(end - start);
+    const readInto = (from: number, to: number): Promise<boolean> =>
+      new Promise((resolve) => {
+        const handle = file.handle(false);
+        file.pin();
+        handle.read(bytes, from - start, to - from, from - file.base, (error) => {
+          file.unpin();
+          resolve(error === undefined);
+        });
+      });
+    if (await readInto(start, end)) return bytes;
+    for (let at = start; at < end && this.#deps.files.includes(file); at = this.sums.blockEnd(at)) {
+      const to = Math.min(end, this.sums.blockEnd(at));
+      if (!(await readInto(at, to))) bytes.fill(0, at - start, to - start);
+    }
+    return bytes;
+  }
+
+  async #try(place: Place, cuts: number): Promise<boolean> {
+    const { files } = this.#deps;
+    const file = segmentAt(files, place.start);
+    const lookAgain = (): SegmentFile => {
+      if (this.#isStopped || this.#log.cuts !== cuts || file === undefined || !files.includes(file)) throw OVERTAKEN;
+      return file;
+    };
+    let why: string | undefined;
+    try {
+      why = await (place.kind === 'block' ? this.#mendBlock(place, lookAgain) : this.#mendRecords(place, lookAgain));
+    } catch (error) {
+      if (error === OVERTAKEN) return !this.#isStopped;
+      if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
+      why = error.message;
+    }
+    if (why !== undefined) this.book.noteOpen(place, why);
+    else this.book.close((open) => keyOf(open) === keyOf(place) || (open.kind === 'records' && overlap(open, place)));
+    return why === undefined;
+  }
+
+  /** Returns why the block stays damaged, or undefined if it is sound now. */
+  async #mendBlock(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
+    const { start, end } = place;
+    // The sum comes first: the last block may grow while it is read.
+    const sum = this.sums.get(start);
+    const ours = await this.read(lookAgain(), start, end);
+    if (sum === undefined || isIntact(sum, ours)) return undefined;
+    const putBack = async (bytes: Uint8Array, origin: string): Promise<void> => {
+      const whole = new Uint8Array(sum.rest === Rest.ZEROS ? end - start : sum.used);
+      whole.set(bytes.subarray(0, sum.used));
+      const kept = this.#keep(lookAgain(), start, ours.subarray(0, whole.length));
+      await this.#write(place, lookAgain, [[start, whole]]);
+      this.#tell(lookAgain(), place, origin, kept);
+    };
+    if (fitsSum(sum, ours))
+      return await putBack(ours, 'zeros, as they lie behind the last record of the file').then(() => undefined);
+    return await this.#fromSources(async (source) => {
+      const theirs = await this.#fetch(source, start, sum.used);
+      if (theirs.length < sum.used) return 'lacks them';
+      if (!fitsSum(sum, theirs)) return 'has other bytes there';
+      if (!contradicts(ours, theirs, start))
+        return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
+      // Another program has replaced this part of the log, and the sum is that of the bytes that it has given up.
+      lookAgain();
+      this.sums.drop(start, end);
+      this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
+      return undefined;
+    });
+  }
+
+  /** Returns why the records stay damaged, or undefined if they are sound now. */
+  async #mendRecords(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
+    const { start, end } = place;
+    if (end - start > MAX_KEPT_BYTES) return `without checksums, at most ${MAX_KEPT_BYTES} bytes in a row are mended`;
+    const fileEnd = lookAgain().end;
+    const ours = await this.read(lookAgain(), start, end);
+    if (typeof framesOf(ours, start, end, fileEnd) !== 'string') return undefined;
+    return await this.#fromSources(async (source) => {
+      const theirs = await this.#fetch(source, start, end - start);
+      if (theirs.length === 0) return 'lacks them';
+      const found = framesOf(theirs, start, end, fileEnd);
+      if (typeof found === 'string') return found;
+      const last = (found.frames.at(-1) ?? start) - start;
+      const isOwnWitness =
+        found.used === end - start && isSameRecord(ours.subarray(last), theirs.subarray(last), start + last);
+      if (!isOwnWitness) {
+        if (!(await this.#hasWitness(source, end))) return 'has records there that are not provably ours';
+        // The source may have cut its log between the two answers.
+        if (Buffer.compare(theirs, await this.#fetch(source, start, end - start)) !== 0) return 'has changed its log';
+      }
+      await this.#dropBlindSums(place, lookAgain);
+      const kept = this.#keep(lookAgain(), start, ours);
+      // A record's CRC would not show that only its body has reached the disk. So each record is without its magic
+      // until all its other bytes are durable.
+      const bytes = theirs.slice(0, found.used);
+      const view = viewOf(bytes);
+      const magics = found.frames.map((frame) => frame - start + headBytesAt(view, frame - start) + MAGIC_AT);
+      for (const at of magics) bytes[at] = 0;
+      const magicsOf = (from: Uint8Array) => magics.map((at) => [start + at, from.subarray(at, at + 1)] as const);
+      for (const writes of [magicsOf(bytes), [[start, bytes] as const], magicsOf(theirs)]) {
+        await this.#write(place, lookAgain, writes);
+      }
+      this.#tell(lookAgain(), place, `those of ${source.name}`, kept);
+      return undefined;
+    });
+  }
+
+  /** Tells whether the source has one of the sound records that follow the damage in our log. */
+  async #hasWitness(source: LogSource, from: number): Promise<boolean> {
+    for (let at = from, asked = 0; asked < MAX_WITNESSES; asked++) {
+      const file = segmentAt(this.#deps.files, at);
+      if (file === undefined || !file.ready) return false;
+      if (isFiller(file, at)) {
+        at = file.end;
+        continue;
+      }
+      const frame = frameAt(file, at, Verify.STRUCTURE);
+      if (frame === undefined) return false;
+      const theirs = await this.#fetch(source, at, Math.min(WITNESS_BYTES, frame.bytes.length));
+      if (isSameRecord(frame.bytes, theirs, at)) return true;
+      at += frame.bytes.length;
+    }
+    return false;
+  }
+
+  /** A slave may have got the damage from a Java master, and made its sums of it. Such sums would fail afterwards. */
+  async #dropBlindSums({ start, end }: Place, lookAgain: () => SegmentFile): Promise<void> {
+    const { sums } = this;
+    for (let block = sums.blockOf(start); block < end; block = sums.blockEnd(block)) {
+      const sum = sums.get(block);
+      if (sum === undefined || block + sum.used <= start) continue;
+      const bytes = await this.read(lookAgain(), block, block + sum.used);
+      if (fitsSum(sum, bytes)) sums.drop(block, block + 1);
+    }
+  }
+
+  /** Tries one source after the other. `attempt` returns what is wrong with its bytes, or undefined for a success. */
+  async #fromSources(attempt: (source: LogSource) => Promise<string | undefined>): Promise<string | undefined> {
+    const { sources, failure } = await this.#sources();
+    const reasons = failure === undefined ? [] : [failure];
+    for (const source of sources) {
+      try {
+        const fault = await attempt(source);
+        if (fault === undefined) return undefined;
+        reasons.push(`${source.name} ${fault}`);
+      } catch (error) {
+        if (!(error instanceof SourceFailure)) throw error;
+        reasons.push(`${source.name} does not serve them (${error.message})`);
+      }
+    }
+    return reasons.join('; ') || 'this broker knows no replica and has no bucket';
+  }
+
+  async #sources(): Promise<{ sources: readonly LogSource[]; failure?: string }> {
+    const { clock, sources: find } = this.#deps;
+    if (this.#found !== undefined && clock.monotonic() - this.#found.at < SOURCES_MS) return this.#found;
+    try {
+      const sources = await this.#unlessStopped(find?.() ?? Promise.resolve([]));
+      this.#found = { sources, at: clock.monotonic() };
+    } catch (error) {
+      if (error === OVERTAKEN) throw error;
+      this.#found = { sources: [], at: clock.monotonic(), failure: `no other copy is found (${errorText(error)})` };
+    }
+    return this.#found;
+  }
+
+  async #fetch(source: LogSource, offset: number, length: number): Promise<Uint8Array> {
+    const { clock } = this.#deps;
+    const [askedAt, away] = [clock.monotonic(), this.#away.get(source.name)];
+    if (away !== undefined && askedAt - away.at < RETRY_MS) throw new SourceFailure(away.why);
+    this.#away.delete(source.name);
+    try {
+      return await this.#unlessStopped(readFrom(source, offset, length));
+    } catch (error) {
+      if (error === OVERTAKEN) throw error;
+      const [at, why] = [clock.monotonic(), errorText(error)];
+      if (at - askedAt >= SLOW_FAILURE_MS) this.#away.set(source.name, { at, why });
+      throw new SourceFailure(why);
+    }
+  }
+
+  #unlessStopped<T>(work: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      this.#endWait = () => reject(OVERTAKEN);
+      work.then(resolve, reject);
+      if (this.#isStopped) reject(OVERTAKEN);
+    });
+  }
+
+  /** Returns the end of a sentence. A full disk must not prevent a repair, which needs no new space. */
+  #keep(file: SegmentFile, start: number, bytes: Uint8Array): string {
+    try {
+      return `the old bytes are kept in ${this.#kept.keep(start, bytes)}`;
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+      return `the old bytes of ${file.path} cannot be kept (${error.message})`;
+    }
+  }
+
+  /** Writes bytes at physical offsets, durably. */
+  async #write(
+    place: Place,
+    lookAgain: () => SegmentFile,
+    writes: ReadonlyArray<readonly [number, Uint8Array]>,
+  ): Promise<void> {
+    const file = lookAgain();
+    const handle = file.handle();
+    for (const [offset, bytes] of writes) handle.writeSync(bytes, 0, bytes.length, offset - file.base);
+    file.pin();
+    const failure = await new Promise<GantryError | undefined>((resolve) => handle.sync(resolve));
+    file.unpin();
+    this.#log.changed(file, place);
+    if (failure === undefined) return;
+    this.#log.syncFailed(failure);
+    throw failure;
+  }
+
+  #tell(file: SegmentFile, { start, end, reason }: Place, origin: string, kept: string): void {
+    this.book.noteMended(
+      'log',
+      `${file.path}: the bytes from offset ${start} to ${end} were damaged (${reason}), and are replaced with ${origin}; ${kept}`,
+    );
+  }
+}
+
+function overlap(a: Place, b: Place): boolean {
+  return a.start < b.end && b.start < a.end;
+}
+
+class SourceFailure extends Error {}
+
+/** `bytes` are those of the whole block, or of its beginning. */
+function isIntact(sum: BlockSum, bytes: Uint8Array): boolean {
+  return fitsSum(sum, bytes) && (sum.rest !== Rest.ZEROS || isZeros(bytes.subarray(sum.used)));
+}

@@ -1,0 +1,149 @@
+// The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts), rests, and
+// begins again. Two limits keep it out of the way of sends: a rate in bytes, and a share of the time.
+
+import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import { segmentAt } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import type { Place } from './damage-book.ts';
+import type { LogCheck } from './log-check.ts';
+import { sumsFolder } from './sum-table.ts';
+
+/** While the log grows, each step is followed by a rest this many times as long. So steps take at most 1 % of the time. */
+const REST_FACTOR = 99;
+/** A step that was held up by a slow disk or a pause of the process earns no longer rest than this. */
+const MAX_REST_MS = 10_000;
+/** The position is saved this often, so that a broker which restarts daily still reaches the end of a long log. */
+const SAVE_MS = 60_000;
+/** So many mended places wait for the check of their queues. The others are left to the pass. */
+const MAX_REVISITS = 1000;
+
+export interface PassDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: MessageStoreConfig;
+  readonly log: CommitLog;
+  readonly check: LogCheck;
+  /** Returns the offset below which the log is durable and dispatched. */
+  readonly limit: () => number;
+  readonly onEnd: () => void;
+}
+
+export class Pass {
+  /** Counts the passes that have reached the end of the log. */
+  count = 0;
+  readonly #deps: PassDependencies;
+  readonly #path: string;
+  /** The next step begins here. */
+  #position: number;
+  /** After a start or a cut, `#position` may lie inside of a record. */
+  #isAtFrame = false;
+  /** The present pass ends here, or else it would follow a busy log for ever. */
+  #goal: number | undefined;
+  #dueAt: number;
+  #savedAt: number;
+  #logEnd = 0;
+  readonly #revisits = new Map<number, Place>();
+
+  constructor(deps: PassDependencies) {
+    this.#deps = deps;
+    this.#path = `${sumsFolder(deps.config.storePathRootDir)}/position`;
+    this.#position = Number(Buffer.from(readWhole(deps.fs, this.#path) ?? []).toString());
+    if (!Number.isSafeInteger(this.#position) || this.#position >= deps.log.committed) this.#position = 0;
+    this.#savedAt = deps.clock.monotonic();
+    this.#dueAt = this.#savedAt;
+  }
+
+  /** Returns the milliseconds until `step` should be called. */
+  get dueInMs(): number {
+    if (this.#revisits.size > 0) return 0;
+    const isOff = this.#deps.config.gantryCheckBytesPerSecond === 0;
+    return isOff ? Number.POSITIVE_INFINITY : this.#dueAt - this.#deps.clock.monotonic();
+  }
+
+  /** Has what was derived from a mended place checked before anything else. */
+  revisit(place: Place): void {
+    if (this.#revisits.size < MAX_REVISITS) this.#revisits.set(place.start, place);
+  }
+
+  cut(offset: number): void {
+    if (offset < this.#position) [this.#position, this.#isAtFrame] = [0, false];
+  }
+
+  /** @throws GantryError IO, DISK_FULL. The pass then goes on behind the step's place. */
+  async step(): Promise<void> {
+    const { clock, config, log, check } = this.#deps;
+    const [began, bytesBefore] = [clock.monotonic(), check.checkedBytes];
+    const [place] = this.#revisits.values();
+    if (place !== undefined) return await this.#checkAgain(place);
+    try {
+      if (!(await this.#advance())) return this.#end();
+    } catch (error) {
+      if (error instanceof GantryError) [this.#position, this.#isAtFrame] = [this.#position + 1024 * 1024, false];
+      this.#dueAt = clock.monotonic() + MAX_REST_MS;
+      throw error;
+    }
+    const now = clock.monotonic();
+    const isBusy = log.committed !== this.#logEnd && !check.hasMended;
+    this.#logEnd = log.committed;
+    const byRate = (1000 * (check.checkedBytes - bytesBefore)) / Math.max(1, config.gantryCheckBytesPerSecond);
+    this.#dueAt = Math.max(began + byRate, now + (isBusy ? Math.min(MAX_REST_MS, (now - began) * REST_FACTOR) : 0));
+    if (now - this.#savedAt >= SAVE_MS) this.save();
+  }
+
+  /** The note is a hint, and needs no sync. */
+  save(): void {
+    const { fs, clock } = this.#deps;
+    this.#savedAt = clock.monotonic();
+    try {
+      if (this.#position > 0) writeWhole(fs, this.#path, String(this.#position));
+      else if (fs.stat(this.#path) !== undefined) fs.remove(this.#path);
+    } catch (error) {
+      if (!(error instanceof GantryError)) throw error;
+    }
+  }
+
+  /** Returns false at the end of the pass. */
+  async #advance(): Promise<boolean> {
+    const { log, check } = this.#deps;
+    const limit = this.#deps.limit();
+    const { cuts } = log;
+    this.#goal ??= limit;
+    let from = Math.max(this.#position, log.minimum);
+    if (from >= Math.min(limit, this.#goal)) return false;
+    if (!this.#isAtFrame) from = await this.#frameFrom(from, limit);
+    const next = from < limit && log.cuts === cuts && from >= log.minimum ? await check.step(from, limit) : from;
+    if (log.cuts !== cuts) return true;
+    [this.#position, this.#isAtFrame] = [next, true];
+    return next > from || check.hasMended || from < log.minimum;
+  }
+
+  #end(): void {
+    this.count++;
+    [this.#position, this.#goal] = [0, undefined];
+    this.#dueAt = this.#deps.clock.monotonic() + this.#deps.config.gantryCheckPauseMillis;
+    this.save();
+    this.#deps.onEnd();
+  }
+
+  async #checkAgain({ start, end }: Place): Promise<void> {
+    const { log, check } = this.#deps;
+    const { cuts } = log;
+    const limit = this.#deps.limit();
+    this.#revisits.delete(start);
+    const holds = (at: number): boolean => log.cuts === cuts && at >= log.minimum && at < Math.min(end, limit);
+    if (!holds(start)) return;
+    for (let at = await this.#frameFrom(start, limit); holds(at); ) {
+      const next = await check.step(at, limit, end - at);
+      if (next === at) return;
+      at = next;
+    }
+  }
+
+  #frameFrom(offset: number, limit: number): Promise<number> | number {
+    const file = segmentAt(this.#deps.log.files, offset)!;
+    return offset === file.base ? offset : this.#deps.check.nextFrame(file, offset, Math.min(limit, file.end));
+  }
+}

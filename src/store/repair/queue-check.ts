@@ -1,0 +1,163 @@
+// Compares the units of plain queues with the records of the log, and writes wrong ones anew. It needs no checksum:
+// each record says which unit there must be.
+
+import {
+  clearFinding,
+  countOf,
+  javaHashUtf8,
+  type Logger,
+  raiseFinding,
+  viewOf,
+  writeI64,
+} from '../../common/index.ts';
+import { isCounted, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { isLightQueue, SCHEDULE_TOPIC } from '../../protocol/index.ts';
+import {
+  type ConsumeQueue,
+  CQ_UNIT_BYTES,
+  isExtAddress,
+  type QueueKinds,
+  unitOffset,
+  unitSize,
+  unitTag,
+} from '../consume-queue/index.ts';
+import { RecordProperties } from '../dispatch/record-properties.ts';
+import type { DamageBook } from './damage-book.ts';
+
+/** More wrong units than this are not counted. */
+const MAX_WRONG = 10_000;
+
+export interface QueueCheckDependencies {
+  readonly logger: Logger;
+  readonly kinds: QueueKinds;
+  readonly book: DamageBook;
+  readonly deletedBelow: (topic: string) => number;
+  /** Returns the sound record at a physical offset, if there is one. */
+  readonly recordAt: (offset: number) => Promise<Uint8Array | undefined>;
+}
+
+/** The units that neighbouring offsets of one queue must have, as three numbers each: position, size and tag code. */
+interface Expected {
+  readonly queue: ConsumeQueue;
+  readonly first: number;
+  readonly units: number[];
+}
+
+export class QueueCheck {
+  /** The positions of the records whose units are wrong and cannot be written while the store runs. */
+  readonly wrong: Set<number> = new Set();
+  readonly #deps: QueueCheckDependencies;
+  #runs: Expected[] = [];
+  readonly #newest = new Map<ConsumeQueue, Expected>();
+
+  constructor(deps: QueueCheckDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Notes the unit of a sound record that has been dispatched. */
+  expect(bytes: Uint8Array, record: RecordView, topic: string, { tagsStart, tagsEnd }: RecordProperties): void {
+    const { physicalOffset, queueOffset } = record;
+    const queue =
+      isCounted(record.sysFlag) && !isLightQueue(topic)
+        ? this.#deps.kinds.queues.find(topic, record.queueId)
+        : undefined;
+    if (queue === undefined || queueOffset < queue.minOffset || physicalOffset < this.#deps.deletedBelow(topic)) return;
+    if (queueOffset >= queue.maxOffset) {
+      // Dispatch has passed over this record when it was damaged, and no later one has made room for its unit.
+      if (physicalOffset >= queue.maxPhysicalEnd && queue.maxPhysicalEnd >= 0) this.#cannotMend(queue, physicalOffset);
+      return;
+    }
+    let run = this.#newest.get(queue);
+    if (run === undefined || run.first + run.units.length / 3 !== queueOffset) {
+      run = { queue, first: queueOffset, units: [] };
+      this.#runs.push(run);
+      this.#newest.set(queue, run);
+    }
+    run.units.push(physicalOffset, record.totalSize, tagsEnd > tagsStart ? javaHashUtf8(bytes, tagsStart, tagsEnd) : 0);
+  }
+
+  /** Compares what was noted, as long as `holds` says that the log is as it was. @throws GantryError IO, DISK_FULL. */
+  async compare(holds: () => boolean): Promise<void> {
+    const runs = this.#runs;
+    this.#runs = [];
+    this.#newest.clear();
+    for (const run of runs) await this.#compare(run, holds);
+  }
+
+  /** Forgets records that have left the log. */
+  keepWithin(minimum: number, end: number): void {
+    for (const position of this.wrong) if (position < minimum || position >= end) this.wrong.delete(position);
+    if (this.wrong.size === 0) clearFinding(this.#deps.logger, 'queue-damaged');
+  }
+
+  async #compare({ queue, first, units }: Expected, holds: () => boolean): Promise<void> {
+    const { kinds, book } = this.#deps;
+    const isCurrent = (offset: number): boolean =>
+      holds() && kinds.queues.find(queue.topic, queue.queueId) === queue && offset >= queue.minOffset;
+    const count = units.length / 3;
+    const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
+    const view = viewOf(bytes);
+    for (let read = 0; read < count; ) {
+      if (!isCurrent(first + read)) return;
+      const target = bytes.subarray(read * CQ_UNIT_BYTES);
+      const got = Math.floor(await kinds.queues.readUnitsOnce(queue, first + read, count - read, target));
+      if (got <= 0) return;
+      read += got;
+    }
+    const isPlaced = (i: number): boolean =>
+      i >= 0 && i < count && unitOffset(view, i * CQ_UNIT_BYTES) === units[3 * i];
+    for (let i = 0; i < count; i++) {
+      const [at, position, size, tag] = [i * CQ_UNIT_BYTES, units[3 * i]!, units[3 * i + 1]!, units[3 * i + 2]!];
+      // The tag code of a delayed message is its time, and with an extension it is an address.
+      const hasTag = queue.topic !== SCHEDULE_TOPIC && !isExtAddress(view, at);
+      if (isPlaced(i) && unitSize(view, at) === size && (!hasTag || unitTag(view, at) === tag)) continue;
+      if (!isPlaced(i)) {
+        // RocketMQ shifts units after a gap, and gives offsets twice if a topic is made anew. Such a unit names another
+        // record of its queue, and stays. A shift moves its neighbours too.
+        const named = await this.#queueOffsetAt(queue, first + i, unitOffset(view, at), unitSize(view, at));
+        if (named !== undefined && (named === first + i || !(isPlaced(i - 1) || isPlaced(i + 1)))) continue;
+      }
+      if (!isCurrent(first + i)) return;
+      const unit = bytes.slice(at, at + CQ_UNIT_BYTES);
+      writeI64(viewOf(unit), 0, position);
+      viewOf(unit).setInt32(8, size);
+      if (hasTag) viewOf(unit).setBigInt64(12, BigInt(tag));
+      if (kinds.queues.mendUnit?.(queue, first + i, unit) !== true) {
+        this.#cannotMend(queue, position);
+        continue;
+      }
+      this.wrong.delete(position);
+      const old = Buffer.from(bytes.subarray(at, at + CQ_UNIT_BYTES)).toString('hex');
+      const name = `${queue.topic} queue ${queue.queueId}: the unit of offset ${first + i}`;
+      book.noteMended('queues', `${name} was damaged (${old}), and names the record at ${position} again`);
+    }
+  }
+
+  /** Returns the queue offset of the record that a unit names, if that may be a message of this queue. */
+  async #queueOffsetAt(queue: ConsumeQueue, unit: number, position: number, size: number): Promise<number | undefined> {
+    const bytes = await this.#deps.recordAt(position);
+    if (bytes?.length !== size) return undefined;
+    const record = new RecordView();
+    readRecord(bytes, viewOf(bytes), 0, size, Verify.STRUCTURE, record);
+    const properties = new RecordProperties();
+    properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
+    // A record may name further queues for itself, in which it has other offsets.
+    if (properties.multiDispatchEnd > 0) return unit;
+    const topic = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString();
+    return topic === queue.topic && record.queueId === queue.queueId ? record.queueOffset : undefined;
+  }
+
+  #cannotMend({ topic, queueId }: ConsumeQueue, position: number): void {
+    if (this.wrong.has(position) || this.wrong.size >= MAX_WRONG) return;
+    this.wrong.add(position);
+    raiseFinding(this.#deps.logger, {
+      id: 'queue-damaged',
+      severity: 'error',
+      text:
+        `The queues lack the right units of ${countOf(this.wrong.size, 'message')}, such as the one at ${position} in ` +
+        `${topic} queue ${queueId}. The log has these messages, but consumers do not get them.`,
+      advice:
+        'Stop the broker and run "gantry store rebuild DIRECTORY --write". "gantry reset" then lets consumers read them.',
+    });
+  }
+}

@@ -1,0 +1,367 @@
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { CollectingLogger, FakeClock, SeededRandom, withFindings } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
+import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import { decodeMessages } from '../../message/index.ts';
+import { IndexLayout } from '../index-file/index.ts';
+import { MessageStore } from '../message-store.ts';
+import { PutResult } from '../put/index.ts';
+import { putRequest } from '../put/put-request.test.support.ts';
+import { GetResult } from '../read/get.ts';
+import { settled } from '../read/select-rules.ts';
+import { segmentName } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import { KeptBytes, MAX_KEPT_FILES } from './kept-bytes.ts';
+import type { LogSource } from './log-source.ts';
+import { alter, flip, flipMany, logBytes } from './rot.test.support.ts';
+
+/** The last block of a file is shorter than the others. */
+const FILE = 200_000;
+const LOG = '/s/commitlog';
+const SMALL = {
+  storePathRootDir: '/s',
+  mappedFileSizeCommitLog: FILE,
+  mappedFileSizeConsumeQueue: 4000,
+  maxHashSlotNum: 50,
+  maxIndexNum: 5000,
+  flushDiskType: 'SYNC_FLUSH',
+  gantryCheckPauseMillis: 0,
+} as const;
+const NO_PASS = { gantryCheckBytesPerSecond: 0 };
+
+/** One store with its disk, and a copy of its log that a test can hand out, change or take away. */
+class World {
+  readonly clock = new FakeClock();
+  readonly lines = new CollectingLogger();
+  fs = new MemoryFileSystem({ clock: this.clock });
+  logger = withFindings(this.lines, this.clock);
+  store!: MessageStore;
+  copy: Uint8Array | undefined;
+  onFetch: () => unknown = () => {};
+  readonly places: number[] = [];
+  readonly #source: LogSource = {
+    name: 'the copy',
+    read: async (offset, length) => {
+      const bytes = this.copy?.slice(offset, offset + length);
+      await this.onFetch();
+      return bytes ?? Promise.reject(new Error('it is away'));
+    },
+  };
+
+  constructor(t: TestContext) {
+    t.after(() => this.store.close());
+  }
+
+  async open(config: Partial<MessageStoreConfig> = {}): Promise<void> {
+    const { fs, clock } = this;
+    this.logger = withFindings(this.lines, clock);
+    const repair = { sources: async () => [this.#source] };
+    this.store = await MessageStore.open({ ...SMALL, ...config }, { fs, clock, logger: this.logger, repair });
+  }
+
+  async put(count: number, text = 'm'): Promise<void> {
+    for (let i = 0; i < count; i++) {
+      const n = this.store.maxOffsetInQueue('T', 0, false);
+      const request = putRequest('T', `${text}${n}`.padEnd(900, '.'));
+      request.properties = Buffer.from(`KEYS\x01k${n}\x02TAGS\x01tag\x02colour\x01green\x02`);
+      request.propertiesEnd = request.properties.length;
+      request.bornTimestamp = this.clock.now() + n;
+      const result = new PutResult();
+      this.store.put(request, result);
+      this.places[n] = result.wroteOffset;
+    }
+    await this.store.whenDispatched(this.store.watermarks.wrote);
+  }
+
+  /** Stores messages, stops, and takes the copy. */
+  async fill(count = 500): Promise<void> {
+    await this.open(NO_PASS);
+    await this.put(count);
+    await this.store.close();
+    this.copy = this.log();
+  }
+
+  log(): Buffer {
+    return logBytes(this.fs, LOG, this.store.watermarks.wrote);
+  }
+
+  /** Flips a bit of a message, `at` bytes behind its start. */
+  flip(message: number, at: number): void {
+    const offset = this.places[message]! + at;
+    flip(this.fs, `${LOG}/${segmentName(offset - (offset % FILE))}`, offset % FILE);
+  }
+
+  get figures() {
+    return this.store.figures.repair!;
+  }
+
+  get findings(): string[] {
+    return this.logger.findings!.list().map(({ id }) => id);
+  }
+
+  /** Waits until a pass has begun and ended. */
+  async pass(): Promise<void> {
+    const wanted = this.figures.passes + 2;
+    await until(() => this.figures.passes >= wanted, { step: () => this.clock.advance(100) });
+  }
+
+  async read(offset: number) {
+    const result = new GetResult();
+    const filter = { all: true, codes: new Set<number>() };
+    const request = { topic: 'T', queueId: 0, offset, maxMessages: 1, maxBytes: FILE, filter };
+    while (!(await settled((ready) => this.store.select(request, result, ready))));
+    const bytes = new Uint8Array(result.totalBytes);
+    while (!(await settled((ready) => this.store.copyRecords(result, bytes, 0, ready))));
+    return decodeMessages(bytes.subarray(0, result.totalBytes))[0];
+  }
+
+  readRaw(offset: number, length: number): Promise<Uint8Array> {
+    const bytes = new Uint8Array(length);
+    return new Promise((resolve, reject) => {
+      this.store.readRaw(offset, bytes, (error) => (error ? reject(error) : resolve(bytes)));
+    });
+  }
+
+  /** Leaves the store as a Java broker would, whose checkpoint Gantry's mark does not belong to. */
+  seemJavas(): void {
+    this.fs.remove('/s/gantry/durable');
+  }
+}
+
+/** These bytes of a record lie in its body, and in the value of its last property. */
+const BODY = 500;
+const COLOUR = 1018;
+
+test('a sound store is never taken for damaged, through restarts, cuts, kills and expiry', async (t) => {
+  const world = new World(t);
+  await world.open({ fileReservedTime: 1 });
+  for (let round = 0; round < 4; round++) {
+    await world.put(170, `round ${round} `);
+    await world.pass();
+    assert.ok(await world.store.truncateTo(world.places[world.store.maxOffsetInQueue('T', 0) - 70]!));
+    await world.put(80, 'again');
+    await world.pass();
+    if (round % 2 === 0) await world.store.close();
+    else {
+      const [killed, disk] = [world.store, world.fs.clone({ clock: world.clock })];
+      await killed.close();
+      world.fs = disk;
+    }
+    await world.open({ fileReservedTime: 1 });
+  }
+  await world.pass();
+  assert.deepEqual([world.findings, world.figures.mended], [[], { log: 0, queues: 0, index: 0 }]);
+  assert.ok(
+    !world.lines.lines.some((line) =>
+      /(is|are|was|were) damaged \(|cannot be checked|other messages/.test(JSON.stringify(line)),
+    ),
+  );
+
+  world.clock.jump(2 * 3_600_000);
+  world.store.retention.request();
+  await until(() => world.store.watermarks.minimum > 0, { step: () => world.clock.advance(500) });
+  await world.pass();
+  const { minimum } = world.store.watermarks;
+  assert.ok(!world.fs.list('/s/gantry/sums').some((name) => Number(name) < minimum));
+});
+
+test('the pass mends properties, which no CRC of a record covers, and keeps the old bytes', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open();
+  world.flip(3, COLOUR);
+  const damaged = world.log().subarray(0, 65_536);
+  await world.pass();
+  assert.deepEqual(world.log(), world.copy);
+  assert.deepEqual([world.findings, world.figures.mended.log], [['store-mended'], 1]);
+  const [kept] = world.fs.list('/s/gantry/mended');
+  assert.deepEqual(Buffer.from(readWhole(world.fs, `/s/gantry/mended/${kept}`)!), damaged);
+});
+
+test('a consumer waits for the repair, and gets neither damaged properties nor a gap', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open(NO_PASS);
+  world.flip(3, COLOUR);
+  world.flip(250, BODY);
+  world.flip(300, BODY);
+  assert.equal((await world.read(3))?.properties.get('colour'), 'green');
+  assert.ok(await world.store.recordAt(world.places[300]!));
+  assert.equal((await world.read(250))?.queueOffset, 250);
+  assert.deepEqual(world.log(), world.copy);
+});
+
+test('what cannot be mended is named, goes to no replica or bucket, and is mended when a copy is back', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  const { copy } = world;
+  world.copy = undefined;
+  await world.open();
+  world.flip(3, BODY);
+  await world.pass();
+  assert.match(
+    world.logger.findings!.list()[0]!.text,
+    /from 0 to 65536 .* the copy does not serve them \(it is away\)/,
+  );
+  assert.equal(world.figures.unmended.log, 1);
+  await assert.rejects(world.readRaw(60_000, 100), { code: 'STORE_DAMAGED' });
+  await assert.rejects(world.store.replication.readForRepair(0, 100)!, { code: 'STORE_DAMAGED' });
+  assert.deepEqual([await world.read(3), (await world.read(4))?.queueOffset], [undefined, 4]);
+
+  world.copy = copy;
+  await until(() => world.figures.unmended.log === 0, { step: () => world.clock.advance(500) });
+  assert.deepEqual([world.log(), world.findings], [copy, ['store-mended']]);
+});
+
+test('a copy that is damaged itself is not taken', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  world.copy![world.places[5]! + COLOUR]! ^= 1;
+  await world.open();
+  world.flip(3, COLOUR);
+  const before = world.log();
+  await world.pass();
+  assert.deepEqual([world.log(), world.findings], [before, ['log-damaged']]);
+});
+
+test('a start mends a log whose end is zeros, and one with flipped bits everywhere', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  const end = world.store.watermarks.wrote;
+  alter(world.fs, `${LOG}/${segmentName(2 * FILE)}`, (end % FILE) - 5000, 5000, (bytes) => bytes.fill(0));
+  flipMany(world.fs, LOG, FILE, end, 300, new SeededRandom(1));
+  await world.open();
+  await world.pass();
+  assert.deepEqual([world.log(), world.store.maxOffsetInQueue('T', 0)], [world.copy, 500]);
+});
+
+test('records without sums are mended from a log with the same history, and from no other', async (t) => {
+  const [world, other] = [new World(t), new World(t)];
+  other.clock.advance(60_000);
+  await Promise.all([world.fill(), other.fill()]);
+  const { copy } = world;
+  world.fs.removeTree('/s/gantry/sums');
+  for (const message of [3, 490]) world.flip(message, BODY);
+  alter(world.fs, `${LOG}/${segmentName(0)}`, FILE - 9000, 9000, (bytes) => bytes.fill(0));
+  world.copy = other.copy;
+  await assert.rejects(world.open(), /cannot be mended: the copy has records there that are not provably ours/);
+
+  world.copy = copy;
+  await world.open();
+  await world.pass();
+  assert.deepEqual(world.log(), copy);
+  // The pass has made the sums, so that properties are covered again.
+  world.flip(100, COLOUR);
+  await world.pass();
+  assert.deepEqual([world.log(), world.findings], [copy, ['store-mended']]);
+});
+
+test('bytes that are cut while their repair waits for the copy do not come back', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open();
+  world.flip(480, BODY);
+  let expected: Buffer | undefined;
+  world.onFetch = async () => {
+    await world.store.truncateTo(world.places[470]!);
+    await world.put(30, 'new');
+    expected = world.log();
+  };
+  await until(() => expected, { step: () => world.clock.advance(100) });
+  await world.pass();
+  assert.deepEqual([world.log(), world.findings], [expected, []]);
+});
+
+for (const isNoticed of [true, false]) {
+  const who = isNoticed ? 'a Java broker' : 'an older Gantry';
+  test(`the sums of bytes that ${who} has cut and replaced do not bring them back`, async (t) => {
+    const world = new World(t);
+    await world.fill();
+    const sums = world.fs
+      .list('/s/gantry/sums')
+      .map((name) => [name, readWhole(world.fs, `/s/gantry/sums/${name}`)!] as const);
+    await world.open({ gantrySelfRepair: false });
+    assert.equal(world.fs.stat('/s/gantry/sums'), undefined);
+    await world.store.truncateTo(world.places[300]!);
+    world.clock.advance(5000);
+    await world.put(200, 'n');
+    await world.store.close();
+    world.fs.makeDirectory('/s/gantry/sums');
+    for (const [name, bytes] of sums) writeWhole(world.fs, `/s/gantry/sums/${name}`, bytes);
+    if (isNoticed) world.seemJavas();
+    const replaced = world.log();
+    await world.open();
+    world.flip(3, COLOUR);
+    await world.pass();
+    assert.deepEqual([world.log(), world.figures.mended.log, world.figures.unmended.log], [replaced, 1, 0]);
+  });
+}
+
+for (const hasSums of [true, false]) {
+  test(`a power cut at any step of a repair ${hasSums ? 'with' : 'without'} sums leaves nothing wrong`, async (t) => {
+    const world = new World(t);
+    await world.fill(100);
+    if (!hasSums) world.fs.removeTree('/s/gantry/sums');
+    alter(world.fs, `${LOG}/${segmentName(0)}`, world.places[50]! + BODY, 3000, (bytes) => bytes.fill(7));
+    const damaged = world.fs;
+    for (let steps = 0; steps < 16; steps++) {
+      world.fs = damaged.clone({ clock: world.clock });
+      world.fs.powerOffAfter(steps);
+      await assert.rejects(world.open(), `the power is off after ${steps} steps`);
+      world.fs.powerCut(new SeededRandom(steps), 512);
+      await world.open();
+      await world.store.close();
+      assert.deepEqual(world.log(), world.copy);
+    }
+  });
+}
+
+test('the pass writes damaged units of a queue anew, and look-ups find keys that the index has lost', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open();
+  const queue = `/s/consumequeue/T/0/${segmentName(0)}`;
+  const sound = readWhole(world.fs, queue);
+  for (const at of [10 * 20 + 6, 20 * 20 + 11, 30 * 20 + 19]) flip(world.fs, queue, at);
+  // This unit names another sound message of its queue.
+  alter(world.fs, queue, 40 * 20, 20, (bytes) => bytes.set(sound!.subarray(50 * 20, 51 * 20)));
+  const index = `/s/index/${world.fs.list('/s/index')[0]}`;
+  // Each message has a unit for its key, and then one for its tag.
+  flip(world.fs, index, new IndexLayout(50, 5000).unitPosition(1 + 2 * 77) + 11);
+  const find = async () => (await world.store.queryMessage('T', 'k77', 1, 0, Number.MAX_SAFE_INTEGER, 'K')).records;
+  assert.equal((await find()).length, 0);
+  await world.pass();
+  assert.deepEqual(readWhole(world.fs, queue), sound);
+  assert.equal((await find()).length, 1);
+  assert.deepEqual(world.figures.mended, { log: 0, queues: 4, index: 1 });
+});
+
+test('a block that the disk cannot read is written again', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open();
+  const fault = world.fs.fail({
+    operation: 'read',
+    path: `commitlog/${segmentName(0)}`,
+    times: Number.POSITIVE_INFINITY,
+  });
+  await until(() => world.figures.mended.log > 0, { step: () => world.clock.advance(100) });
+  fault.clear();
+  await world.pass();
+  assert.deepEqual([world.log(), world.figures.unmended.log], [world.copy, 0]);
+});
+
+test('only the newest of the replaced bytes are kept', () => {
+  const clock = new FakeClock();
+  const fs = new MemoryFileSystem({ clock });
+  const kept = new KeptBytes(fs, clock, '/s');
+  const paths = Array.from({ length: MAX_KEPT_FILES + 2 }, (_, i) => kept.keep(i, new Uint8Array(1)));
+  assert.deepEqual(
+    fs
+      .list(kept.folder)
+      .sort()
+      .map((name) => `${kept.folder}/${name}`),
+    paths.slice(2),
+  );
+});

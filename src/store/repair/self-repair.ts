@@ -1,0 +1,214 @@
+// Runs self-repair in an open store (docs/self-repair.md).
+//
+//   new bytes, still in memory ──► sums (sum-table.ts) ◄── compared by ──┬── the background pass (pass.ts)
+//                                                                        ├── reads from the disk (read-guard.ts)
+//                                                                        └── a start (at-start.ts)
+//   what differs ──► mender.ts ◄── a replica or the bucket (log-source.ts)
+//
+// The sums are made from memory, so they describe what was meant to be written, whatever the disk has made of it.
+
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+} from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
+import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { IndexService } from '../index-file/index.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
+import type { MessageReader } from '../read/message-reader.ts';
+import type { ReadCache } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
+import type { RepairFigures } from './damage-book.ts';
+import { IndexCheck } from './index-check.ts';
+import { LogCheck } from './log-check.ts';
+import type { Mender } from './mender.ts';
+import { Pass } from './pass.ts';
+import { QueueCheck } from './queue-check.ts';
+import { RepairingGuard } from './read-guard.ts';
+import { BLOCK_BYTES, Rest } from './sum-table.ts';
+
+/** This often new sums are saved, and the pass is woken. */
+const TICK_MS = 1000;
+
+export interface SelfRepairDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: MessageStoreConfig;
+  readonly log: CommitLog;
+  readonly logCache: ReadCache;
+  readonly kinds: QueueKinds;
+  readonly index: IndexService | undefined;
+  readonly deleted: DeletedTopics;
+  readonly dispatcher: LogDispatcher;
+  readonly reader: MessageReader;
+}
+
+export class SelfRepair {
+  readonly #deps: SelfRepairDependencies;
+  readonly #log: CommitLog;
+  readonly #mender: Mender;
+  readonly #queues: QueueCheck;
+  readonly #index: IndexCheck | undefined;
+  readonly #check: LogCheck;
+  readonly #pass: Pass;
+  readonly #seldom: SeldomWarning;
+  /** Bytes below this offset have been taken from memory into the sums. */
+  #summed: number;
+  #minimum = 0;
+  #tick: Timer | undefined;
+  #rest: Timer | undefined;
+  #work: Promise<void> | undefined;
+  #isRunning = false;
+
+  constructor(deps: SelfRepairDependencies, mender: Mender) {
+    const { clock, logger, log, kinds, index, deleted, dispatcher, reader } = deps;
+    const { book } = mender;
+    this.#deps = deps;
+    this.#log = log;
+    this.#mender = mender;
+    this.#summed = log.committed;
+    this.#seldom = new SeldomWarning(clock, logger);
+    const [deletedBelow, recordAt] = [(topic: string) => deleted.endOf(topic), (at: number) => reader.recordAt(at)];
+    this.#queues = new QueueCheck({ logger, kinds, book, deletedBelow, recordAt });
+    this.#index = index && new IndexCheck(index, logger, book);
+    this.#check = new LogCheck({ log, mender, queues: this.#queues, index: this.#index });
+    const limit = (): number => Math.min(log.flushed, dispatcher.dispatched);
+    this.#pass = new Pass({ ...deps, check: this.#check, limit, onEnd: () => this.#index?.endPass() });
+    for (const place of mender.mendedAtStart) this.#pass.revisit(place);
+    mender.follow({
+      get cuts() {
+        return log.cuts;
+      },
+      changed: (file, place) => {
+        deps.logCache.forget(file);
+        this.#pass.revisit(place);
+      },
+      syncFailed: (error) => log.fail(error),
+    });
+    const guard = new RepairingGuard(log, mender, this.#check, deps);
+    log.reads.guard = guard;
+    deps.logCache.onLoaded = (file, position, bytes) => guard.loaded(file.base + position, bytes);
+  }
+
+  get figures(): RepairFigures {
+    const { mended, places } = this.#mender.book;
+    const unmended = { log: places.length, queues: this.#queues.wrong.size, index: this.#index?.unmended ?? 0 };
+    return { mended: { ...mended }, unmended, checkedBytes: this.#check.checkedBytes, passes: this.#pass.count };
+  }
+
+  start(): void {
+    this.#isRunning = true;
+    this.#tick = this.#deps.clock.every(TICK_MS, () => {
+      this.save();
+      this.#wake();
+    });
+  }
+
+  /** Ends the pass and all repairs. The sums go on until the last `save`. */
+  async stop(): Promise<void> {
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    this.#tick?.cancel();
+    this.#rest?.cancel();
+    await this.#mender.stop();
+    await this.#work;
+    if (!this.#log.isHalted) this.#pass.save();
+  }
+
+  /** Call this in each turn in which the log has grown. It costs one comparison until a block is full. */
+  logGrew(): void {
+    const { committed } = this.#log;
+    if (committed - this.#summed >= BLOCK_BYTES) this.#withSums(() => this.#sum(this.#mender.sums.blockOf(committed)));
+  }
+
+  /** Sums up all that is written, and saves the sums of what is durable. */
+  save(): void {
+    const { sums, book } = this.#mender;
+    const { committed, flushed, minimum, isHalted } = this.#log;
+    if (isHalted) return;
+    this.#withSums(() => {
+      // The sum of the last block is saved before it grows beyond what is durable again.
+      this.#sum(flushed);
+      sums.save(flushed);
+      if (minimum === this.#minimum) return;
+      this.#minimum = minimum;
+      book.close(({ start }) => start < minimum);
+      this.#queues.keepWithin(minimum, committed);
+      sums.dropBelow(minimum);
+    });
+  }
+
+  /** The store calls this after a cut, before anything is appended. @throws GantryError IO. */
+  cut(offset: number): void {
+    this.#summed = Math.min(this.#summed, offset);
+    this.#pass.cut(offset);
+    this.#mender.book.close(({ end }) => end > offset);
+    this.#queues.keepWithin(0, offset);
+    this.#mender.sums.cut(offset);
+  }
+
+  #sum(to: number): void {
+    const log = this.#log;
+    const { sums } = this.#mender;
+    for (let at = Math.max(this.#summed, log.minimum); at < to; this.#summed = at) {
+      const chunk = log.chunkAt(at);
+      if (chunk !== undefined) {
+        const end = Math.min(to, chunk.start + chunk.used);
+        sums.extend(at, chunk.bytes.subarray(at - chunk.start, end - chunk.start));
+        at = end;
+      } else if (at % log.fileSize !== 0 && log.chunkAt(at - 1) !== undefined) {
+        // Chunks leave the memory oldest first, so a gap behind one is the rest of a file behind its filler.
+        sums.endFile(at, Rest.ZEROS);
+        at += log.fileSize - (at % log.fileSize);
+      } else {
+        // These bytes have left the memory already. The pass reads them from the disk.
+        at = Math.min(to, sums.blockEnd(at));
+      }
+    }
+  }
+
+  /** Sums are worth no failed send: on a full or failing disk, the blocks stay without them until the next pass. */
+  #withSums(work: () => void): void {
+    try {
+      work();
+    } catch (error) {
+      if (!(error instanceof GantryError) || error.code === 'INVARIANT') throw error;
+      this.#summed = Math.max(this.#summed, this.#log.committed);
+      this.#mender.sums.dropUnsaved();
+      this.#seldom.warn('sums', `the checksums of the log cannot be kept (${error.message}); the next pass makes them`);
+    }
+  }
+
+  #wake(): void {
+    if (!this.#isRunning || this.#work !== undefined) return;
+    const { clock, logger } = this.#deps;
+    const [open] = this.#mender.book.open.values();
+    const isRetry = open !== undefined && this.#mender.hasSources && !this.#mender.hasFailedLately(open);
+    const dueInMs = isRetry ? 0 : this.#pass.dueInMs;
+    this.#rest?.cancel();
+    if (dueInMs > 0) {
+      if (dueInMs < TICK_MS) this.#rest = clock.after(Math.ceil(dueInMs), () => this.#wake());
+      return;
+    }
+    this.#withSums(() => this.#sum(this.#log.flushed));
+    const work: Promise<unknown> = isRetry ? this.#mender.mend(open) : this.#pass.step();
+    const failed = (error: unknown): void => {
+      reportBroken(logger, error);
+      if (this.#isRunning) this.#seldom.warn('pass', `a part of the store cannot be checked: ${errorText(error)}`);
+    };
+    this.#work = work
+      .then(() => {}, failed)
+      .then(() => {
+        this.#work = undefined;
+        if (this.#isRunning) this.#rest = clock.after(1, () => this.#wake());
+      });
+  }
+}

@@ -1,0 +1,249 @@
+// Keeps a checksum for each block of the log, in `<root>/gantry/sums` (docs/formats/log-sums.md). A record's own CRC
+// covers only its body; these cover every byte.
+//
+//   commitlog/00000000001073741824      | block, 64 KiB | block | block, half full |  zeros ...
+//   gantry/sums/00000000001073741824    | entry, 16 B   | entry | entry            |
+//
+// An entry that is missing, torn or altered fails its own check, and its block simply has no sum. So the files need no
+// sync when they grow. Only a removal is synced, since the sum of bytes that were cut must never be used again.
+
+import { crc32, crc32On, longCrc32, viewOf, writeI64 } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { segmentName, segmentNames } from '../segment/index.ts';
+
+export const BLOCK_BYTES: number = 64 * 1024;
+const ENTRY_BYTES = 16;
+const PAGE_ENTRIES = 256;
+const PAGE_BYTES = PAGE_ENTRIES * ENTRY_BYTES;
+/** So many pages of entries stay in memory. Each describes 16 MiB of the log. */
+const MAX_PAGES = 64;
+
+/** What lies in a block behind the bytes that its sum covers. */
+export const Rest = {
+  /** Later records, or nothing yet. */
+  OPEN: 1,
+  /** The unused end of a file, which Gantry has left as zeros. */
+  ZEROS: 2,
+  /** The unused end of a file, in which a Java broker has left other bytes. */
+  ANY: 3,
+} as const;
+export type Rest = (typeof Rest)[keyof typeof Rest];
+
+export interface BlockSum {
+  /** The sum covers this many bytes from the block's start. */
+  readonly used: number;
+  /** All 32 bits of their CRC-32. */
+  readonly crc: number;
+  readonly rest: Rest;
+}
+
+export function sumsFolder(root: string): string {
+  return `${root}/gantry/sums`;
+}
+
+/** Tells whether `bytes`, which begin with the block, are what its sum describes. */
+export function fitsSum({ used, crc }: BlockSum, bytes: Uint8Array): boolean {
+  return bytes.length >= used && (used === 0 || longCrc32.of(bytes.subarray(0, used)) === crc);
+}
+
+const NOTHING = Buffer.alloc(BLOCK_BYTES);
+
+export function isZeros(bytes: Uint8Array): boolean {
+  return NOTHING.compare(bytes, 0, bytes.length, 0, bytes.length) === 0;
+}
+
+/** Blocks are named by the physical offset of their first byte. Any method may throw a GantryError of the disk. */
+export class SumTable {
+  readonly #fs: FileSystem;
+  readonly #folder: string;
+  readonly #fileSize: number;
+  /** These entries are not in their files yet. */
+  readonly #unsaved = new Map<number, BlockSum>();
+  /** The key is the first block of the page. */
+  readonly #pages = new Map<number, DataView>();
+  readonly #checked = new Uint8Array(20);
+  readonly #checkedView = viewOf(this.#checked);
+
+  constructor(fs: FileSystem, root: string, fileSize: number) {
+    this.#fs = fs;
+    this.#folder = sumsFolder(root);
+    this.#fileSize = fileSize;
+  }
+
+  /** Blocks are counted from the start of each file, so its last one may be shorter. */
+  blockOf(offset: number): number {
+    return offset - ((offset % this.#fileSize) % BLOCK_BYTES);
+  }
+
+  blockEnd(offset: number): number {
+    return Math.min(this.blockOf(offset) + BLOCK_BYTES, this.#baseOf(offset) + this.#fileSize);
+  }
+
+  get(block: number): BlockSum | undefined {
+    const unsaved = this.#unsaved.get(block);
+    if (unsaved !== undefined) return unsaved;
+    const page = this.#page(block);
+    const at = this.#placeOf(block) % PAGE_BYTES;
+    const sum = { used: page.getUint32(at), crc: page.getUint32(at + 4), rest: page.getUint32(at + 8) as Rest };
+    return sum.rest >= Rest.OPEN && page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
+  }
+
+  /** Takes sound bytes of the log into the sums. Those of a block count only if they continue what it has so far. */
+  extend(offset: number, bytes: Uint8Array): void {
+    const end = offset + bytes.length;
+    for (let at = offset; at < end; at = this.blockEnd(at)) {
+      const block = this.blockOf(at);
+      const { used = 0, crc = 0, rest = Rest.OPEN } = this.get(block) ?? {};
+      const [from, to] = [block + used, Math.min(end, this.blockEnd(at))];
+      if (rest !== Rest.OPEN || from < at || from >= to) continue;
+      const added = bytes.subarray(from - offset, to - offset);
+      this.#unsaved.set(block, { used: to - block, crc: used === 0 ? longCrc32.of(added) : crc32On(crc, added), rest });
+    }
+  }
+
+  /** Notes that a file holds nothing from `offset` on, which is the end of its filler's head. */
+  endFile(offset: number, rest: Rest): void {
+    const fileEnd = this.#baseOf(offset - 1) + this.#fileSize;
+    for (let at = offset; at < fileEnd; at = this.blockEnd(at)) {
+      const block = this.blockOf(at);
+      const sum = this.get(block) ?? { used: 0, crc: 0, rest: Rest.OPEN };
+      if (sum.rest === Rest.OPEN && block + sum.used === at) this.#unsaved.set(block, { ...sum, rest });
+    }
+  }
+
+  /** Writes the entries of bytes below `durableTo`. The others wait, as a power cut could take their bytes. */
+  save(durableTo: number): void {
+    const due = [...this.#unsaved].filter(([block, { used }]) => block + used <= durableTo);
+    due.sort(([a], [b]) => a - b);
+    for (let first = 0, end = 1; first < due.length; first = end++) {
+      const block = due[first]![0];
+      const follows = (next: number): boolean =>
+        next === block + (end - first) * BLOCK_BYTES && this.#baseOf(next) === this.#baseOf(block);
+      while (end < due.length && follows(due[end]![0])) end++;
+      this.#write(block, due.slice(first, end), false);
+    }
+  }
+
+  /** Forgets the entries that could not be written. Their blocks keep an older sum, or have none. */
+  dropUnsaved(): void {
+    this.#unsaved.clear();
+  }
+
+  /** Durably removes the sums of the blocks that hold a byte of [start, end), which lies in one file. */
+  drop(start: number, end: number): void {
+    const blocks: Array<[number, undefined]> = [];
+    for (let at = start; at < end; at = this.blockEnd(at)) blocks.push([this.blockOf(at), undefined]);
+    if (blocks.length > 0) this.#write(blocks[0]![0], blocks, true);
+  }
+
+  /** Durably removes every sum that says something about a byte from `offset` on. */
+  cut(offset: number): void {
+    const block = this.blockOf(offset);
+    const sum = this.get(block);
+    const stays = sum !== undefined && sum.rest === Rest.OPEN && block + sum.used <= offset;
+    for (const unsaved of this.#unsaved.keys()) if (unsaved > block) this.#unsaved.delete(unsaved);
+    if (!stays) this.#unsaved.delete(block);
+    this.#pages.clear();
+    const base = this.#baseOf(offset);
+    const later = this.#bases().filter((other) => other > base);
+    for (const other of later) this.#fs.remove(this.#pathOf(other));
+    if (later.length > 0) this.#fs.syncDirectory(this.#folder);
+    const length = this.#placeOf(block) + (stays ? ENTRY_BYTES : 0);
+    if ((this.#fs.stat(this.#pathOf(base))?.size ?? 0) <= length) return;
+    const file = this.#fs.open(this.#pathOf(base), 'write');
+    try {
+      file.truncateSync(length);
+      file.syncSync();
+    } finally {
+      file.close();
+    }
+  }
+
+  /** Removes the sums of files that have left the log. */
+  dropBelow(minimum: number): void {
+    for (const block of this.#unsaved.keys()) if (block < minimum) this.#unsaved.delete(block);
+    this.#pages.clear();
+    for (const base of this.#bases()) if (base < minimum) this.#fs.remove(this.#pathOf(base));
+  }
+
+  /** Returns the end of the last block that has a place in the files, or 0. */
+  savedEnd(): number {
+    const base = this.#bases().reduce((a, b) => Math.max(a, b), -1);
+    if (base < 0) return 0;
+    const entries = Math.floor((this.#fs.stat(this.#pathOf(base))?.size ?? 0) / ENTRY_BYTES);
+    return base + Math.min(this.#fileSize, entries * BLOCK_BYTES);
+  }
+
+  /** Writes the entries of neighbouring blocks of one file. */
+  #write(first: number, entries: ReadonlyArray<readonly [number, BlockSum | undefined]>, isDurable: boolean): void {
+    const bytes = new Uint8Array(entries.length * ENTRY_BYTES);
+    const view = viewOf(bytes);
+    for (const [i, [block, sum]] of entries.entries()) {
+      if (sum === undefined) continue;
+      const fields = [sum.used, sum.crc, sum.rest, this.#checkOf(block, sum)];
+      for (const [n, field] of fields.entries()) view.setUint32(i * ENTRY_BYTES + 4 * n, field);
+    }
+    makeDirectoryDurably(this.#fs, this.#folder);
+    const file = this.#fs.open(this.#pathOf(this.#baseOf(first)), 'create');
+    try {
+      file.writeSync(bytes, 0, bytes.length, this.#placeOf(first));
+      if (isDurable) file.syncSync();
+    } finally {
+      file.close();
+    }
+    for (const [block] of entries) {
+      this.#unsaved.delete(block);
+      this.#pages.delete(this.#pageOf(block));
+    }
+  }
+
+  #page(block: number): DataView {
+    const first = this.#pageOf(block);
+    let page = this.#pages.get(first);
+    if (page !== undefined) return page;
+    const bytes = new Uint8Array(PAGE_BYTES);
+    const path = this.#pathOf(this.#baseOf(block));
+    if (this.#fs.stat(path) !== undefined) {
+      const file = this.#fs.open(path, 'read');
+      try {
+        file.readSync(bytes, 0, PAGE_BYTES, this.#placeOf(first));
+      } finally {
+        file.close();
+      }
+    }
+    if (this.#pages.size >= MAX_PAGES) this.#pages.delete(this.#pages.keys().next().value!);
+    page = viewOf(bytes);
+    this.#pages.set(first, page);
+    return page;
+  }
+
+  /** The check includes the block's offset, so that an entry counts only in its own place. */
+  #checkOf(block: number, { used, crc, rest }: BlockSum): number {
+    const view = this.#checkedView;
+    writeI64(view, 0, block);
+    view.setUint32(8, used);
+    view.setUint32(12, crc);
+    view.setUint32(16, rest);
+    return crc32(this.#checked);
+  }
+
+  #bases(): number[] {
+    return segmentNames(this.#fs, this.#folder).map(Number);
+  }
+
+  #baseOf(offset: number): number {
+    return offset - (offset % this.#fileSize);
+  }
+
+  #pageOf(block: number): number {
+    return block - ((block % this.#fileSize) % (PAGE_ENTRIES * BLOCK_BYTES));
+  }
+
+  #placeOf(block: number): number {
+    return ((block % this.#fileSize) / BLOCK_BYTES) * ENTRY_BYTES;
+  }
+
+  #pathOf(base: number): string {
+    return `${this.#folder}/${segmentName(base)}`;
+  }
+}
