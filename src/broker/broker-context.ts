@@ -42,6 +42,7 @@ import { SubscriptionGroupManager } from './subscription/subscription-group-mana
 import { UnorderedReaders } from './subscription/unordered-readers.ts';
 import { TimerMessageService } from './timer/timer-message-service.ts';
 import { TopicConfigManager, type TopicCreated, type TopicsChanged } from './topic/topic-config-manager.ts';
+import { TopicKeeping } from './topic/topic-keeping.ts';
 import { TrafficStats } from './traffic-stats.ts';
 import { TransactionService } from './transaction/transaction-service.ts';
 
@@ -61,6 +62,7 @@ export interface BrokerContext {
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;
+  readonly keeping: TopicKeeping;
   readonly mappings: TopicQueueMappingManager;
   /** Connections to other brokers, which hold the other queues of static topics. */
   readonly peers: BrokerPeers;
@@ -204,6 +206,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     logger,
     store,
     topics,
+    keeping: new TopicKeeping({ config, clock, logger, store, topics }),
     mappings,
     peers,
     mappingCleaner: new MappingCleanService({ config, clock, logger, mappings, peers, deleteWhen: store.config }),

@@ -196,6 +196,8 @@ export class Broker {
       context.traffic,
       context.role,
       context.coldData,
+      context.keeping,
+      ...(context.backup === undefined ? [] : [context.backup.cold]),
       context.broadcasts,
       context.doubleWriteCheck,
       context.slowConsumers,

@@ -1,3 +1,5 @@
+export { planRecent, type RecentPlan } from './cold/index.ts';
+export { ColdTier } from './cold-tier.ts';
 export * from './format/index.ts';
 export * from './restore/index.ts';
 export * from './target/index.ts';

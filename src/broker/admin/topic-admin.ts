@@ -1,7 +1,7 @@
 // These admin requests create, change, delete and show topics. RocketMQ has them in AdminBrokerProcessor.
 
 import { GantryError } from '../../common/index.ts';
-import { topicNameFault } from '../../protocol/index.ts';
+import { KEEP_ATTRIBUTE, topicNameFault } from '../../protocol/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import type { DataVersion } from '../data-version.ts';
@@ -12,6 +12,7 @@ import { detailFields } from '../statictopic/topic-queue-mapping.ts';
 import { parseAttributes } from '../topic/attributes.ts';
 import { queueNumsFault, TopicConfig } from '../topic/topic-config.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
+import { keepFault } from '../topic/topic-keeping.ts';
 import { type TopicRemovalContext as Context, removeTopic } from './removal.ts';
 
 export function registerTopicAdmin(registry: HandlerRegistry, context: Context): void {
@@ -49,9 +50,11 @@ export function queuesFault(topic: TopicConfig): string | undefined {
   return queueNumsFault('readQueueNums', topic.readQueueNums) ?? queueNumsFault('writeQueueNums', topic.writeQueueNums);
 }
 
-function mixedFault(context: Context, attributes: ReadonlyMap<string, string>): string | undefined {
+function attributeFault(context: Context, attributes: ReadonlyMap<string, string>): string | undefined {
   const refused = !context.config.enableMixedMessageType && attributes.get('+message.type') === 'MIXED';
-  return refused ? 'MIXED message type is not supported. (enableMixedMessageType is false)' : undefined;
+  return refused
+    ? 'MIXED message type is not supported. (enableMixedMessageType is false)'
+    : keepFault(context, attributes.get(`+${KEEP_ATTRIBUTE}`));
 }
 
 function updateTopic(context: Context, request: Request): void {
@@ -67,9 +70,9 @@ function updateTopic(context: Context, request: Request): void {
     throw new GantryError('HEADER', `topicFilterType "${filterType}" is neither SINGLE_TAG nor MULTI_TAG`);
   }
   const attributes = parseAttributes(header.get('attributes'));
-  const mixed = mixedFault(context, attributes);
-  if (mixed !== undefined) {
-    request.respond(ResponseCode.INVALID_PARAMETER, mixed);
+  const refusal = attributeFault(context, attributes);
+  if (refusal !== undefined) {
+    request.respond(ResponseCode.INVALID_PARAMETER, refusal);
     return;
   }
   const topic = new TopicConfig(name, {
@@ -103,7 +106,7 @@ function updateTopicList(context: Context, request: Request): void {
   for (const json of objectsOf(bodyObject(request.bodyCopy()), 'topicConfigList')) {
     const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
     const fault =
-      topicFault(context, topic.topicName, names) ?? mixedFault(context, topic.attributes) ?? queuesFault(topic);
+      topicFault(context, topic.topicName, names) ?? attributeFault(context, topic.attributes) ?? queuesFault(topic);
     if (fault !== undefined) {
       request.respond(ResponseCode.INVALID_PARAMETER, fault);
       return;

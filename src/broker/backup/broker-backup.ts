@@ -1,8 +1,9 @@
 // Connects a broker with its bucket. This file is loaded only if gantryBucket is set.
 
-import { type Bucket, BucketLog, openBucket, Uploader } from '../../bucket/index.ts';
+import { type Bucket, BucketLog, ColdTier, openBucket, Uploader } from '../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../common/config/index.ts';
 import { errorText, type Timer, withWallTime } from '../../common/index.ts';
+import { keepOf } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { BrokerTables, type TableDependencies } from './broker-tables.ts';
 
@@ -28,6 +29,7 @@ const LAYOUT_SETTINGS = [
 export class BrokerBackup {
   readonly bucket: Bucket;
   readonly uploader: Uploader;
+  readonly cold: ColdTier;
   readonly #deps: BackupDependencies;
   #log: BucketLog | undefined;
   #opening: Promise<BucketLog | undefined> | undefined;
@@ -54,6 +56,18 @@ export class BrokerBackup {
       entriesFrom: store.ledger?.entriesFrom,
     });
     role.addMasterDuty(this.uploader);
+    this.cold = new ColdTier({
+      bucket: this.bucket,
+      uploader: this.uploader,
+      store,
+      clock: withWallTime(peerClock, clock),
+      random,
+      logger,
+      log: () => this.log(),
+      isMaster: () => !role.isSlave,
+      isOfGroup: ({ cluster, brokerName }) => cluster === config.brokerClusterName && brokerName === config.brokerName,
+      keepMs: (topic) => keepOf(topics.select(topic)?.attributes ?? new Map())?.ms,
+    });
   }
 
   /**
@@ -96,6 +110,7 @@ export class BrokerBackup {
   }
 
   close(): void {
+    this.cold.stop();
     this.uploader.stop();
     this.bucket.close();
   }

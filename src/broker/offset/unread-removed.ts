@@ -44,7 +44,7 @@ export class UnreadRemoved {
     const groups = [...unread].sort((a, b) => b[1] - a[1]);
     const named = groups.slice(0, NAMED).map(([group, count]) => `${group} (${count})`);
     if (groups.length > NAMED) named.push(`${groups.length - NAMED} more`);
-    const where = `the CommitLog from ${removal.start} to ${removal.end}`;
+    const where = removal.what ?? `the CommitLog from ${removal.start} to ${removal.end}`;
     const what = `of ${where}, ${sum} unread messages`;
     this.#seldom.warn(
       removal.soon === undefined ? 'now' : 'soon',

@@ -3,6 +3,7 @@
 // since mqadmin shows them.
 
 import { GantryError, javaStringHash } from '../../common/index.ts';
+import { KEEP_ATTRIBUTE, KEEP_FORMS, parseKeep, RESERVE_TIME_ATTRIBUTE } from '../../protocol/index.ts';
 
 export interface Attribute {
   /** Whether it may still be set after the topic or group was created. */
@@ -42,11 +43,17 @@ const BOOLEAN: Attribute = {
   verify: (value) => (/^(true|false)$/i.test(value) ? undefined : 'boolean attribute format is wrong.'),
 };
 
+const KEEP: Attribute = {
+  changeable: true,
+  verify: (value) => (parseKeep(value) === undefined ? `${KEEP_ATTRIBUTE} must be ${KEEP_FORMS}` : undefined),
+};
+
 export const TOPIC_ATTRIBUTES: ReadonlyMap<string, Attribute> = new Map([
   ['queue.type', oneOf(['BatchCQ', 'SimpleCQ'], false)],
   ['cleanup.policy', oneOf(['DELETE', 'COMPACTION'], false)],
   ['message.type', oneOf(['UNSPECIFIED', 'NORMAL', 'FIFO', 'DELAY', 'TRANSACTION', 'PRIORITY', 'LITE', 'MIXED'], true)],
-  ['reserve.time', inRange(-1n, LONG_MAX)],
+  [RESERVE_TIME_ATTRIBUTE, inRange(-1n, LONG_MAX)],
+  [KEEP_ATTRIBUTE, KEEP],
   ['lite.topic.expiration', inRange(-1n, 43_200n)],
 ]);
 

@@ -17,6 +17,8 @@ export interface Removal {
   readonly forced: boolean;
   /** If the file is not removed yet but soon will be, this says when ("in 5 h"). Nothing is counted then. */
   readonly soon?: string;
+  /** Names the messages for people, if they go for another reason than the removal of a file from the disk. */
+  readonly what?: string;
   /** These queues will begin later. */
   readonly moves: readonly QueueMove[];
 }

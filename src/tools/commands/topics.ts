@@ -1,6 +1,13 @@
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { timeText } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryOrDeadLetterTopic, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
+import {
+  AUTO_CREATE_TOPIC_KEY_TOPIC,
+  isRetryOrDeadLetterTopic,
+  KEEP_ATTRIBUTE,
+  KEEP_FORMS,
+  parseKeep,
+  SYSTEM_TOPIC_PREFIX,
+} from '../../protocol/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { Progress } from '../output/index.ts';
 import type { StaticTopicWish } from '../static-topic.ts';
@@ -24,6 +31,7 @@ interface SetOptions {
   perm?: string;
   order?: boolean;
   attributes?: string;
+  keep?: string;
 }
 
 interface TopicSize {
@@ -40,6 +48,7 @@ const NEW_TOPIC = {
   topicFilterType: 'SINGLE_TAG',
   topicSysFlag: 0,
   order: false,
+  attributes: {} as Record<string, string> | undefined,
 };
 const REQUESTS_AT_ONCE = 64;
 
@@ -63,6 +72,7 @@ export function addTopics(program: Command): void {
     .option('--write-queues <n>', 'queues that producers write', wholeNumber)
     .addOption(new Option('--perm <bits>', '2 write, 4 read, 6 both').choices(['0', '2', '4', '6']))
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
+    .option('--keep <time>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
   clusterCommand(topics, 'static <topic>', 'Create a static topic, add queues to it, or move its queues.', {
@@ -168,9 +178,20 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
       order: options.order ?? old.order,
       topicFilterType: old.topicFilterType,
       topicSysFlag: old.topicSysFlag,
-      attributes: options.attributes ?? '',
+      attributes: [options.attributes, keepChange(options.keep, old.attributes)].filter(Boolean).join(','),
     });
   });
+}
+
+function keepTime(text: string): string {
+  if (text === 'default' || parseKeep(text) !== undefined) return text;
+  throw new InvalidArgumentError(`It must be "default", or ${KEEP_FORMS}.`);
+}
+
+/** A broker refuses to remove an attribute that the topic does not have. */
+function keepChange(keep: string | undefined, attributes: Record<string, string> | undefined): string | undefined {
+  if (keep === 'default') return attributes?.[KEEP_ATTRIBUTE] === undefined ? undefined : `-${KEEP_ATTRIBUTE}`;
+  return keep && `+${KEEP_ATTRIBUTE}=${keep}`;
 }
 
 async function setStatic(cluster: Cluster, topic: string, wish: StaticTopicWish): Promise<void> {

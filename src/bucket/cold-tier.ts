@@ -1,0 +1,422 @@
+// The cold tier: the store's source of messages that have left the disk and are still in the bucket
+// (docs/cold-tier.md). Every broker of a group reads it. Only the master that writes the backup changes it:
+//
+//   a file is finished and uploaded ─► it is indexed (cold/) ─► it may leave the disk ─► it expires (repack/)
+//
+// Each step changes a draft of the catalog, and counts once that is saved. Objects are stored before a catalog names
+// them, and removed after one has ceased to. So a stop at any point leaves only objects that a later sweep removes.
+
+import {
+  type Clock,
+  clearFinding,
+  errorText,
+  GantryError,
+  type Logger,
+  type Random,
+  raiseFinding,
+  reportBroken,
+  SeldomWarning,
+  type Timer,
+} from '../common/index.ts';
+import type { GetRequest, KeyQuery, MessageStore, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
+import {
+  ByteCache,
+  Catalog,
+  type ColdQueue,
+  followFork,
+  forkIn,
+  indexNextFile,
+  type LookUpDependencies,
+  QueueReads,
+  queryKey,
+  recordAt,
+  type SectionDependencies,
+} from './cold/index.ts';
+import { BucketDamage, type BucketLog, epochOf, type Manifest } from './format/index.ts';
+import { type ExpiryDependencies, expire, nextExpired, sweep } from './repack/index.ts';
+import type { Bucket } from './target/index.ts';
+import type { Uploader } from './upload/index.ts';
+
+const HOUR_MS = 3_600_000;
+/** A broker that does not write the catalog asks this often for a newer one. */
+const REFRESH_MS = 60_000;
+/** After a failed read it asks sooner, but not more often than this. */
+const MIN_REFRESH_MS = 1000;
+/** A failed read stays in `gantry doctor` for this long. */
+const READ_FINDING_MS = 60_000;
+/** These bytes of a record include its times and its sender, which tell two logs apart. */
+const COMPARED_BYTES = 64;
+
+export interface ColdTierDependencies {
+  readonly bucket: Bucket;
+  readonly store: MessageStore;
+  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** Returns the reader of the log in the bucket, or undefined if that has no manifest. */
+  log(): Promise<BucketLog | undefined>;
+  isMaster(): boolean;
+  /** Tells whether a manifest is of this broker's group, by its names. */
+  isOfGroup(manifest: Manifest): boolean;
+  /** Returns how long the bucket keeps a topic, or undefined if the topic does not say. */
+  keepMs(topic: string): number | undefined;
+}
+
+export class ColdTier implements OlderMessages, RetentionFloor {
+  readonly name = 'the bucket, which does not have these bytes and their index yet';
+  readonly #deps: ColdTierDependencies;
+  readonly #cache: ByteCache;
+  readonly #sections: SectionDependencies;
+  readonly #reads: QueueReads;
+  readonly #seldom: SeldomWarning;
+  /**
+   * It is `unknown` until the bucket has answered. Meanwhile it may hold anything, and so readers wait. It is `none` if
+   * the bucket is empty or holds another store's log.
+   */
+  #catalog: Catalog | 'unknown' | 'none' = 'unknown';
+  #refreshing: Promise<void> | undefined;
+  #refreshedAt = Number.NEGATIVE_INFINITY;
+  /** The id of the backup whose bytes were found equal to this store's. */
+  #provenId: string | undefined;
+  /** The id under which this broker wrote the backup when it last read the catalog. */
+  #seenBy: string | undefined;
+  /** It is part of the names of new sections. */
+  #token: string;
+  #looking: Promise<void> | undefined;
+  #timers: Timer[] = [];
+  #isStopped = false;
+
+  /** Adds itself to the store, and makes no request until `start`. */
+  constructor(deps: ColdTierDependencies) {
+    const { bucket, clock, logger, store } = deps;
+    this.#deps = deps;
+    this.#cache = new ByteCache(() => store.config.gantryColdCacheBytes);
+    this.#sections = { bucket, cache: this.#cache, readLog: (from, to) => this.#readLog(from, to) };
+    this.#reads = new QueueReads({ ...this.#sections, pace: (bytes) => store.older.pace(bytes) });
+    this.#seldom = new SeldomWarning(clock, logger);
+    this.#token = this.#newToken();
+    store.older.add(this);
+    store.retention.addFloor(this);
+  }
+
+  start(): void {
+    const { clock, store } = this.#deps;
+    const look = (): void => void this.look();
+    this.#timers = [clock.after(0, look), clock.every(store.config.cleanResourceInterval, look)];
+  }
+
+  /** Requests that are under way may still arrive, but no new work begins. */
+  stop(): void {
+    this.#isStopped = true;
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  /** The bytes that are cached now. */
+  get cachedBytes(): number {
+    return this.#cache.bytes;
+  }
+
+  // --- What the store asks
+
+  get logRange(): { from: number; to: number } | undefined {
+    const catalog = this.#catalog;
+    if (catalog === 'none') return undefined;
+    if (catalog === 'unknown') return { from: 0, to: 0 };
+    const { uploader, isMaster } = this.#deps;
+    const { from, to } = catalog.log;
+    if (!isMaster()) return { from, to };
+    // A master that may not write can't know that its files are those in the bucket.
+    const manifest = uploader.isWriter ? uploader.manifest : undefined;
+    return { from, to: manifest === undefined ? from : (forkIn(catalog, manifest) ?? to) };
+  }
+
+  needed({ start, end }: { start: number; end: number }): number {
+    const range = this.logRange;
+    // The bucket begins where the disk of its first master began, so a slave may have files that it never gets.
+    return range !== undefined && end <= range.to ? 0 : end - start;
+  }
+
+  firstOffset(topic: string, queueId: number): number | undefined {
+    const catalog = this.#catalog;
+    if (catalog === 'none' || this.#deps.store.compaction?.has(topic)) return undefined;
+    if (catalog === 'unknown') return 0;
+    return this.#queue(catalog, topic, queueId)?.first ?? (this.#isBehind(catalog) ? 0 : undefined);
+  }
+
+  read(request: Readonly<GetRequest>): Promise<OlderRun> {
+    return this.#reading<OlderRun>({ records: [], next: Infinity }, async (catalog) => {
+      const queue = this.#queue(catalog, request.topic, request.queueId);
+      if (queue !== undefined && request.offset < queue.first) return { records: [], next: queue.first };
+      if (queue !== undefined && request.offset < queue.end) return await this.#reads.read(catalog, queue, request);
+      this.#refuseIfBehind(catalog);
+      return { records: [], next: Infinity };
+    });
+  }
+
+  firstSince(topic: string, queueId: number, time: number): Promise<number | undefined> {
+    return this.#reading(undefined, async (catalog) => {
+      const queue = this.#queue(catalog, topic, queueId);
+      const offset = queue && (await this.#reads.firstSince(catalog, queue, time));
+      if (offset !== undefined && offset < queue!.end) return offset;
+      this.#refuseIfBehind(catalog);
+      return undefined;
+    });
+  }
+
+  recordAt(offset: number): Promise<Uint8Array | undefined> {
+    return this.#reading(undefined, async (catalog) => {
+      const log = await this.#logUpTo(this.#deps.store.watermarks.minimum);
+      if (offset >= log.manifest.end) this.#refuseIfBehind(catalog);
+      return await recordAt(this.#lookUps(log), catalog, offset);
+    });
+  }
+
+  query(query: KeyQuery): Promise<Uint8Array[]> {
+    return this.#reading([], async (catalog) => {
+      const queues = catalog.queuesOf(query.topic).filter(({ queueId }) => this.#queue(catalog, query.topic, queueId));
+      if (queues.length === 0) return [];
+      return await queryKey(this.#lookUps(await this.#logUpTo(0)), catalog, queues, query);
+    });
+  }
+
+  /** Returns a queue, unless its topic was deleted after the catalog was saved. */
+  #queue(catalog: Catalog, topic: string, queueId: number): ColdQueue | undefined {
+    const queue = catalog.find(topic, queueId);
+    return queue !== undefined && queue.last >= this.#deps.store.deletedBelow(topic) ? queue : undefined;
+  }
+
+  /** Tells whether the log begins behind the catalog's end, as on a new slave, or after a full disk has forced files out. */
+  #isBehind(catalog: Catalog): boolean {
+    return catalog.log.to < this.#deps.store.watermarks.minimum;
+  }
+
+  #refuseIfBehind(catalog: Catalog): void {
+    if (!this.#isBehind(catalog)) return;
+    const range = `${catalog.log.to} to ${this.#deps.store.watermarks.minimum}`;
+    throw new GantryError('BUCKET', `the master has not indexed the log from ${range} in ${this.#deps.bucket.url} yet`);
+  }
+
+  async #reading<T>(nothing: T, read: (catalog: Catalog) => Promise<T>): Promise<T> {
+    const { bucket, clock, logger } = this.#deps;
+    try {
+      if (this.#catalog === 'unknown') await this.#refresh();
+      const catalog = this.#catalog;
+      return typeof catalog === 'string' ? nothing : await read(catalog);
+    } catch (error) {
+      // The master may have let expire what this catalog still names. The next try then finds the new beginning.
+      if (clock.monotonic() - this.#refreshedAt >= MIN_REFRESH_MS && !this.#isStopped) this.#refresh().catch(() => {});
+      raiseFinding(logger, {
+        id: 'cold-read-failed',
+        severity: 'error',
+        text: `Old messages cannot be read from ${bucket.url}, and their consumers wait: ${errorText(error)}.`,
+        advice:
+          error instanceof BucketDamage
+            ? 'Put the object back from a copy, or move the groups behind it with "gantry groups reset".'
+            : 'They go on when the bucket answers. "gantry backup status" tells more.',
+        forMs: READ_FINDING_MS,
+      });
+      throw error;
+    }
+  }
+
+  #lookUps(log: BucketLog): LookUpDependencies {
+    const { fileSize, start, end, gaps } = log.manifest;
+    return {
+      ...this.#sections,
+      fileSize,
+      onSearchCut: (text) => this.#seldom.warn('search', text),
+      rangeAround: (position) => {
+        if (!log.has(position, position + 1)) return undefined;
+        return [
+          gaps.findLast((gap) => gap[1] <= position)?.[1] ?? start,
+          gaps.find((gap) => gap[0] > position)?.[0] ?? end,
+        ];
+      },
+    };
+  }
+
+  /** Returns the reader of the log, with a newer manifest if its own ends before `end`. */
+  async #logUpTo(end: number): Promise<BucketLog> {
+    const log = await this.#deps.log();
+    if (log === undefined) throw new GantryError('BUCKET', `${this.#deps.bucket.url} has no manifest any more`);
+    if (log.manifest.end < end) await log.refresh();
+    return log;
+  }
+
+  async #readLog(from: number, to: number): Promise<Uint8Array> {
+    const log = await this.#logUpTo(to);
+    // Readers of the store pass over what is REMOVED, or ask again at once. Here they must wait for a newer catalog.
+    if (!log.has(from, to))
+      throw new GantryError('BUCKET', `${log.bucket.url} no longer has the log from ${from} to ${to}`);
+    return await log.read(from, to);
+  }
+
+  // --- The catalog
+
+  #refresh(): Promise<void> {
+    this.#refreshing ??= this.#load().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
+  }
+
+  async #load(): Promise<void> {
+    const { bucket, clock, logger } = this.#deps;
+    this.#refreshedAt = clock.monotonic();
+    const log = await this.#deps.log();
+    if (log === undefined || !(await this.#isOurs(log))) {
+      this.#catalog = 'none';
+      return;
+    }
+    const known = typeof this.#catalog === 'string' ? undefined : this.#catalog;
+    const found = await Catalog.load(bucket, known, ({ message }) => logger.warn(message));
+    // This broker may have saved a newer one meanwhile.
+    if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
+    const { storeId, writer, start } = log.manifest;
+    // A catalog that is left from an earlier backup under this prefix describes nothing that is there.
+    if (found?.storeId === storeId) this.#catalog = found;
+    else this.#catalog = Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
+  }
+
+  /** Tells whether the bucket has this store's log. Where both have the same place, their bytes decide. */
+  async #isOurs(log: BucketLog): Promise<boolean> {
+    const { store, uploader, isOfGroup } = this.#deps;
+    if (uploader.manifest !== undefined || this.#provenId === log.manifest.storeId) return true;
+    await log.refresh();
+    if (!isOfGroup(log.manifest)) return false;
+    const at = Math.max(store.watermarks.minimum, log.manifest.start);
+    if (at + COMPARED_BYTES > store.watermarks.committed || !log.has(at, at + COMPARED_BYTES)) return true;
+    const own = Buffer.alloc(COMPARED_BYTES);
+    await new Promise<void>((resolve, reject) => {
+      if (store.readRaw(at, own, (error) => (error === undefined ? resolve() : reject(error))) >= 0) resolve();
+    });
+    if (!own.equals(await log.read(at, at + COMPARED_BYTES))) return false;
+    this.#provenId = log.manifest.storeId;
+    return true;
+  }
+
+  // --- The work in the background
+
+  /** Does what is due, or joins the work that is under way. It never rejects: a failure becomes a finding. */
+  look(): Promise<void> {
+    this.#looking ??= this.#work()
+      .catch((error: unknown) => this.#failed(error))
+      .finally(() => {
+        this.#looking = undefined;
+      });
+    return this.#looking;
+  }
+
+  async #work(): Promise<void> {
+    const { clock, logger, uploader } = this.#deps;
+    const isDue = uploader.isWriter
+      ? this.#seenBy !== uploader.manifest?.writer
+      : clock.monotonic() - this.#refreshedAt >= REFRESH_MS;
+    if (isDue || typeof this.#catalog === 'string') {
+      const writer = uploader.manifest?.writer;
+      // A refresh that began before this broker became the writer may have missed its predecessor's last catalog.
+      await this.#refreshing?.catch(() => {});
+      await this.#refresh();
+      this.#seenBy = writer;
+    }
+    while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
+    clearFinding(logger, 'cold-tier-failing');
+  }
+
+  /** Does one thing that is due. Returns false if there was none. */
+  async #step(): Promise<boolean> {
+    const { bucket, logger, store, uploader } = this.#deps;
+    const [catalog, manifest] = [this.#catalog, uploader.manifest];
+    if (typeof catalog === 'string' || manifest === undefined) return false;
+    const deletedBelow = (topic: string): number => store.deletedBelow(topic);
+    const fork = forkIn(catalog, manifest);
+    if (fork !== undefined) {
+      this.#token = this.#newToken();
+      return await this.#change(catalog, (draft) => followFork(this.#sections, draft, manifest, fork));
+    }
+    if (catalog.sweeps.length > 0) {
+      if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
+      await sweep(bucket, catalog, this.#pause);
+      return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
+    }
+    if (manifest.end >= catalog.log.to + manifest.fileSize) {
+      const log = await this.#logUpTo(0);
+      const [hasLightQueues, localMinimum] = [store.config.enableMultiDispatch, store.watermarks.minimum];
+      const deps = { logger, log, token: this.#token, hasLightQueues, localMinimum, deletedBelow, pause: this.#pause };
+      return await this.#change(catalog, (draft) => indexNextFile(deps, draft));
+    }
+    const isDeleted = (topic: string): boolean =>
+      catalog.queuesOf(topic).some(({ last }) => last < deletedBelow(topic));
+    if ([...catalog.packs.keys()].some(isDeleted)) return await this.#change(catalog, async () => {});
+    return await this.#expireNext(catalog, manifest);
+  }
+
+  async #expireNext(catalog: Catalog, { fileSize }: Manifest): Promise<boolean> {
+    const { bucket, clock, keepMs, logger, store } = this.#deps;
+    const reservedMs = store.config.gantryBucketReservedHours * HOUR_MS;
+    const deps: ExpiryDependencies = {
+      ...this.#sections,
+      logger,
+      token: this.#token,
+      pause: this.#pause,
+      nowMs: clock.now(),
+      fileSize,
+      localMinimum: store.watermarks.minimum,
+      reservedMs,
+      keepMs: (topic) => keepMs(topic) ?? reservedMs,
+    };
+    const expired = await nextExpired(deps, catalog);
+    if (expired === undefined) return false;
+    const { topic, removal } = expired;
+    const what = `${topic ?? 'the log'} from ${removal.start} to ${removal.end} in ${bucket.url}`;
+    const needer = topic === undefined ? await store.retention.whoNeedsOlder(removal) : undefined;
+    if (needer !== undefined) {
+      this.#seldom.warn('needed', `${what} is expired and stays: some of it is still needed by ${needer}`);
+      return false;
+    }
+    await this.#change(catalog, (draft) => expire(deps, draft, expired));
+    store.retention.announce({ ...removal, what });
+    logger.info(`${what} has expired${expired.kept.length > 0 ? ', except for the topics that are kept longer' : ''}`);
+    return true;
+  }
+
+  async #change(catalog: Catalog, change: (draft: Catalog) => Promise<void>): Promise<true> {
+    const { bucket, store, uploader } = this.#deps;
+    const draft = catalog.draft();
+    await change(draft);
+    await this.#pause();
+    draft.prune((topic) => store.deletedBelow(topic));
+    draft.epoch = epochOf(uploader.manifest!.writer);
+    await draft.save(bucket);
+    this.#catalog = draft;
+    return true;
+  }
+
+  /** Gives other work a turn, and ends this work if the broker has stopped or is no longer the writer. */
+  readonly #pause = async (): Promise<void> => {
+    const { clock, uploader } = this.#deps;
+    await new Promise<void>((resolve) => clock.soon(resolve));
+    if (this.#isStopped || !uploader.isWriter || uploader.manifest?.writer !== this.#seenBy) throw new Ended();
+  };
+
+  #failed(error: unknown): void {
+    const { bucket, logger } = this.#deps;
+    // A request that has failed may still arrive. So its catalog may exist, and its names must not be used again.
+    this.#seenBy = undefined;
+    this.#token = this.#newToken();
+    if (this.#isStopped || error instanceof Ended || reportBroken(logger, error)) return;
+    raiseFinding(logger, {
+      id: 'cold-tier-failing',
+      severity: 'warning',
+      text: `The cold tier in ${bucket.url} is not kept up, so old files stay on the disk and in the bucket: ${errorText(error)}.`,
+      advice: 'The broker keeps trying. "gantry backup verify" checks the bucket.',
+    });
+  }
+
+  #newToken(): string {
+    return String(this.#deps.random.int(1e9)).padStart(9, '0');
+  }
+}
+
+class Ended extends Error {}

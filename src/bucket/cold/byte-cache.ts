@@ -1,0 +1,72 @@
+// Keeps what was fetched from the bucket, up to a limit in bytes. What was used longest ago goes first.
+
+/** An entry is charged this much beyond its bytes, so that tiny ones can't pile up. */
+const ENTRY_BYTES = 512;
+
+export interface Sized {
+  readonly byteLength: number;
+}
+
+export class ByteCache {
+  bytes = 0;
+  readonly #limit: () => number;
+  /** The entry that was used last comes last. */
+  readonly #entries = new Map<string, Sized>();
+  readonly #loading = new Map<string, Promise<unknown>>();
+
+  constructor(limit: () => number) {
+    this.#limit = limit;
+  }
+
+  /** A key always stands for a value of the same type. */
+  get<T extends Sized>(key: string): T | undefined {
+    const value = this.#entries.get(key);
+    if (value === undefined) return undefined;
+    this.#entries.delete(key);
+    this.#entries.set(key, value);
+    return value as T;
+  }
+
+  has(key: string): boolean {
+    return this.#entries.has(key);
+  }
+
+  /** The newest entry stays even if it exceeds the limit alone, since its reader would fetch it again for each pull. */
+  set(key: string, value: Sized): void {
+    this.#remove(key);
+    this.#entries.set(key, value);
+    this.bytes += value.byteLength + ENTRY_BYTES;
+    for (const oldest of this.#entries.keys()) {
+      if (this.bytes <= this.#limit() || oldest === key) break;
+      this.#remove(oldest);
+    }
+  }
+
+  /** Returns a value from the cache, or loads it once for all who ask meanwhile. A failure is not kept. */
+  async load<T extends Sized>(key: string, fetch: () => Promise<T>): Promise<T> {
+    const known = this.get<T>(key);
+    if (known !== undefined) return known;
+    return await this.once(key, async () => {
+      const value = await fetch();
+      this.set(key, value);
+      return value;
+    });
+  }
+
+  /** Runs `work`, unless work of the same key is under way, whose result is then shared. */
+  once<T>(key: string, work: () => Promise<T>): Promise<T> {
+    let loading = this.#loading.get(key) as Promise<T> | undefined;
+    if (loading === undefined) {
+      loading = work().finally(() => this.#loading.delete(key));
+      this.#loading.set(key, loading);
+    }
+    return loading;
+  }
+
+  #remove(key: string): void {
+    const value = this.#entries.get(key);
+    if (value === undefined) return;
+    this.#entries.delete(key);
+    this.bytes -= value.byteLength + ENTRY_BYTES;
+  }
+}

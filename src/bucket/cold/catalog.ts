@@ -1,0 +1,248 @@
+// The catalog says which sections the cold tier has, and where each queue begins and ends in them
+// (docs/formats/cold-tier.md). Its size follows the number of queues, not the number of messages.
+
+import { crc32, GantryError, isRecord } from '../../common/index.ts';
+import { BucketDamage, encodeDocument, getNeeded } from '../format/index.ts';
+import { decodeDocument } from '../format/manifest.ts';
+import { type Bucket, listAll } from '../target/index.ts';
+
+const CATALOGS = 'cold/catalog/';
+export const LOG_FOLDER = 'cold/log/';
+const NUMBER_DIGITS = 12;
+/** The catalog before the newest stays, and is used if the newest is damaged. */
+const KEPT_CATALOGS = 2;
+
+/** A queue of a topic that is deleted and created again is another queue, with another id. */
+export interface ColdQueue {
+  readonly topic: string;
+  readonly queueId: number;
+  readonly id: number;
+  /** The tier has the queue offsets [first, end). Those below `packedEnd` lie in the topic's own sections. */
+  first: number;
+  packedEnd: number;
+  end: number;
+  /** The physical offset of its last record. */
+  last: number;
+}
+
+/** A row of sections with the numbers [first, end), in the order of the log. */
+export interface Chain {
+  readonly folder: string;
+  first: number;
+  end: number;
+  /** The physical offsets that they cover. */
+  from: number;
+  to: number;
+  /** Each token is part of the names of the sections from its number on. So no writer replaces another's section. */
+  tokens: Array<readonly [first: number, token: string]>;
+}
+
+/** The objects of `folder` with lower numbers are no longer needed, and may still exist. */
+export interface Sweep {
+  readonly folder: string;
+  readonly below: number;
+}
+
+interface Saved {
+  storeId: string;
+  epoch: number;
+  nextId: number;
+  log: Chain;
+  packs: Array<[topic: string, chain: Chain]>;
+  queues: Array<
+    [topic: string, queueId: number, id: number, first: number, packedEnd: number, end: number, last: number]
+  >;
+  sweeps: Sweep[];
+}
+
+export function emptyChain(folder: string, at: number): Chain {
+  return { folder, first: 0, end: 0, from: at, to: at, tokens: [] };
+}
+
+/** The checksum keeps apart topics whose names differ only in case or in characters that a key can't have. */
+export function packFolder(topic: string): string {
+  return `cold/topics/${topic.replace(/[^\w-]/g, '_').slice(0, 100)}-${crc32(Buffer.from(topic)).toString(16)}/`;
+}
+
+export function digits(number: number): string {
+  return String(number).padStart(NUMBER_DIGITS, '0');
+}
+
+export function sectionKey(chain: Chain, number: number): string {
+  return `${chain.folder}${digits(number)}-${chain.tokens.findLast(([first]) => first <= number)?.[1]}`;
+}
+
+/** Adds a section to a chain, and returns the key under which it must be stored. */
+export function extendChain(chain: Chain, token: string): string {
+  if (chain.tokens.at(-1)?.[1] !== token) chain.tokens.push([chain.end, token]);
+  return sectionKey(chain, chain.end++);
+}
+
+/** Readers share a catalog, so it is never changed once it is saved. A writer changes a `draft`. */
+export class Catalog {
+  /** This is 0 for a catalog that was never saved. */
+  number = 0;
+  readonly storeId: string;
+  /** The epoch of the backup's writer at the last save. Forks of later epochs have not been followed yet. */
+  epoch: number;
+  nextId: number;
+  readonly log: Chain;
+  readonly packs: Map<string, Chain>;
+  readonly topics: Map<string, Map<number, ColdQueue>> = new Map();
+  sweeps: Sweep[];
+
+  private constructor(saved: Saved) {
+    this.storeId = saved.storeId;
+    this.epoch = saved.epoch;
+    this.nextId = saved.nextId;
+    this.log = structuredClone(saved.log);
+    this.packs = new Map(structuredClone(saved.packs));
+    this.sweeps = [...saved.sweeps];
+    for (const [topic, queueId, id, first, packedEnd, end, last] of saved.queues) {
+      this.#set({ topic, queueId, id, first, packedEnd, end, last });
+    }
+  }
+
+  static empty(storeId: string, epoch: number, start: number): Catalog {
+    return new Catalog({
+      storeId,
+      epoch,
+      nextId: 1,
+      log: emptyChain(LOG_FOLDER, start),
+      packs: [],
+      queues: [],
+      sweeps: [],
+    });
+  }
+
+  /**
+   * Returns the newest catalog, or undefined if there is none. `known` is returned without a GET if it is the newest.
+   * @throws BucketError, and BucketDamage if no catalog is sound.
+   */
+  static async load(
+    bucket: Bucket,
+    known?: Catalog,
+    onDamage?: (damage: BucketDamage) => void,
+  ): Promise<Catalog | undefined> {
+    const numbers = await catalogNumbers(bucket);
+    const newest = numbers.at(-1);
+    if (newest === undefined) {
+      if (known === undefined || known.number === 0) return undefined;
+      throw new BucketDamage(bucket.url, CATALOGS + digits(known.number), 'is missing', true);
+    }
+    if (known?.number === newest) return known;
+    let failure: BucketDamage | undefined;
+    for (const number of numbers.reverse()) {
+      const key = CATALOGS + digits(number);
+      try {
+        const saved = decodeDocument(bucket.url, key, await getNeeded(bucket, key));
+        if (!isSaved(saved)) throw new BucketDamage(bucket.url, key, 'is no valid catalog');
+        return Object.assign(new Catalog(saved), { number: newest });
+      } catch (error) {
+        if (!(error instanceof BucketDamage)) throw error;
+        failure ??= error;
+        onDamage?.(error);
+      }
+    }
+    throw failure;
+  }
+
+  draft(): Catalog {
+    return Object.assign(new Catalog(this.#saved()), { number: this.number + 1 });
+  }
+
+  /** Stores a draft as the newest catalog. @throws BucketError, and GantryError BUCKET if another writer was faster. */
+  async save(bucket: Bucket): Promise<void> {
+    const key = CATALOGS + digits(this.number);
+    const isNew = await bucket.put(key, encodeDocument(this.#saved()), { ifAbsent: true });
+    // A writer that is far behind finds its number free again, since old catalogs are removed. The listing shows that.
+    const numbers = await catalogNumbers(bucket);
+    if (!isNew || numbers.at(-1) !== this.number)
+      throw new GantryError('BUCKET', `${key} in ${bucket.url} is outdated`);
+    for (const old of numbers.slice(0, -KEPT_CATALOGS)) await bucket.delete(CATALOGS + digits(old));
+  }
+
+  find(topic: string, queueId: number): ColdQueue | undefined {
+    return this.topics.get(topic)?.get(queueId);
+  }
+
+  queuesOf(topic: string): ColdQueue[] {
+    return [...(this.topics.get(topic)?.values() ?? [])];
+  }
+
+  /** Yields all queues, those of one topic together. */
+  *queues(): Generator<ColdQueue> {
+    for (const queues of this.topics.values()) yield* queues.values();
+  }
+
+  /** Begins a queue at `offset`. An earlier one of the same name is forgotten. */
+  begin(topic: string, queueId: number, offset: number, position: number): ColdQueue {
+    return this.#set({ topic, queueId, id: this.nextId++, first: offset, packedEnd: 0, end: offset, last: position });
+  }
+
+  /** Forgets the queues that are empty or whose topic was deleted, and the sections that only they needed. */
+  prune(deletedBelow: (topic: string) => number): void {
+    for (const [topic, queues] of this.topics) {
+      const below = deletedBelow(topic);
+      for (const { queueId, first, end, last } of queues.values())
+        if (first >= end || last < below) queues.delete(queueId);
+      if (queues.size === 0) this.topics.delete(topic);
+    }
+    for (const [topic, chain] of this.packs) {
+      if (this.queuesOf(topic).some(({ first, packedEnd }) => first < packedEnd)) continue;
+      this.packs.delete(topic);
+      this.sweeps.push({ folder: chain.folder, below: Number.MAX_SAFE_INTEGER });
+    }
+  }
+
+  /** Lets a chain begin with the section `first`, at the physical offset `from`. */
+  shorten(chain: Chain, first: number, from: number): void {
+    chain.first = first;
+    chain.from = from;
+    chain.tokens = chain.tokens.filter((_, i) => (chain.tokens[i + 1]?.[0] ?? Infinity) > first);
+    this.sweeps.push({ folder: chain.folder, below: first });
+  }
+
+  #set(queue: ColdQueue): ColdQueue {
+    const queues = this.topics.get(queue.topic) ?? new Map<number, ColdQueue>();
+    this.topics.set(queue.topic, queues.set(queue.queueId, queue));
+    return queue;
+  }
+
+  #saved(): Saved {
+    const { storeId, epoch, nextId, log, sweeps } = this;
+    const queues: Saved['queues'] = [];
+    for (const q of this.queues()) queues.push([q.topic, q.queueId, q.id, q.first, q.packedEnd, q.end, q.last]);
+    return { storeId, epoch, nextId, log, packs: [...this.packs], queues, sweeps };
+  }
+}
+
+async function catalogNumbers(bucket: Bucket): Promise<number[]> {
+  const numbers: number[] = [];
+  for await (const { key } of listAll(bucket, CATALOGS)) {
+    const name = key.slice(CATALOGS.length);
+    if (/^\d+$/.test(name)) numbers.push(Number(name));
+  }
+  return numbers;
+}
+
+/** Sweeps remove objects, so no folder may lead out of `cold/`. */
+function isFolder(value: unknown): boolean {
+  return isRecord(value) && typeof value.folder === 'string' && /^cold\/(log|topics\/[\w-]+)\/$/.test(value.folder);
+}
+
+function isChain(value: unknown): boolean {
+  if (!isRecord(value) || !isFolder(value) || !Array.isArray(value.tokens)) return false;
+  return [value.first, value.end, value.from, value.to].every(Number.isSafeInteger);
+}
+
+function isSaved(value: unknown): value is Saved {
+  if (!isRecord(value) || typeof value.storeId !== 'string' || !isChain(value.log)) return false;
+  const isList = (list: unknown, passes: (item: unknown) => boolean): boolean =>
+    Array.isArray(list) && list.every(passes);
+  return (
+    isList(value.packs, (pack) => Array.isArray(pack) && isChain(pack[1])) &&
+    isList(value.queues, (queue) => Array.isArray(queue) && queue.slice(1).every(Number.isSafeInteger)) &&
+    isList(value.sweeps, isFolder)
+  );
+}

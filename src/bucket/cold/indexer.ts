@@ -1,0 +1,217 @@
+// Makes the sections for one finished file of the log. It reads the file back from the bucket, not from the disk: so
+// the index describes what the bucket really has, and no file leaves the disk before its copy has passed its checksums.
+//
+// Records get their queues by the rules of the store's dispatch (src/store/dispatch/dispatcher.ts).
+
+import { ByteTable, copyBytes, type Logger } from '../../common/index.ts';
+import { isCounted, MIN_RECORD_BYTES, parsePropertyBytes, RecordView, SysFlag, Verify } from '../../message/index.ts';
+import {
+  canBeFolder,
+  Found,
+  furtherPlaces,
+  innerRange,
+  LogReader,
+  mayGoFurther,
+  RecordProperties,
+  recordStarts,
+  type TopicSeeds,
+  topicSeeds,
+} from '../../store/index.ts';
+import { BucketDamage, type BucketLog, type Piece } from '../format/index.ts';
+import { type Catalog, extendChain } from './catalog.ts';
+import { SectionBuilder } from './section-builder.ts';
+
+/** A section ends with the piece that brings it to this length. */
+const SECTION_BYTES = 64 * 1024 * 1024;
+/** Other work gets a turn after this many records. */
+const RECORDS_PER_TURN = 2048;
+/** A unit has six bytes for its queue offset. */
+const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
+
+export interface IndexerDependencies {
+  readonly logger: Logger;
+  readonly log: BucketLog;
+  readonly token: string;
+  readonly hasLightQueues: boolean;
+  /** The start of the log on this broker's disk. */
+  readonly localMinimum: number;
+  deletedBelow(topic: string): number;
+  /** Gives other work a turn. It rejects if the work must end. */
+  pause(): Promise<void>;
+}
+
+interface Topic {
+  readonly name: string;
+  readonly seeds: TopicSeeds;
+  readonly deletedBelow: number;
+}
+
+/** Adds the file at the end of the draft's log to it. @throws BucketError, BucketDamage */
+export async function indexNextFile(deps: IndexerDependencies, draft: Catalog): Promise<void> {
+  await new FileIndexer(deps, draft).run();
+}
+
+class FileIndexer {
+  readonly #deps: IndexerDependencies;
+  readonly #draft: Catalog;
+  readonly #end: number;
+  readonly #reader = new LogReader();
+  readonly #record = new RecordView();
+  readonly #properties = new RecordProperties();
+  readonly #topics = new ByteTable<Topic>();
+  #builder: SectionBuilder;
+  #buffer: Uint8Array = new Uint8Array(0);
+  #leftOut = 0;
+
+  constructor(deps: IndexerDependencies, draft: Catalog) {
+    this.#deps = deps;
+    this.#draft = draft;
+    this.#end = draft.log.to + deps.log.manifest.fileSize;
+    this.#builder = new SectionBuilder(draft.log.to, false);
+  }
+
+  async run(): Promise<void> {
+    const { log, logger } = this.#deps;
+    const start = this.#draft.log.to;
+    for await (const piece of log.pieces(start, this.#end)) {
+      if (piece.start - this.#builder.from >= SECTION_BYTES) await this.#endSection(piece.start);
+      await this.#scan(piece);
+      this.#builder.endPiece(piece.end);
+    }
+    // Expiry goes file by file, so a section ends with each file, even if it is empty.
+    await this.#endSection(this.#end);
+    if (this.#leftOut === 0) return;
+    logger.warn(
+      `${this.#leftOut} records of the CommitLog from ${start} to ${this.#end} are damaged or have no possible queue offset; they are in no queue of the cold tier`,
+    );
+  }
+
+  async #endSection(to: number): Promise<void> {
+    const draft = this.#draft;
+    const key = extendChain(draft.log, this.#deps.token);
+    const object = this.#builder.finish(key, to, [...draft.queues()], ({ end }) => end);
+    this.#builder = new SectionBuilder(to, false);
+    draft.log.to = to;
+    await this.#deps.log.bucket.put(key, object);
+  }
+
+  async #fetch({ start, stored }: Piece): Promise<Uint8Array> {
+    const { log, logger, localMinimum } = this.#deps;
+    if (this.#buffer.length < stored) this.#buffer = Buffer.allocUnsafeSlow(stored);
+    try {
+      return await log.read(start, start + stored, this.#buffer);
+    } catch (error) {
+      // While the disk has the file, it is the only sound copy and must stay. Afterwards waiting would save nothing.
+      if (!(error instanceof BucketDamage) || start >= localMinimum) throw error;
+      logger.error(
+        `${error.message}, and its file has left the disk: the messages from ${start} to ${start + stored} are lost`,
+      );
+      return new Uint8Array(0);
+    }
+  }
+
+  async #scan(piece: Piece): Promise<void> {
+    const bytes = await this.#fetch(piece);
+    const reader = this.#reader;
+    reader.setWindow(bytes, piece.start, bytes.length, this.#end);
+    while (reader.bytesLeft > 0) {
+      await this.#deps.pause();
+      if (this.#builder.isFull) await this.#endSection(reader.position);
+      this.#scanSome(bytes, piece.start);
+    }
+  }
+
+  #scanSome(bytes: Uint8Array, base: number): void {
+    const reader = this.#reader;
+    for (let n = 0; n < RECORDS_PER_TURN && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
+      const found = reader.next(Verify.STRUCTURE, this.#record);
+      if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
+      else if (found !== Found.FILE_END) {
+        // These bytes were damaged before they were uploaded. The search for the next record begins behind their start.
+        this.#leftOut++;
+        const from = reader.position + 1;
+        reader.position = recordStarts(bytes.subarray(from - base), from).next().value ?? base + bytes.length;
+      }
+    }
+  }
+
+  #take(bytes: Uint8Array, start: number): void {
+    const [record, properties] = [this.#record, this.#properties];
+    if (!isCounted(record.sysFlag)) return;
+    const topic = this.#topic(bytes, record.topicStart, record.topicEnd);
+    properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
+    const named = properties.hasInner
+      ? parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd)
+      : undefined;
+    const batch =
+      named !== undefined && (record.sysFlag & SysFlag.INNER_BATCH) !== 0
+        ? innerRange(named, record.queueOffset)
+        : undefined;
+    if (
+      this.#put(
+        topic.name,
+        topic.deletedBelow,
+        record.queueId,
+        batch?.base ?? record.queueOffset,
+        batch?.count ?? 1,
+        bytes,
+        start,
+      )
+    ) {
+      this.#builder.addKeys(topic.seeds, bytes, properties);
+    }
+    if (named === undefined || batch !== undefined || !this.#deps.hasLightQueues || !mayGoFurther(topic.name)) return;
+    for (const { name, queueId, ordinal } of furtherPlaces(named, record.queueId)?.places ?? []) {
+      if (ordinal >= 0) this.#put(name, this.#deletedBelow(name), queueId, ordinal, 1, bytes, start);
+    }
+  }
+
+  /** Gives the present record a unit in one queue. Returns false if it does not belong there. */
+  #put(
+    topic: string,
+    deletedBelow: number,
+    queueId: number,
+    offset: number,
+    count: number,
+    bytes: Uint8Array,
+    start: number,
+  ): boolean {
+    const position = this.#record.physicalOffset;
+    if (position < deletedBelow) return false;
+    let queue = this.#draft.find(topic, queueId);
+    const isPossible = offset >= 0 && offset < MAX_QUEUE_OFFSET;
+    // The offset 0 comes again after a deletion of which this broker has no note.
+    if (isPossible && (queue === undefined || queue.last < deletedBelow || offset === 0)) {
+      queue = this.#draft.begin(topic, queueId, offset, position);
+    }
+    // No checksum of the record covers its queue offset. One that is further ahead than the log has room for would make
+    // all later ones look like repeats.
+    if (
+      !isPossible ||
+      queue === undefined ||
+      offset < queue.end ||
+      (count === 1 && offset - queue.end > (position - queue.last) / MIN_RECORD_BYTES)
+    ) {
+      this.#leftOut++;
+      return false;
+    }
+    queue.end = offset + count;
+    queue.last = position;
+    this.#builder.add(queue.id, offset, count, bytes, start, this.#record, this.#properties);
+    return true;
+  }
+
+  #topic(bytes: Uint8Array, start: number, end: number): Topic {
+    const known = this.#topics.find(bytes, start, end);
+    if (known !== undefined) return known;
+    const own = copyBytes(bytes, start, end);
+    const name = Buffer.from(own).toString('utf8');
+    const topic = { name, seeds: topicSeeds(name), deletedBelow: this.#deletedBelow(name) };
+    this.#topics.add(topic, own);
+    return topic;
+  }
+
+  #deletedBelow(topic: string): number {
+    return canBeFolder(topic) ? this.#deps.deletedBelow(topic) : Infinity;
+  }
+}

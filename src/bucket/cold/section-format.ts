@@ -1,0 +1,131 @@
+// The bytes of a section, which is the index of a stretch of the log (docs/formats/cold-tier.md). A section of a
+// repacked topic also holds the records. The whole is stored in blocks with checksums, as a piece of the log is.
+//
+//   [ length ][ head, JSON ][ slots ][ directory ][ keys ][ units ][ records ]
+
+export const SECTION_VERSION = 1;
+export const SLOTS = 1024;
+export const SLOT_TABLE_BYTES: number = (SLOTS + 1) * 4;
+export const KEY_BYTES = 8;
+export const DIRECTORY_ENTRY_BYTES = 18;
+export const UNIT_BYTES = 32;
+/** Offsets and times take this many bytes. */
+export const WIDE = 6;
+
+/** Where the fields of a unit lie. */
+export const UnitField = { QUEUE_OFFSET: 0, POSITION: 6, TIME: 12, COUNT: 18, SIZE: 20, TAG: 24, AT: 28 } as const;
+
+export interface SectionHead {
+  readonly version: number;
+  /** The physical offsets that the section covers. */
+  readonly from: number;
+  readonly to: number;
+  /** The range of its store times. */
+  readonly oldest: number;
+  readonly newest: number;
+  /** The numbers of entries in the directory, of keys and of units. */
+  readonly queues: number;
+  readonly keys: number;
+  readonly units: number;
+  /** The length of the records that the object holds. It is 0 if they lie in the log's pieces. */
+  readonly recordBytes: number;
+  /** The records are fetched in windows. These are their ends, counted like the field AT of a unit. */
+  readonly windows: readonly number[];
+}
+
+export interface SectionLayout {
+  readonly slots: number;
+  readonly directory: number;
+  readonly keys: number;
+  readonly units: number;
+  readonly records: number;
+  readonly end: number;
+}
+
+export function layoutOf(head: SectionHead, headBytes: number): SectionLayout {
+  const slots = 4 + headBytes;
+  const directory = slots + SLOT_TABLE_BYTES;
+  const keys = directory + head.queues * DIRECTORY_ENTRY_BYTES;
+  const units = keys + head.keys * KEY_BYTES;
+  const records = units + head.units * UNIT_BYTES;
+  return { slots, directory, keys, units, records, end: records + head.recordBytes };
+}
+
+/** Java's hashes of similar keys differ in few bits, so they are mixed first. */
+export function slotOf(hash: number): number {
+  return Math.imul(hash, 0x9e3779b1) >>> 22;
+}
+
+/** A section that holds records finds them by their physical offsets as it does by keys. */
+export function positionHash(position: number): number {
+  return position % 0x7fffffff;
+}
+
+/** Consecutive units of one queue. */
+export class Units {
+  readonly bytes: Buffer;
+  readonly length: number;
+
+  constructor(bytes: Buffer) {
+    this.bytes = bytes;
+    this.length = bytes.length / UNIT_BYTES;
+  }
+
+  slice(from: number, to: number): Units {
+    return new Units(this.bytes.subarray(from * UNIT_BYTES, to * UNIT_BYTES));
+  }
+
+  queueOffset(i: number): number {
+    return this.bytes.readUIntBE(i * UNIT_BYTES + UnitField.QUEUE_OFFSET, WIDE);
+  }
+
+  /** Returns the queue offset behind the unit's messages. */
+  end(i: number): number {
+    return this.queueOffset(i) + this.count(i);
+  }
+
+  position(i: number): number {
+    return this.bytes.readUIntBE(i * UNIT_BYTES + UnitField.POSITION, WIDE);
+  }
+
+  /** Returns the latest store time of the queue's units up to this one, so it never falls within a section. */
+  time(i: number): number {
+    return this.bytes.readUIntBE(i * UNIT_BYTES + UnitField.TIME, WIDE);
+  }
+
+  count(i: number): number {
+    return this.bytes.readUInt16BE(i * UNIT_BYTES + UnitField.COUNT);
+  }
+
+  size(i: number): number {
+    return this.bytes.readUInt32BE(i * UNIT_BYTES + UnitField.SIZE);
+  }
+
+  tag(i: number): number {
+    return this.bytes.readInt32BE(i * UNIT_BYTES + UnitField.TAG);
+  }
+
+  /** Returns where the record lies: from the section's `from` in the log, or among the section's own records. */
+  at(i: number): number {
+    return this.bytes.readUInt32BE(i * UNIT_BYTES + UnitField.AT);
+  }
+
+  /** Returns the first unit that passes, or `length`. All units behind one that passes must pass, too. */
+  firstWith(passes: (i: number) => boolean): number {
+    let [low, high] = [0, this.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (passes(middle)) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+
+  /** Returns the units whose records begin in [from, to), counted like `at`. */
+  within(from: number, to: number): Units {
+    return this.slice(
+      this.firstWith((i) => this.at(i) >= from),
+      this.firstWith((i) => this.at(i) >= to),
+    );
+  }
+}

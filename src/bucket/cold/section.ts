@@ -1,0 +1,194 @@
+// Reads the parts of one section from the bucket, and finds sections in a chain. Every byte has passed a checksum.
+
+import { GantryError } from '../../common/index.ts';
+import { blockRange, takeBlocks } from '../format/blocks.ts';
+import { BLOCK_BYTES, BucketDamage, getNeeded, objectBytes } from '../format/index.ts';
+import type { Bucket } from '../target/index.ts';
+import type { ByteCache } from './byte-cache.ts';
+import { type Chain, type ColdQueue, sectionKey } from './catalog.ts';
+import {
+  DIRECTORY_ENTRY_BYTES,
+  KEY_BYTES,
+  layoutOf,
+  SECTION_VERSION,
+  type SectionHead,
+  type SectionLayout,
+  slotOf,
+  UNIT_BYTES,
+  Units,
+  WIDE,
+} from './section-format.ts';
+
+export interface SectionDependencies {
+  readonly bucket: Bucket;
+  readonly cache: ByteCache;
+  /** Reads the physical offsets [from, to) from the log's pieces. */
+  readLog(from: number, to: number): Promise<Uint8Array>;
+}
+
+/** What a section has of one queue: the units [first, first + count), and the queue offset at which the queue then ends. */
+export interface QueueRun {
+  readonly first: number;
+  readonly count: number;
+  readonly end: number;
+}
+
+/** The queue had not begun by the section's end. */
+const NO_RUN: QueueRun = { first: 0, count: 0, end: 0 };
+
+/** The queues of a section, in the order of their ids. */
+export class Directory {
+  readonly #bytes: Buffer;
+
+  constructor(bytes: Buffer) {
+    this.#bytes = bytes;
+  }
+
+  runOf({ id }: ColdQueue): QueueRun {
+    const bytes = this.#bytes;
+    for (let [low, high] = [0, bytes.length / DIRECTORY_ENTRY_BYTES]; low < high; ) {
+      const middle = (low + high) >>> 1;
+      const at = middle * DIRECTORY_ENTRY_BYTES;
+      const found = bytes.readUInt32BE(at);
+      if (found === id) {
+        return {
+          first: bytes.readUInt32BE(at + 4),
+          count: bytes.readUInt32BE(at + 8),
+          end: bytes.readUIntBE(at + 12, WIDE),
+        };
+      }
+      if (found < id) low = middle + 1;
+      else high = middle;
+    }
+    return NO_RUN;
+  }
+}
+
+export class Section {
+  readonly key: string;
+  readonly number: number;
+  readonly head: SectionHead;
+  readonly #deps: SectionDependencies;
+  readonly #layout: SectionLayout;
+  /** The first block, which has the head, the slots and, unless there are very many queues, the directory. */
+  readonly #start: Buffer;
+
+  private constructor(deps: SectionDependencies, key: string, number: number, start: Buffer) {
+    const headBytes = start.readUInt32BE(0);
+    this.head = JSON.parse(start.toString('utf8', 4, 4 + headBytes)) as SectionHead;
+    if (this.head.version !== SECTION_VERSION) {
+      throw new GantryError(
+        'BUCKET',
+        `${key} in ${deps.bucket.url} has version ${this.head.version}, which this Gantry can't read`,
+      );
+    }
+    this.key = key;
+    this.number = number;
+    this.#deps = deps;
+    this.#layout = layoutOf(this.head, headBytes);
+    this.#start = start;
+  }
+
+  /** This and all other functions here throw BucketError and BucketDamage. */
+  static open(deps: SectionDependencies, chain: Chain, number: number): Promise<Section> {
+    const { bucket, cache } = deps;
+    const key = sectionKey(chain, number);
+    return cache.load(key, async () => {
+      const answer = await getNeeded(bucket, key, { start: 0, length: objectBytes(BLOCK_BYTES) });
+      const start = Buffer.alloc(Math.max(0, answer.length - (objectBytes(1) - 1)));
+      const fault =
+        start.length < 4 ? 'is cut' : takeBlocks(key, { start: 0, length: answer.length }, answer, 0, start);
+      if (fault !== undefined) throw new BucketDamage(bucket.url, key, fault);
+      return new Section(deps, key, number, start);
+    });
+  }
+
+  /**
+   * Returns the first section of a chain that passes, or undefined. All sections behind one that passes must pass, too.
+   * The search begins at the number `guess` and widens its steps, so a good guess saves most of the GETs.
+   */
+  static async first(
+    deps: SectionDependencies,
+    chain: Chain,
+    guess: number,
+    passes: (section: Section) => boolean | Promise<boolean>,
+  ): Promise<Section | undefined> {
+    let [low, high] = [chain.first, chain.end];
+    let found: Section | undefined;
+    for (let next = guess, step = 1; low < high; step *= 2) {
+      const number = Math.min(Math.max(next, low), high - 1);
+      const section = await Section.open(deps, chain, number);
+      if (await passes(section)) [high, found] = [number, section];
+      else low = number + 1;
+      const middle = Math.floor((low + high) / 2);
+      next = high === number ? Math.max(middle, number - step) : Math.min(middle, number + step);
+    }
+    return found;
+  }
+
+  get byteLength(): number {
+    return this.#start.length;
+  }
+
+  async directory(): Promise<Directory> {
+    return new Directory(await this.#cached(this.#layout.directory, this.#layout.keys));
+  }
+
+  /** Returns the units of each of a topic's queues. They lie side by side, so one GET brings them all. */
+  async unitsOf(queues: readonly ColdQueue[]): Promise<Units[]> {
+    const directory = await this.directory();
+    const runs = queues.map((queue) => directory.runOf(queue));
+    const filled = runs.filter(({ count }) => count > 0);
+    const to = filled.reduce((end, { first, count }) => Math.max(end, first + count), 0);
+    const from = filled.reduce((start, { first }) => Math.min(start, first), to);
+    const all = await this.units(from, to);
+    return runs.map(({ first, count }) =>
+      count === 0 ? all.slice(0, 0) : all.slice(first - from, first - from + count),
+    );
+  }
+
+  async units(from: number, to: number): Promise<Units> {
+    return new Units(await this.#cached(this.#layout.units + from * UNIT_BYTES, this.#layout.units + to * UNIT_BYTES));
+  }
+
+  /** Returns the numbers of the units whose records may have a key with this hash, the newest first. */
+  async candidates(hash: number): Promise<number[]> {
+    const slot = this.#layout.slots + 4 * slotOf(hash);
+    const bounds = await this.#cached(slot, slot + 8);
+    const { keys: base } = this.#layout;
+    const keys = await this.#cached(
+      base + bounds.readUInt32BE(0) * KEY_BYTES,
+      base + bounds.readUInt32BE(4) * KEY_BYTES,
+    );
+    const found = new Set<number>();
+    for (let at = keys.length - KEY_BYTES; at >= 0; at -= KEY_BYTES) {
+      if (keys.readUInt32BE(at) === hash) found.add(keys.readUInt32BE(at + 4));
+    }
+    return [...found];
+  }
+
+  /** Fetches the bytes [from, to) of the records, counted like `Units.at`. They are not cached. */
+  records(from: number, to: number): Promise<Uint8Array> {
+    if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to);
+    return this.#fetch(this.#layout.records + from, this.#layout.records + to);
+  }
+
+  record(units: Units, i: number): Promise<Uint8Array> {
+    return this.records(units.at(i), units.at(i) + units.size(i));
+  }
+
+  async #cached(from: number, to: number): Promise<Buffer> {
+    if (to <= this.#start.length || from === to) return this.#start.subarray(from, to);
+    return await this.#deps.cache.load(`${this.key} ${from} ${to}`, () => this.#fetch(from, to));
+  }
+
+  async #fetch(from: number, to: number): Promise<Buffer> {
+    const { bucket } = this.#deps;
+    const range = blockRange(from, to, this.#layout.end);
+    const answer = await getNeeded(bucket, this.key, range);
+    const bytes = Buffer.allocUnsafeSlow(to - from);
+    const fault = takeBlocks(this.key, range, answer, from, bytes);
+    if (fault !== undefined) throw new BucketDamage(bucket.url, this.key, fault);
+    return bytes;
+  }
+}

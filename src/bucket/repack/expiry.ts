@@ -1,0 +1,128 @@
+// Decides what has been in the bucket long enough, and takes it out of a draft of the catalog. The objects are removed
+// only after that catalog is saved, by `sweep`.
+//
+//   log     ··· expired ···│······· shared pieces, for gantryBucketReservedHours ·······│··· also on disk ···│
+//   topic   │·· repacked ··│                                   a topic that is kept longer
+//
+// Nothing expires that is still on the master's disk, since the bucket is its backup.
+
+import type { QueueMove, Removal } from '../../store/index.ts';
+import { type Catalog, type Chain, type ColdQueue, Section, type SectionDependencies } from '../cold/index.ts';
+import { BucketDamage } from '../format/index.ts';
+import { type Bucket, listAll } from '../target/index.ts';
+import { type RepackDependencies, Repacker } from './repacker.ts';
+
+export interface ExpiryDependencies extends SectionDependencies, RepackDependencies {
+  readonly nowMs: number;
+  readonly fileSize: number;
+  readonly localMinimum: number;
+  /** How long the shared pieces are kept. */
+  readonly reservedMs: number;
+  /** How long the bucket keeps a topic's messages. */
+  keepMs(topic: string): number;
+}
+
+/** The oldest sections of a chain, up to `last`, have expired. */
+export interface Expired {
+  /** This is undefined for the sections of the shared log. */
+  readonly topic: string | undefined;
+  readonly last: Section;
+  /** These topics are repacked, and lose nothing. */
+  readonly kept: readonly string[];
+  readonly removal: Removal;
+}
+
+/** Returns the next thing to expire, or undefined. Repacked topics come first, since they are older than the log. */
+export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): Promise<Expired | undefined> {
+  for (const [topic, chain] of catalog.packs) {
+    const since = deps.nowMs - deps.keepMs(topic);
+    const young = await Section.first(deps, chain, chain.first, ({ head }) => head.newest > since).catch(
+      (error: unknown) => {
+        // A damaged section goes with the first sound one behind it that expires.
+        if (error instanceof BucketDamage) return firstYoung(deps, chain, since);
+        throw error;
+      },
+    );
+    const end = young?.number ?? chain.end;
+    const last = end > chain.first ? await soundSection(deps, chain, end - 1) : undefined;
+    if (last !== undefined)
+      return { topic, last, kept: [], removal: await removalOf(chain, last, catalog.queuesOf(topic)) };
+  }
+  const chain = catalog.log;
+  let newest = 0;
+  for (let number = chain.first; number < chain.end; number++) {
+    const last = await soundSection(deps, chain, number);
+    if (last === undefined) continue;
+    newest = Math.max(newest, last.head.newest);
+    if (newest > deps.nowMs - deps.reservedMs || last.head.to > deps.localMinimum) return undefined;
+    if (last.head.to % deps.fileSize !== 0) continue;
+    // A topic with sections of its own must go on there, or its queues would have a hole.
+    const kept = new Set(
+      [...catalog.topics.keys()].filter(
+        (topic) => catalog.packs.has(topic) || newest > deps.nowMs - deps.keepMs(topic),
+      ),
+    );
+    const losing = [...catalog.queues()].filter(({ topic }) => !kept.has(topic));
+    return { topic: undefined, last, kept: [...kept], removal: await removalOf(chain, last, losing) };
+  }
+  return undefined;
+}
+
+async function firstYoung(deps: SectionDependencies, chain: Chain, since: number): Promise<Section | undefined> {
+  for (let number = chain.first; number < chain.end; number++) {
+    const section = await soundSection(deps, chain, number);
+    if (section !== undefined && section.head.newest > since) return section;
+  }
+  return undefined;
+}
+
+/** Returns undefined for a damaged section, which must not keep all later ones from expiring. */
+async function soundSection(deps: SectionDependencies, chain: Chain, number: number): Promise<Section | undefined> {
+  try {
+    const section = await Section.open(deps, chain, number);
+    await section.directory();
+    return section;
+  } catch (error) {
+    if (error instanceof BucketDamage) return undefined;
+    throw error;
+  }
+}
+
+async function removalOf(chain: Chain, last: Section, queues: readonly ColdQueue[]): Promise<Removal> {
+  const directory = await last.directory();
+  const moves: QueueMove[] = [];
+  for (const queue of queues) {
+    const { end } = directory.runOf(queue);
+    if (end > queue.first) moves.push({ topic: queue.topic, queueId: queue.queueId, from: queue.first, to: end });
+  }
+  return { start: chain.from, end: last.head.to, forced: false, moves };
+}
+
+/** Repacks what is kept, and takes the expired sections out of the draft. */
+export async function expire(
+  deps: ExpiryDependencies,
+  draft: Catalog,
+  { topic, last, kept, removal }: Expired,
+): Promise<void> {
+  const chain = topic === undefined ? draft.log : draft.packs.get(topic)!;
+  if (kept.length > 0) {
+    const repacker = new Repacker(deps, draft, kept);
+    for (let number = chain.first; number <= last.number; number++)
+      await repacker.add(await Section.open(deps, chain, number));
+    await repacker.finish();
+  }
+  for (const { topic: name, queueId, to } of removal.moves) draft.find(name, queueId)!.first = to;
+  draft.shorten(chain, last.number + 1, last.head.to);
+}
+
+/** Removes the objects that a saved catalog no longer needs, and those that a failed attempt has left among them. */
+export async function sweep(bucket: Bucket, catalog: Catalog, pause: () => Promise<void>): Promise<void> {
+  for (const { folder, below } of catalog.sweeps) {
+    for await (const { key } of listAll(bucket, folder)) {
+      const number = Number.parseInt(key.slice(folder.length), 10);
+      if (number >= below) break;
+      await pause();
+      if (!Number.isNaN(number)) await bucket.delete(key);
+    }
+  }
+}

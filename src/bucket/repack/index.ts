@@ -1,0 +1,1 @@
+export { type ExpiryDependencies, expire, nextExpired, sweep } from './expiry.ts';

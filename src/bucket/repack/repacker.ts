@@ -1,0 +1,125 @@
+// Copies the records of topics that are kept longer than the log out of the shared pieces, into sections of their own.
+// The shared pieces can then expire, and the bucket pays only for what is kept.
+
+import { assert, type Logger, viewOf } from '../../common/index.ts';
+import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { RecordProperties, topicSeeds } from '../../store/index.ts';
+import {
+  type Catalog,
+  type ColdQueue,
+  emptyChain,
+  extendChain,
+  packFolder,
+  type Section,
+  SectionBuilder,
+  spanOf,
+  type Units,
+} from '../cold/index.ts';
+import type { Bucket } from '../target/index.ts';
+
+/** When the unfinished sections of all topics together exceed this, the largest is stored. */
+const MAX_HELD_BYTES = 8 * 1024 * 1024;
+/** Other work gets a turn after this many records. */
+const RECORDS_PER_TURN = 2048;
+
+export interface RepackDependencies {
+  readonly bucket: Bucket;
+  readonly logger: Logger;
+  readonly token: string;
+  /** Gives other work a turn. It rejects if the work must end. */
+  pause(): Promise<void>;
+}
+
+interface Part {
+  readonly queue: ColdQueue;
+  readonly units: Units;
+}
+
+export class Repacker {
+  readonly #deps: RepackDependencies;
+  readonly #draft: Catalog;
+  readonly #topics: readonly string[];
+  /** The unfinished section of each topic, and where its last record ends in the log. */
+  readonly #open = new Map<string, { builder: SectionBuilder; to: number }>();
+  readonly #record = new RecordView();
+  readonly #properties = new RecordProperties();
+
+  constructor(deps: RepackDependencies, draft: Catalog, topics: readonly string[]) {
+    this.#deps = deps;
+    this.#draft = draft;
+    this.#topics = topics;
+  }
+
+  /** Takes the topics' records from a section of the log. Each window is fetched once, for all topics. */
+  async add(section: Section): Promise<void> {
+    const all: Part[][] = [];
+    for (const topic of this.#topics) {
+      const queues = this.#draft.queuesOf(topic);
+      all.push((await section.unitsOf(queues)).map((units, i) => ({ queue: queues[i]!, units })));
+    }
+    const { windows } = section.head;
+    for (const [w, end] of windows.entries()) {
+      const inWindow = ({ queue, units }: Part): Part => ({ queue, units: units.within(windows[w - 1] ?? 0, end) });
+      const topics = all
+        .map((parts) => parts.map(inWindow).filter(({ units }) => units.length > 0))
+        .filter((parts) => parts.length > 0);
+      if (topics.length === 0) continue;
+      const [from, to] = spanOf(topics.flat().map(({ units }) => units));
+      const bytes = await section.records(from, to);
+      for (const parts of topics) await this.#copy(parts, bytes, from);
+      await this.#storeDownTo(MAX_HELD_BYTES);
+    }
+  }
+
+  /** Stores what is left. The draft then names all new sections. */
+  async finish(): Promise<void> {
+    await this.#storeDownTo(0);
+  }
+
+  /** Copies one topic's records in the order of the log. `bytes` has them from `base` on. */
+  async #copy(parts: readonly Part[], bytes: Uint8Array, base: number): Promise<void> {
+    const [record, properties, view] = [this.#record, this.#properties, viewOf(bytes)];
+    const { topic } = parts[0]!.queue;
+    const seeds = topicSeeds(topic);
+    const order = parts.flatMap((part) =>
+      Array.from({ length: part.units.length }, (_, i) => ({ part, i, at: part.units.at(i) - base })),
+    );
+    order.sort((a, b) => a.at - b.at);
+    for (const [n, { part, i, at }] of order.entries()) {
+      if (n % RECORDS_PER_TURN === 0) await this.#deps.pause();
+      const { queue, units } = part;
+      const outcome = readRecord(bytes, view, at, at + units.size(i), Verify.STRUCTURE, record);
+      assert(
+        outcome === RecordOutcome.RECORD,
+        'checked bytes that were indexed as a record are none',
+        this.#deps.logger,
+      );
+      properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
+      const open = this.#open.get(topic) ?? { builder: new SectionBuilder(record.physicalOffset, true), to: 0 };
+      this.#open.set(topic, open);
+      open.builder.add(queue.id, units.queueOffset(i), units.count(i), bytes, at, record, properties);
+      open.builder.addKeys(seeds, bytes, properties);
+      open.to = record.physicalOffset + record.totalSize;
+      queue.packedEnd = units.end(i);
+    }
+  }
+
+  async #storeDownTo(limit: number): Promise<void> {
+    const draft = this.#draft;
+    const largestFirst = [...this.#open].sort(([, a], [, b]) => b.builder.byteLength - a.builder.byteLength);
+    let held = largestFirst.reduce((sum, [, { builder }]) => sum + builder.byteLength, 0);
+    for (const [topic, { builder, to }] of largestFirst) {
+      if (held <= limit) return;
+      held -= builder.byteLength;
+      this.#open.delete(topic);
+      const chain = draft.packs.get(topic) ?? emptyChain(packFolder(topic), builder.from);
+      draft.packs.set(topic, chain);
+      chain.to = to;
+      const key = extendChain(chain, this.#deps.token);
+      await this.#deps.bucket.put(
+        key,
+        builder.finish(key, to, draft.queuesOf(topic), ({ packedEnd }) => packedEnd),
+      );
+    }
+  }
+}
