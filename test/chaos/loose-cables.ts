@@ -43,6 +43,8 @@ function hold(socket: Socket): void {
   const handle = (socket as unknown as { _handle: Handle | null })._handle;
   if (handle === null) return;
   let isClosed = false;
+  // Gantry writes straight to a socket's descriptor if it has one, which would pass by the cut.
+  Object.defineProperty(handle, 'fd', { value: -1, configurable: true });
   handle.readStop();
   handle.readStart = () => 0;
   handle.close = (done) => {
@@ -50,7 +52,7 @@ function hold(socket: Socket): void {
     if (done !== undefined) setImmediate(done);
   };
   steps.push(() => {
-    for (const name of ['readStart', 'close']) Reflect.deleteProperty(handle, name);
+    for (const name of ['fd', 'readStart', 'close']) Reflect.deleteProperty(handle, name);
     if (isClosed) handle.close();
     else if (handle.reading) handle.readStart();
   });

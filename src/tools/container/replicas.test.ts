@@ -81,7 +81,7 @@ test('a single store gains replicas, and keeps its messages through a failover a
   await sendByGrpc(group, 'before');
   const master = group.members.find(({ address }) => address === group.brokerAddr)!;
   process.kill(master.pid, 'SIGKILL');
-  await group.run.until(/broker-a#\d: this broker is now the master/);
+  await group.run.until(/is master in epoch [2-9]/);
   await Promise.all([sendByRemoting(group, 'by remoting'), sendByGrpc(group, 'by gRPC')]);
   assert.equal(await group.run.stop(), 0);
 

@@ -17,6 +17,8 @@ type Ports = Record<'broker' | 'namesrv' | 'controller' | 'proxy' | 'metrics', n
 
 const CHART = join(ROOT, 'charts/gantry');
 const SEND_COUNT = 10;
+/** A handover would wait half a minute for the routes of clients to expire. */
+const SHORT_LINGER = '--linger=1s';
 /** This needs escapes in JSON, in a properties file and in a file of variables. */
 const PASSWORD = 'a "b" \\c $(d) `é`';
 
@@ -83,7 +85,7 @@ const fromUnits = withMachines(async (env, next, closing) => {
 
   const machineAt = (ip: string): Machine => machines.find((machine) => machine.ip === ip)!;
   const first = machineAt(await traffic.master());
-  await first.start(commandOf(first, 'gantry-broker.service', 'ExecStop'), client).finish();
+  await first.start([...commandOf(first, 'gantry-broker.service', 'ExecStop'), SHORT_LINGER], client).finish();
   const second = machineAt(await traffic.master(first.ip));
   await traffic.send(SEND_COUNT);
   // The whole machine fails, with its name server and its controller.
@@ -152,7 +154,7 @@ class Pod {
     const [server] = this.#spec.containers;
     const [program, script, ...words] = server.lifecycle.preStop.exec.command;
     assert.deepEqual([program, script], ['node', '/gantry/dist/lib/gantry.js']);
-    await this.#run(server, words).finish();
+    await this.#run(server, [...words, SHORT_LINGER]).finish();
   }
 
   async stop(): Promise<void> {
