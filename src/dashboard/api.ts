@@ -1,5 +1,5 @@
 // These types describe the JSON that server and page exchange. Times are ms since 1970. What is unknown or hidden is
-// left out.
+// left out. "This broker" is the one in the dashboard's process. A dashboard in front of a cluster has none.
 
 type Maybe<T> = T | undefined;
 
@@ -7,6 +7,7 @@ type Maybe<T> = T | undefined;
 export interface Reads {
   session: Session;
   overview: Overview;
+  cluster: ClusterPage;
   topics: Listing<TopicRow>;
   topic: TopicDetail;
   groups: Listing<GroupRow>;
@@ -30,7 +31,7 @@ export interface Session {
   /** Whether people log in as users of the broker's ACL. Otherwise there is one password. */
   acl: boolean;
   user?: Maybe<string>;
-  /** Absent while the visitor may read nothing. */
+  /** Absent while the visitor may read nothing. Without this broker, it names the cluster and its name servers. */
   broker?: Maybe<{ name: string; cluster: string; address: string }>;
 }
 
@@ -51,7 +52,62 @@ export interface Problem {
 /** A time, and the rates per second until then. */
 export type Sample = [time: number, messagesIn: number, messagesOut: number, bytesIn: number];
 
-export interface Overview {
+/** A group of brokers whose part is missing in an answer. */
+export interface Missing {
+  broker: string;
+  reason: string;
+}
+
+/** An answer that is put together from all brokers. */
+export interface Joined {
+  missing?: Maybe<Missing[]>;
+}
+
+/** One broker of a group. */
+export interface Copy {
+  address: string;
+  /** The id that the controller has given it, or else its brokerId. */
+  id?: Maybe<number>;
+  /** One that is `replaced` takes itself for the master, but is not. One that does not answer is `unknown`. */
+  role: 'master' | 'slave' | 'replaced' | 'unknown';
+  /** Whether the controller may elect it. Absent without a controller. */
+  inSync?: Maybe<boolean>;
+  /** Whether a slave is connected to its master. */
+  following?: Maybe<boolean>;
+  logEnd?: Maybe<number>;
+  /** The bytes by which its log is shorter than its master's. */
+  behindBytes?: Maybe<number>;
+  diskUsed?: Maybe<number>;
+  /** False for a Java broker. */
+  gantry?: Maybe<boolean>;
+  /** Why it does not answer. */
+  error?: Maybe<string>;
+}
+
+/** The brokers of one brokerName. */
+export interface BrokerGroup {
+  name: string;
+  cluster: string;
+  /** The number of the last election. Absent without a controller. */
+  epoch?: Maybe<number>;
+  copies: Copy[];
+}
+
+export interface ClusterMap {
+  groups: BrokerGroup[];
+  controllers: Array<{ address: string; leader: boolean; error?: Maybe<string> }>;
+  nameServers: Array<{ address: string; error?: Maybe<string> }>;
+}
+
+export interface ClusterPage extends ClusterMap, Joined {
+  now: number;
+  problems: Problem[];
+  /** When the problems were found. Absent until that has happened once. */
+  examinedAt?: Maybe<number>;
+}
+
+/** The log of one broker. */
+export interface LogView {
   now: number;
   startedAt: number;
   role: string;
@@ -62,13 +118,20 @@ export interface Overview {
   /** The used fraction of the disk, from 0 to 1. */
   diskUsed?: Maybe<number>;
   problems: Problem[];
+}
+
+export interface Overview extends LogView, Joined {
+  /** The broker whose log this is. `member` asks for that of another address. */
+  drawn: { name: string; address: string };
+  /** Absent for a broker that is alone. */
+  cluster?: Maybe<ClusterMap>;
   samples: Sample[];
   lag: number;
   topics: TopicRow[];
   groups: GroupRow[];
 }
 
-export interface Listing<Row> {
+export interface Listing<Row> extends Joined {
   rows: Row[];
   total: number;
   page: number;
@@ -85,7 +148,8 @@ export interface TopicRow {
   rate: number;
 }
 
-export interface TopicDetail extends Listing<{ queue: number; min: number; max: number; lastAt?: Maybe<number> }> {
+export interface TopicDetail
+  extends Listing<{ broker?: Maybe<string>; queue: number; min: number; max: number; lastAt?: Maybe<number> }> {
   now: number;
   topic: TopicRow;
   /** The number of messages that were ever stored. */
@@ -123,8 +187,8 @@ export interface GroupDetail extends Listing<GroupQueue> {
   clients: Array<{ id: string; address: string; language: string }>;
 }
 
-/** Where a message lies. */
-export type Place = { topic: string; queue: number; offset: number };
+/** Where a message lies. `broker` is absent for this broker. */
+export type Place = { broker?: Maybe<string>; topic: string; queue: number; offset: number };
 
 export interface MessageRow {
   place: Place;
@@ -137,12 +201,14 @@ export interface MessageRow {
   preview?: Maybe<string>;
 }
 
-export interface MessageList {
+export interface MessageList extends Joined {
   rows: MessageRow[];
   /** The `cursor` of the next page. */
   next?: Maybe<string>;
   /** Whether the search ended early, so that there may be more messages with this key. */
   cut?: boolean;
+  /** Whether a list without a topic covers only the busiest topics. */
+  someTopics?: Maybe<boolean>;
 }
 
 export interface RecordField {
@@ -179,7 +245,7 @@ export interface WaitingList {
   rows: WaitingMessage[];
 }
 
-export interface Waiting {
+export interface Waiting extends Joined {
   now: number;
   delayed: WaitingList;
   timed: WaitingList;

@@ -9,7 +9,7 @@ import { MemoryFileSystem } from '../io/index.ts';
 import { RemotingClient, RequestCode } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../testing/index.ts';
 import type { Reads, Writes } from './api.ts';
-import { Dashboard, type DashboardOptions } from './index.ts';
+import { type ClusterReach, Dashboard, type PortOptions } from './index.ts';
 
 export const PASSWORD = 'open sesame';
 type Values = Record<string, unknown>;
@@ -53,7 +53,7 @@ export class ApiClient {
 /** By default the dashboard's clock stands still, so that it keeps no snapshots. */
 export async function serve(
   t: Ends,
-  options: Partial<DashboardOptions> & Pick<DashboardOptions, 'broker'>,
+  options: Partial<PortOptions> & ({ broker: Broker } | { cluster: ClusterReach }),
 ): Promise<ApiClient> {
   const dashboard = await Dashboard.start({
     host: '127.0.0.1',
@@ -72,7 +72,7 @@ export async function serve(
 export async function world(
   t: Ends,
   options: StartBrokerOptions = {},
-  dashboard: Partial<DashboardOptions> = {},
+  dashboard: Partial<PortOptions> = {},
 ): Promise<{ mq: TestBroker; api: ApiClient }> {
   const mq = await startBroker({ topics: { orders: { readQueueNums: 2, writeQueueNums: 2 } }, ...options });
   const api = await serve(t, { broker: mq.broker, ...dashboard });

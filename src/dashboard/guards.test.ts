@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { FakeClock, SeededRandom } from '../common/index.ts';
+import { FakeClock, SeededRandom, systemClock } from '../common/index.ts';
 import { RequestCode } from '../remoting/index.ts';
 import { guardedWorld, PASSWORD, position, serve, world } from './dashboard.test.support.ts';
 
@@ -66,7 +66,7 @@ test('broken requests get a reason, and only the files of the page are served', 
 });
 
 test('odd values are answered or refused, but never fail inside', async (t) => {
-  const { mq, api } = await world(t);
+  const { mq, api } = await world(t, {}, { clock: systemClock });
   await api.logIn();
   const { offsetId } = await api.post('send', { ...MESSAGE, queue: 0 });
   position(mq.broker, 'orders', 'orders', 0);
@@ -99,6 +99,7 @@ test('odd values are answered or refused, but never fail inside', async (t) => {
     key: 'k',
     id: offsetId,
     cursor: '',
+    broker: '',
     page: 1,
   };
   for (const field of Object.keys(good)) {

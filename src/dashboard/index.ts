@@ -1,1 +1,2 @@
-export { Dashboard, type DashboardOptions } from './server/dashboard.ts';
+export { type ClusterReach, Dashboard, type DashboardOptions, type PortOptions } from './server/dashboard.ts';
+export { serveParts } from './server/serve-parts.ts';

@@ -152,6 +152,8 @@ export const RequestCode = {
   SWITCH_TIMER_ENGINE: 5001,
   DELETE_TOPIC_IN_BROKER_LIST: 5002,
   DELETE_SUBSCRIPTION_GROUP_LIST: 5003,
+  /** Only Gantry has this: a dashboard asks a broker in another process for its part of a page. */
+  GANTRY_DASHBOARD_PART: 32420,
   POP_MESSAGE: 200050,
   ACK_MESSAGE: 200051,
   PEEK_MESSAGE: 200052,

@@ -1,4 +1,4 @@
-export { type BrokerGroups, clusterLag, mergeGroups } from './cluster-lag.ts';
+export { type BrokerGroups, byKey, clusterLag, mergeGroups } from './cluster-lag.ts';
 export { type Diagnosis, diagnoseCluster, memberSubject } from './diagnose-cluster.ts';
 export {
   AdminRequests,

@@ -132,7 +132,12 @@ export async function openBroker(
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger, ...(memoryBytes && { memoryBytes }) },
   };
   const monitoring = counts ?? (await openMonitoring(settings, host, running, logger));
-  const broker = await Broker.start({ ...options, beforeServing: (starting) => monitoring.count(starting) });
+  const { serveParts } = await import('../dashboard/index.ts');
+  const beforeServing = (starting: Broker): Promise<void> => {
+    running.push(serveParts(starting, systemClock));
+    return monitoring.count(starting);
+  };
+  const broker = await Broker.start({ ...options, beforeServing });
   running.push(
     () => broker.stop(),
     () => broker.stopState,

@@ -29,6 +29,7 @@ import { checkStoreDirectory } from './preflight.ts';
 import { run } from './run-server.ts';
 import type { Running } from './running.ts';
 import { brokerOverrides, type EnvironmentVariables } from './server-settings.ts';
+import { openClusterDashboard } from './start-dashboard.ts';
 import { type Front, openNames, planFront, type StartOptions } from './start-front.ts';
 import { openProxyOfMembers } from './start-proxy.ts';
 
@@ -84,12 +85,13 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
     // As beside a single broker, the name server of this process counts only if no other is named.
     const namesrvAddr = settings.text('namesrvAddr') ?? names.namesrv;
     const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger);
+    const dashboard = await openClusterDashboard({ settings, options, environment }, namesrvAddr, running, logger);
     undoFolders.keep();
     const firstBroker = supervisor.members.find(({ spec }) => spec.name === groups[0]!.name)?.facts?.broker;
     // A replica reports its start before the group has elected a master.
     const asGroup = elected?.master === undefined ? {} : { advertised: elected.master, whyUnregistered: undefined };
     const broker = firstBroker && { ...firstBroker, ...asGroup };
-    return { ...names, ...elected, broker, members: supervisor.lines, grpc };
+    return { ...names, ...elected, broker, members: supervisor.lines, grpc, dashboard };
   });
 }
 

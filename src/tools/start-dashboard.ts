@@ -1,8 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { authConfigOf, innerCredentials, tlsOf } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { GantryError, type Logger, systemClock } from '../common/index.ts';
+import { GantryError, type Logger, splitEntries, systemClock, systemRandom } from '../common/index.ts';
+import type { ClusterReach } from '../dashboard/index.ts';
+import { NameServerList } from '../discovery/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
 export interface DashboardFacts {
@@ -11,11 +15,55 @@ export interface DashboardFacts {
   readonly password: string | undefined;
 }
 
-/** Resolves with undefined if the page is switched off, or if its default port is taken. */
-export async function openDashboard(
-  { settings, options, environment }: { settings: Settings; options: BrokerOptions; environment: EnvironmentVariables },
+interface Wish {
+  readonly settings: Settings;
+  readonly options: BrokerOptions;
+  readonly environment: EnvironmentVariables;
+}
+
+type Steps = { push(step: () => Promise<void>): void };
+
+/** Opens the page beside a broker. Resolves with undefined if it is switched off, or if its default port is taken. */
+export function openDashboard(
+  wish: Wish,
   broker: Broker,
-  running: { push(step: () => Promise<void>): void },
+  running: Steps,
+  logger: Logger,
+): Promise<DashboardFacts | undefined> {
+  return open(wish, { broker }, running, logger);
+}
+
+/**
+ * Works like `openDashboard` in a process without a broker, where the page outlives each of them. The settings are those
+ * of one of the brokers.
+ */
+export async function openClusterDashboard(
+  wish: Wish,
+  namesrvAddr: string,
+  running: Steps,
+  logger: Logger,
+): Promise<DashboardFacts | undefined> {
+  const { settings } = wish;
+  if (settings.value('gantryDashboardEnable') !== true) return undefined;
+  const deps = { clock: systemClock, random: systemRandom, logger };
+  const list = new NameServerList(splitEntries(namesrvAddr), deps);
+  running.push(async () => list.stop());
+  await list.refresh();
+  const cluster = {
+    clusterName: String(settings.value('brokerClusterName')),
+    nameServers: () => list.addresses,
+    auth: authConfigOf(settings),
+    credentials: innerCredentials(settings),
+    tls: tlsOf(settings, { ...deps, fs: nodeFileSystem }),
+    clock: systemClock,
+  };
+  return open(wish, { cluster }, running, logger);
+}
+
+async function open(
+  { settings, options, environment }: Wish,
+  seat: { broker: Broker } | { cluster: ClusterReach },
+  running: Steps,
   logger: Logger,
 ): Promise<DashboardFacts | undefined> {
   if (settings.value('gantryDashboardEnable') !== true) return undefined;
@@ -25,7 +73,7 @@ export async function openDashboard(
   const password = chosen || randomBytes(8).toString('hex');
   try {
     const dashboard = await Dashboard.start({
-      broker,
+      ...seat,
       // bindAddress is not used here, because the firewall around an existing broker may not cover this port.
       host: settings.text('gantryDashboardHost') ?? options.host ?? '127.0.0.1',
       port: !isPortGiven && settings.number('listenPort') === 0 ? 0 : settings.number('gantryDashboardPort'),
@@ -35,7 +83,11 @@ export async function openDashboard(
       logger,
     });
     running.push(() => dashboard.close());
-    return { url: dashboard.url, password: chosen || broker.access.enabled ? undefined : password };
+    const { authentication, authorization } = 'broker' in seat ? seat.broker.access.config : seat.cluster.auth;
+    return {
+      url: dashboard.url,
+      password: chosen || authentication.enabled || authorization.enabled ? undefined : password,
+    };
   } catch (error) {
     if (!(error instanceof GantryError) || error.code !== 'PORT_TAKEN' || isPortGiven) throw error;
     logger.warn(`${error.message}; --dashboard-port names another one`);

@@ -9,9 +9,11 @@ const MAX_KEEP_MS = 10_000;
 export class Cached<T> {
   readonly #clock: Clock;
   readonly #make: () => Promise<T>;
+  readonly #maxKeepMs: number;
   #entry: { value: Promise<T>; until: number } | undefined;
 
-  constructor(clock: Clock, make: () => Promise<T>) {
+  constructor(clock: Clock, make: () => Promise<T>, maxKeepMs: number = MAX_KEEP_MS) {
+    this.#maxKeepMs = maxKeepMs;
     this.#clock = clock;
     this.#make = make;
   }
@@ -21,7 +23,7 @@ export class Cached<T> {
     if (this.#entry !== undefined && start < this.#entry.until) return this.#entry.value;
     const value = this.#make().finally(() => {
       const end = this.#clock.monotonic();
-      entry.until = end + Math.min(MAX_KEEP_MS, KEEP_FACTOR * (end - start));
+      entry.until = end + Math.min(this.#maxKeepMs, KEEP_FACTOR * (end - start));
     });
     const entry = { value, until: Number.POSITIVE_INFINITY };
     this.#entry = entry;

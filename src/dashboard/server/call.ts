@@ -1,10 +1,14 @@
 import type { Broker, BrokerContext } from '../../broker/index.ts';
+import type { Brokers } from './brokers.ts';
+import type { ClusterView } from './cluster-view.ts';
 import type { Input } from './input.ts';
 import type { RateHistory } from './rate-history.ts';
+import type { Roll } from './roster.ts';
+import type { Seat } from './seat.ts';
 import type { Snapshots } from './snapshots.ts';
 import type { Visitor } from './visitor.ts';
 
-/** Every function of the API gets this as its argument. */
+/** A function that works on one broker gets this as its argument. It runs in that broker's process. */
 export interface Call {
   readonly input: Input;
   readonly visitor: Visitor;
@@ -12,4 +16,16 @@ export interface Call {
   readonly context: BrokerContext;
   readonly snapshots: Snapshots;
   readonly history: RateHistory;
+}
+
+/** A function of the API gets this as its argument. It asks the brokers for their parts, and joins those. */
+export interface SiteCall {
+  readonly input: Input;
+  readonly visitor: Visitor;
+  readonly seat: Seat;
+  readonly roll: Roll;
+  readonly brokers: Brokers;
+  readonly cluster: ClusterView;
+  /** These belong to the broker in the dashboard's process, if there is one. */
+  readonly snapshots: Snapshots | undefined;
 }

@@ -3,7 +3,7 @@
 
 import { topicNames } from '../../broker/index.ts';
 import { type EncodedMessage, encodeMessage, sendHeader } from '../../client/index.ts';
-import { errorText } from '../../common/index.ts';
+import { errorText, type Logger } from '../../common/index.ts';
 import { UniqueIds } from '../../message/index.ts';
 import {
   addressText,
@@ -18,6 +18,7 @@ import {
 import type { Sent } from '../api.ts';
 import type { Call } from './call.ts';
 import { MAX_QUEUE_ID, Refusal } from './input.ts';
+import type { Visitor } from './visitor.ts';
 
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 const NEW_TOPIC_QUEUES = 4;
@@ -73,7 +74,7 @@ export async function sendEncoded(call: Call, message: EncodedMessage, queueId =
     bornTimestamp: clock.now(),
   });
   const { code, ext } = await ask(call, RequestCode.SEND_MESSAGE_V2, header, message.body);
-  logChange(call, `sent a message to ${message.topic}`);
+  logChange(call.context.logger, call.visitor, `sent a message to ${message.topic}`);
   return {
     id: message.msgId,
     offsetId: ext['msgId'] ?? '',
@@ -83,7 +84,7 @@ export async function sendEncoded(call: Call, message: EncodedMessage, queueId =
 
 /** The broker does not check permissions on this channel: callers do that first. */
 export async function ask(
-  { broker, context, visitor }: Call,
+  { broker, visitor }: Pick<Call, 'broker' | 'visitor'>,
   code: number,
   header: ExtFields,
   body?: Uint8Array,
@@ -91,7 +92,7 @@ export async function ask(
   const channel = broker.connectLoopback({
     remoteAddress: addressText(visitor.ip, visitor.port),
     remoteHost: hostBytes(visitor.ip, visitor.port),
-    localAddress: context.brokerAddress,
+    localAddress: broker.context.brokerAddress,
     languageCode: LanguageCode.HTTP,
     version: MQ_VERSION,
     asked: () => undefined,
@@ -101,6 +102,6 @@ export async function ask(
   throw new Refusal(409, response.remark ?? `The broker refused with code ${response.code}.`);
 }
 
-export function logChange({ context, visitor }: Call, what: string): void {
-  context.logger.info(`a visitor of the dashboard ${what}`, { user: visitor.user ?? '', from: visitor.ip });
+export function logChange(logger: Logger, visitor: Visitor, what: string): void {
+  logger.info(`a visitor of the dashboard ${what}`, { user: visitor.user ?? '', from: visitor.ip });
 }

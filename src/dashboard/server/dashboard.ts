@@ -2,14 +2,32 @@
 // watches does not pay for them.
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
+import type { AuthConfig } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
 import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';
-import { addressText } from '../../remoting/index.ts';
+import { addressText, type Credentials, type Tls } from '../../remoting/index.ts';
 import { RateHistory } from './rate-history.ts';
 import type { Site } from './site.ts';
 
-export interface DashboardOptions {
-  readonly broker: Broker;
+/** Tells a dashboard without a broker of its own how to reach the cluster. */
+export interface ClusterReach {
+  readonly clusterName: string;
+  readonly nameServers: () => readonly string[];
+  /** Says whether visitors log in as users of the brokers. */
+  readonly auth: AuthConfig;
+  /** These sign the requests that are not made in a visitor's name. */
+  readonly credentials: Credentials | undefined;
+  /** It serves the dashboard's own port, too. */
+  readonly tls: Tls;
+  /** Measures the waits for the servers. */
+  readonly clock: Clock;
+}
+
+/** The dashboard runs beside a broker, or by itself, where it outlives every broker. */
+export type DashboardOptions = PortOptions &
+  ({ readonly broker: Broker } | { readonly broker?: undefined; readonly cluster: ClusterReach });
+
+export interface PortOptions {
   readonly host: string;
   readonly port: number;
   /** Browsers may use these host names, besides IP addresses and localhost. */
@@ -24,14 +42,16 @@ const MAX_CONNECTIONS = 256;
 
 export class Dashboard {
   readonly #options: DashboardOptions;
-  readonly #history: RateHistory;
+  readonly #tls: Tls;
+  readonly #history: RateHistory | undefined;
   readonly #server = createServer({ noDelay: true }, (socket) => void this.#accept(socket));
   readonly #sockets = new Set<Socket>();
   #site: Promise<Site> | undefined;
 
   private constructor(options: DashboardOptions) {
     this.#options = options;
-    this.#history = new RateHistory(options.broker.context.stats, options.clock);
+    this.#tls = options.broker === undefined ? options.cluster.tls : options.broker.server.tls;
+    this.#history = options.broker && new RateHistory(options.broker.context.stats, options.clock);
     this.#server.maxConnections = MAX_CONNECTIONS;
   }
 
@@ -55,15 +75,15 @@ export class Dashboard {
   /** Where a browser on this machine finds the page. */
   get url(): string {
     const { address, port } = this.#server.address() as AddressInfo;
-    const scheme = this.#options.broker.server.tls.mode === 'enforcing' ? 'https' : 'http';
+    const scheme = this.#tls.mode === 'enforcing' ? 'https' : 'http';
     return `${scheme}://${addressText(address === '0.0.0.0' || address === '::' ? '127.0.0.1' : address, port)}`;
   }
 
   async close(): Promise<void> {
-    this.#history.stop();
+    this.#history?.stop();
     for (const socket of this.#sockets) socket.destroy();
     await new Promise((resolve) => this.#server.close(resolve));
-    (await this.#site?.catch(() => undefined))?.close();
+    await (await this.#site?.catch(() => undefined))?.close();
   }
 
   async #accept(socket: Socket): Promise<void> {
@@ -73,7 +93,7 @@ export class Dashboard {
     try {
       this.#site ??= import('./site.ts').then(({ Site }) => new Site(options, this.#history));
       const site = await this.#site;
-      if (!socket.destroyed) options.broker.server.tls.accept(socket, (ready) => site.serve(ready));
+      if (!socket.destroyed) this.#tls.accept(socket, (ready) => site.serve(ready));
     } catch (error) {
       options.logger.error(`the dashboard cannot be loaded: ${errorText(error)}`);
       socket.destroy();

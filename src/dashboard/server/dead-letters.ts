@@ -68,7 +68,7 @@ function toPopRetry(call: Call, message: StoredMessage, group: string, topic: st
   return new Promise((resolve, reject) => {
     putInternal(store, copy, storeHost, (status, { wroteOffset }, reason) => {
       if (status !== PutMessageStatus.PUT_OK) return reject(new Refusal(409, `${putStatusName(status)}: ${reason}`));
-      logChange(call, `sent a message to ${topic}`);
+      logChange(call.context.logger, call.visitor, `sent a message to ${topic}`);
       resolve({ id: message.messageId, offsetId: createOffsetMessageId(storeHost, wroteOffset), status: 'SUCCESS' });
     });
   });

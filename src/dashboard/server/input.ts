@@ -1,6 +1,6 @@
 import type { Listing, Place } from '../api.ts';
 
-const PAGE_ROWS = 50;
+export const PAGE_ROWS = 50;
 export const MAX_QUEUE_ID = 65_535;
 
 /** Ends a request with an HTTP status and a sentence for the visitor. */
@@ -19,6 +19,15 @@ export class Input {
 
   constructor(values: Iterable<[string, unknown]>) {
     this.#values = new Map(values);
+  }
+
+  /** Returns a copy in which some values are replaced. */
+  with(values: Readonly<Record<string, unknown>>): Input {
+    return new Input([...this.#values, ...Object.entries(values)]);
+  }
+
+  toJSON(): Record<string, unknown> {
+    return Object.fromEntries(this.#values);
   }
 
   text(name: string, maxLength = 1024): string | undefined {
@@ -56,6 +65,13 @@ export class Input {
       queue: this.whole('queue', MAX_QUEUE_ID) ?? missing('queue'),
       offset: this.whole('offset') ?? missing('offset'),
     };
+  }
+
+  /** Applies `filter` and `system`. */
+  filtered<Row extends { name: string; system: boolean }>(rows: readonly Row[]): Row[] {
+    const filter = this.text('filter')?.trim().toLowerCase() ?? '';
+    const withSystem = this.flag('system');
+    return rows.filter((row) => (withSystem || !row.system) && row.name.toLowerCase().includes(filter));
   }
 
   pageOf<Row>(rows: readonly Row[]): Listing<Row> {

@@ -1,7 +1,8 @@
 // A login is a random token that the page sends in a header. A cookie would also go to other ports of the same host.
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
-import type { DashboardOptions } from './dashboard.ts';
+import type { AccessControl } from '../../auth/index.ts';
+import { type Clock, errorText } from '../../common/index.ts';
 import { type Input, Refusal } from './input.ts';
 
 const LOGIN_MS = 12 * 3_600_000;
@@ -16,25 +17,30 @@ export interface Login {
   readonly password: string;
 }
 
+interface LoginOptions {
+  readonly access: AccessControl;
+  readonly clock: Clock;
+  /** Visitors log in with this password while ACL is off. */
+  readonly password: string;
+}
+
 export class Logins {
-  readonly #options: DashboardOptions;
+  readonly #options: LoginOptions;
   readonly #logins = new Map<string, Login & { until: number }>();
   /** Counts the wrong passwords of the current period, by address. */
   readonly #failures = new Map<string, number>();
   #periodEnd = 0;
 
-  constructor(options: DashboardOptions) {
+  constructor(options: LoginOptions) {
     this.#options = options;
   }
 
   /** A login also ends when its user is deleted or disabled, or gets another password. */
-  loginOf(token: string): Login | undefined {
+  async loginOf(token: string): Promise<Login | undefined> {
     const login = this.#logins.get(token);
     if (login === undefined) return undefined;
-    const {
-      broker: { access },
-      clock,
-    } = this.#options;
+    await this.#lookUp(login.user);
+    const { access, clock } = this.#options;
     if (clock.monotonic() < login.until && (!access.enabled || access.hasPassword(login.user, login.password)))
       return login;
     this.logOut(token);
@@ -42,12 +48,10 @@ export class Logins {
   }
 
   /** Returns the token. */
-  logIn(input: Input, ip: string): string {
-    const {
-      broker: { access },
-      clock,
-      password: own,
-    } = this.#options;
+  async logIn(input: Input, ip: string): Promise<string> {
+    // Nothing is awaited after this, so guesses that come at the same time are counted one by one.
+    if (this.#failuresOf(ip) < MAX_FAILURES) await this.#lookUp(input.text('user') ?? '');
+    const { access, clock, password: own } = this.#options;
     const failures = this.#failuresOf(ip);
     if (failures >= MAX_FAILURES) throw new Refusal(429, 'Too many wrong passwords. Wait a minute.');
     const user = access.enabled ? input.required('user') : 'operator';
@@ -64,6 +68,15 @@ export class Logins {
 
   logOut(token: string): void {
     this.#logins.delete(token);
+  }
+
+  /** A dashboard without a broker of its own has to fetch its users. */
+  async #lookUp(user: string): Promise<void> {
+    const { access } = this.#options;
+    if (!access.enabled) return;
+    await access.accounts.load?.(user)?.catch((error: unknown) => {
+      throw new Refusal(503, `The users cannot be looked up: ${errorText(error)}.`);
+    });
   }
 
   #failuresOf(ip: string): number {

@@ -1,24 +1,39 @@
+// Finds messages on one broker. cluster-messages.ts joins the results of all.
+
 import { decodeMessages, decodeOffsetMessageId, type StoredMessage } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
-import type { MessageList, MessageRow, Place } from '../api.ts';
+import type { MessageRow, Place } from '../api.ts';
 import type { Call } from './call.ts';
 import { missing, Refusal } from './input.ts';
 import { messageRow, placeOf, readBefore, readFrom } from './records.ts';
 
-const PAGE_MESSAGES = 25;
-const MAX_MATCHES = 64;
+export const PAGE_MESSAGES = 25;
+export const MAX_MATCHES = 64;
 const MAX_MERGED_QUEUES = 256;
 const MAX_CURSOR_LENGTH = 16 * MAX_MERGED_QUEUES;
 
-export async function messages(call: Call): Promise<MessageList> {
+export interface MessagePart {
+  readonly rows: MessageRow[];
+  readonly hasMore: boolean;
+  /**
+   * `cursors[n]` continues the list after its first n rows, since the page may have room for only some of them. Only
+   * the queues of one topic can be continued.
+   */
+  readonly cursors?: string[] | undefined;
+  /** Whether only the busiest topics were looked at. */
+  readonly someTopics?: boolean;
+}
+
+export async function messages(call: Call): Promise<MessagePart> {
   const { context, input, visitor } = call;
   const by = input.oneOf('by', ['newest', 'time', 'offset', 'key', 'id']);
   if (by === 'id') {
     const message = await byOffsetId(context.store, input.required('id').trim().toUpperCase());
-    if (message !== undefined && visitor.reads(message)) return { rows: [messageRow(message)] };
+    if (message !== undefined && visitor.reads(message)) return { rows: [messageRow(message)], hasMore: false };
     if (input.text('topic') === undefined)
       throw new Refusal(404, 'No message has this offset id. For the id that a producer gave, name the topic too.');
   }
+  if (by === 'newest' && input.text('topic') === undefined) return newestOfAll(call);
   const topic = input.required('topic').trim();
   visitor.requireMessages(topic);
   const config = context.topics.select(topic);
@@ -26,6 +41,25 @@ export async function messages(call: Call): Promise<MessageList> {
   if (by === 'id' || by === 'key') return byIndex(call, topic, by);
   const starts = await startsOf(call, topic, Math.max(config.readQueueNums, config.writeQueueNums), by);
   return merged(call, starts, by === 'newest');
+}
+
+async function newestOfAll(call: Call): Promise<MessagePart> {
+  const {
+    context: { store, topics },
+    snapshots,
+    visitor,
+  } = call;
+  const places: Place[] = [];
+  for (const { name: topic, queues, system } of await snapshots.topics.get()) {
+    if (places.length > MAX_MERGED_QUEUES) break;
+    if (system || !topics.has(topic) || !visitor.readsTopic(topic)) continue;
+    for (let queue = 0; queue < queues; queue++) {
+      const offset = store.maxOffsetInQueue(topic, queue);
+      if (offset > store.minOffsetInQueue(topic, queue)) places.push({ topic, queue, offset });
+    }
+  }
+  const { rows } = await merged(call, places.slice(0, MAX_MERGED_QUEUES), true);
+  return { rows, hasMore: false, someTopics: places.length > MAX_MERGED_QUEUES };
 }
 
 async function byOffsetId(store: MessageStore, id: string): Promise<StoredMessage | undefined> {
@@ -41,7 +75,7 @@ async function byOffsetId(store: MessageStore, id: string): Promise<StoredMessag
   return found?.message.offsetMessageId === id ? found.message : undefined;
 }
 
-async function byIndex({ context, input, visitor }: Call, topic: string, by: 'id' | 'key'): Promise<MessageList> {
+async function byIndex({ context, input, visitor }: Call, topic: string, by: 'id' | 'key'): Promise<MessagePart> {
   const key = input.required(by).trim();
   const { records } = await context.store.queryMessage(
     topic,
@@ -56,7 +90,7 @@ async function byIndex({ context, input, visitor }: Call, topic: string, by: 'id
       .filter((message) => visitor.reads(message))
       .map(messageRow),
   );
-  return { rows: rows.reverse(), cut: records.length >= MAX_MATCHES };
+  return { rows: rows.reverse(), hasMore: records.length >= MAX_MATCHES };
 }
 
 /** Returns the offset at which reading starts in each queue. A cursor is these offsets, with dots between them. */
@@ -96,7 +130,7 @@ async function merged(
   { context: { clock, store }, visitor }: Call,
   places: Place[],
   backwards: boolean,
-): Promise<MessageList> {
+): Promise<MessagePart> {
   const heads: Head[] = [];
   const readHead = async (place: Place): Promise<void> => {
     await new Promise<void>((resolve) => clock.soon(resolve));
@@ -108,12 +142,15 @@ async function merged(
     else heads.push({ place, row, rank: message.physicalOffset, next: found.next });
   };
   for (const place of places) await readHead(place);
+  const cursor = (): string => places.map((place) => place.offset).join('.');
   const rows: MessageRow[] = [];
+  const cursors = [cursor()];
   for (let taken = 0; taken < PAGE_MESSAGES && heads.length > 0; taken++) {
     const { place, row, next } = heads.sort((a, b) => a.rank - b.rank).shift()!;
     if (row !== undefined) rows.push(row);
     place.offset = next;
+    cursors[rows.length] = cursor();
     await readHead(place);
   }
-  return { rows, next: heads.length > 0 ? places.map((place) => place.offset).join('.') : undefined };
+  return { rows, hasMore: heads.length > 0, cursors };
 }

@@ -2,12 +2,14 @@
 //
 // Each broker has its own users. So the others are asked in the visitor's name, and decide themselves what they allow.
 
+import type { Broker } from '../../broker/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
 import { parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
 import {
   AdminRequests,
   applyReset,
   expectMasters,
+  type Invoke,
   MASTER_ID,
   type Move,
   planReset,
@@ -15,17 +17,20 @@ import {
   routesAt,
 } from '../../survey/index.ts';
 import type { Reset } from '../api.ts';
-import type { Call } from './call.ts';
+import { silentGroups } from './brokers.ts';
+import type { SiteCall } from './call.ts';
 import { ask, logChange } from './changes.ts';
-import { withLoopback } from './cluster-view.ts';
 import { MAX_QUEUE_ID, missing, Refusal } from './input.ts';
+import { STOPPED } from './roster.ts';
+import { withLoopback } from './seat.ts';
 
 /**
  * Moves the group if `apply` is true, and otherwise returns a preview. `broker` limits the reset to one broker. A
- * `queue` without `broker` means a queue of this broker.
+ * `queue` without `broker` means a queue of the broker in this process, or else of the only broker that there is.
  */
-export async function reset(call: Call): Promise<Reset> {
-  const { broker, context, input, visitor } = call;
+export async function reset(call: SiteCall): Promise<Reset> {
+  const { input, roll, seat, visitor } = call;
+  const { broker, logger, peerClock: clock, tls } = seat;
   const group = input.required('group');
   const topic = input.required('topic');
   visitor.requireChange('Update', 'Group', group);
@@ -33,12 +38,21 @@ export async function reset(call: Call): Promise<Reset> {
   const [queue, offset] = [input.whole('queue', MAX_QUEUE_ID), input.whole('offset')];
   if (offset !== undefined && queue === undefined) missing('queue');
   // A reset to the end uses the time of the preview, so that messages which arrive after it are not skipped.
-  const time = input.whole('time') ?? context.clock.now() + 1;
-  const only = input.text('broker') || (queue === undefined ? undefined : context.config.brokerName);
-  const { peerClock: clock, logger } = context;
-  const client = new RemotingClient({ clock, logger, tls: broker.server.tls, credentials: visitor.credentials });
+  const time = input.whole('time') ?? seat.now() + 1;
+  const own = broker?.context.config.brokerName;
+  const only = input.text('broker') ?? (queue === undefined ? undefined : own);
+  if (only === undefined && queue !== undefined && roll.groups.length > 1) missing('broker');
+  const [silent] = silentGroups(roll).filter((one) => one.broker === (only ?? one.broker) && one.reason !== STOPPED);
+  // A reset that leaves out a broker must not look complete. One that was stopped in good order may be retired.
+  if (silent !== undefined)
+    throw new Refusal(
+      409,
+      `There is no answer from ${silent.broker}: ${silent.reason}. Wait for it, or name one broker.`,
+    );
+  const client = new RemotingClient({ clock, logger, tls, credentials: visitor.credentials });
   try {
-    const requests = new AdminRequests(withLoopback(broker, (...request) => client.invoke(...request)));
+    const invoke: Invoke = (...request) => client.invoke(...request);
+    const requests = new AdminRequests(broker === undefined ? invoke : withLoopback(broker, invoke));
     return { time, moves: await moveAll(call, requests, { group, topic, to: time, queue, offset }, only) };
   } catch (error) {
     throw error instanceof GantryError ? new Refusal(409, `${errorText(error)}.`) : error;
@@ -47,13 +61,22 @@ export async function reset(call: Call): Promise<Reset> {
   }
 }
 
-async function moveAll(call: Call, requests: AdminRequests, wish: ResetWish, only?: string): Promise<Reset['moves']> {
-  const { brokerAddress, groups, topics } = call.context;
+async function moveAll(
+  call: SiteCall,
+  requests: AdminRequests,
+  wish: ResetWish,
+  only?: string,
+): Promise<Reset['moves']> {
+  const own = call.seat.broker;
+  const knowsGroup = own?.context.groups.has(wish.group) === true;
   const masters = await mastersOf(call, requests, wish.topic, only);
   // This broker's own dry run tells which queues have no offset yet, so it is used wherever it can be.
   const isHere =
-    masters.includes(brokerAddress) && topics.has(wish.topic) && (masters.length === 1 || groups.has(wish.group));
-  const others = masters.filter((address) => !isHere || address !== brokerAddress);
+    own !== undefined &&
+    masters.includes(own.address) &&
+    own.context.topics.has(wish.topic) &&
+    (masters.length === 1 || knowsGroup);
+  const others = masters.filter((address) => !isHere || address !== own.address);
   const plans = (await Promise.all(others.map((address) => planReset(requests, address, wish)))).filter(
     ({ length }) => length > 0,
   );
@@ -61,10 +84,10 @@ async function moveAll(call: Call, requests: AdminRequests, wish: ResetWish, onl
   const knowing = await Promise.all(
     others.map(async (address) => ((await requests.groups(address)).has(wish.group) ? [address] : [])),
   );
-  const home = isHere || groups.has(wish.group) ? brokerAddress : knowing.flat()[0];
+  const home = isHere || knowsGroup ? own!.address : knowing.flat()[0];
   if (home === undefined) throw new Refusal(404, 'There is no such group.');
   const apply = call.input.flag('apply');
-  const moves = isHere ? await moveHere(call, wish, apply) : [];
+  const moves = isHere ? await moveHere(call, own, wish, apply) : [];
   for (const plan of plans) {
     const done = apply ? await applyThere(call, requests, plan, wish, home) : plan;
     moves.push(...done.map(({ brokerName: broker, queueId: queue, from, to }) => ({ broker, queue, from, to })));
@@ -75,11 +98,17 @@ async function moveAll(call: Call, requests: AdminRequests, wish: ResetWish, onl
 /**
  * Returns the addresses of the masters that the reset is for. A broker that no name server knows resets only itself.
  */
-async function mastersOf({ context }: Call, requests: AdminRequests, topic: string, only?: string): Promise<string[]> {
-  const { brokerAddress, config, reach, role } = context;
-  const [nameServer] = reach.nameServers();
-  if (only === config.brokerName && !role.isSlave) return [brokerAddress];
-  if (nameServer === undefined) return only === undefined || only === config.brokerName ? [brokerAddress] : [];
+async function mastersOf(
+  { roll, seat }: SiteCall,
+  requests: AdminRequests,
+  topic: string,
+  only?: string,
+): Promise<string[]> {
+  const own = seat.broker;
+  const isOwn = own !== undefined && only === own.context.config.brokerName;
+  const nameServer = roll.nameServers.find(({ error }) => error === undefined)?.address;
+  if (isOwn && !own.context.role.isSlave) return [own.address];
+  if (nameServer === undefined) return own !== undefined && (only === undefined || isOwn) ? [own.address] : [];
   const routes = await routesAt(requests, nameServer);
   const brokers = routes.brokers.filter(({ brokerName }) => brokerName === (only ?? brokerName));
   await expectMasters(requests, { ...routes, brokers }, topic);
@@ -87,7 +116,7 @@ async function mastersOf({ context }: Call, requests: AdminRequests, topic: stri
 }
 
 async function applyThere(
-  call: Call,
+  call: SiteCall,
   requests: AdminRequests,
   plan: Move[],
   wish: ResetWish,
@@ -100,24 +129,25 @@ async function applyThere(
       `The reset has stopped at ${brokerName}, and may be done on other brokers: ${errorText(error)}.`,
     );
   });
-  logChange(call, `reset the offsets of ${wish.group} in ${wish.topic} on ${brokerName}`);
+  logChange(call.seat.logger, call.visitor, `reset the offsets of ${wish.group} in ${wish.topic} on ${brokerName}`);
   return done;
 }
 
 async function moveHere(
-  call: Call,
+  call: SiteCall,
+  broker: Broker,
   { group, topic, to: timestamp, offset }: ResetWish,
   apply: boolean,
 ): Promise<Reset['moves']> {
-  const { config, offsets, topics } = call.context;
+  const { config, offsets, topics } = broker.context;
   const queues = topics.select(topic)!.readQueueNums;
   const queueId = call.input.whole('queue', queues - 1);
   if (queueId !== undefined && !config.useServerSideResetOffset)
     throw new Refusal(409, 'A reset of one queue needs useServerSideResetOffset=true.');
   const before = Array.from({ length: queues }, (_, queue) => offsets.query(group, topic, queue));
   const header = { group, topic, queueId, offset, timestamp, isForce: true, gantryDryRun: !apply };
-  const { body } = await ask(call, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
-  if (apply) logChange(call, `reset the offsets of ${group} in ${topic}`);
+  const { body } = await ask({ broker, visitor: call.visitor }, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
+  if (apply) logChange(call.seat.logger, call.visitor, `reset the offsets of ${group} in ${topic}`);
   const { offsetTable } = parseJson(body) as unknown as { offsetTable: Map<{ queueId: number }, number> };
   return [...offsetTable].map(([{ queueId: queue }, to]) => ({
     queue,

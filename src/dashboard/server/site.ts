@@ -3,27 +3,40 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { errorText } from '../../common/index.ts';
+import { plainIp } from '../../remoting/index.ts';
 import type { Reads, Writes } from '../api.ts';
-import type { Call } from './call.ts';
-import { send } from './changes.ts';
+import { Brokers } from './brokers.ts';
+import type { SiteCall } from './call.ts';
+import { body, message, messages, resend, send, waiting } from './cluster-messages.ts';
+import { ClusterView } from './cluster-view.ts';
 import type { DashboardOptions } from './dashboard.ts';
-import { resend } from './dead-letters.ts';
 import { checkHost, checkOrigin, readJson, SAFE_HEADERS } from './http-rules.ts';
 import { Input, Refusal } from './input.ts';
 import { Logins } from './logins.ts';
-import { body, message } from './message-detail.ts';
-import { messages } from './message-search.ts';
+import { cluster, overview, session } from './overview.ts';
 import { PageFiles } from './page-files.ts';
+import { Parts } from './parts.ts';
 import type { RateHistory } from './rate-history.ts';
 import { reset } from './reset.ts';
-import { Snapshots } from './snapshots.ts';
-import { group, groups, overview, session, topic, topics } from './views.ts';
+import { Roster } from './roster.ts';
+import { type Seat, seatOf } from './seat.ts';
+import { group, groups, topic, topics } from './views.ts';
 import { Visitor } from './visitor.ts';
-import { waiting } from './waiting.ts';
 
-type Handlers<Answers> = { [Name in keyof Answers]: (call: Call) => Answers[Name] | Promise<Answers[Name]> };
+type Handlers<Answers> = { [Name in keyof Answers]: (call: SiteCall) => Promise<Answers[Name]> };
 
-const READS: Handlers<Reads> = { session, overview, topics, topic, groups, group, messages, message, body, waiting };
+const READS: Handlers<Omit<Reads, 'session'>> = {
+  overview,
+  cluster,
+  topics,
+  topic,
+  groups,
+  group,
+  messages,
+  message,
+  body,
+  waiting,
+};
 const CHANGES: Handlers<Omit<Writes, 'login' | 'logout'>> = { send, resend, reset };
 const MAX_LOGIN_BYTES = 4096;
 const MAX_CHANGE_BYTES = 1024 * 1024;
@@ -32,18 +45,25 @@ const TIMEOUT_MS = 30_000;
 
 export class Site {
   readonly #options: DashboardOptions;
-  readonly #history: RateHistory;
-  readonly #snapshots: Snapshots;
+  readonly #seat: Seat;
+  readonly #shared: Pick<SiteCall, 'brokers' | 'cluster' | 'snapshots'>;
+  readonly #roster: Roster;
   readonly #logins: Logins;
   readonly #files = new PageFiles();
   readonly #http: Server;
   #running = 0;
 
-  constructor(options: DashboardOptions, history: RateHistory) {
+  /** `history` is that of the broker in this process, if there is one. */
+  constructor(options: DashboardOptions, history: RateHistory | undefined) {
+    const { broker, clock, password } = options;
+    const seat = seatOf(options);
+    const own = broker && history && new Parts(broker, clock, history);
+    const view = new ClusterView(seat, clock);
     this.#options = options;
-    this.#history = history;
-    this.#snapshots = new Snapshots(options.broker, options.clock);
-    this.#logins = new Logins(options);
+    this.#seat = seat;
+    this.#shared = { brokers: new Brokers(seat, own), cluster: view, snapshots: own?.snapshots };
+    this.#roster = new Roster(seat, clock, () => view.forget());
+    this.#logins = new Logins({ access: seat.access, clock, password });
     this.#http = createServer(
       { headersTimeout: TIMEOUT_MS, requestTimeout: TIMEOUT_MS },
       (request, response) => void this.#answer(request, response),
@@ -57,8 +77,9 @@ export class Site {
     this.#http.emit('connection', socket);
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.#http.close();
+    await Promise.all([this.#shared.brokers.close(), this.#seat.close()]);
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -78,28 +99,42 @@ export class Site {
   }
 
   async #api(name: string, query: string, request: IncomingMessage): Promise<unknown> {
-    const { broker } = this.#options;
+    const seat = this.#seat;
     const token = String(request.headers['x-gantry-token'] ?? '');
-    const visitor = new Visitor(broker, this.#logins.loginOf(token), request.socket);
-    const call = { broker, context: broker.context, visitor, snapshots: this.#snapshots, history: this.#history };
+    const { remoteAddress = '0.0.0.0', remotePort: port = 0 } = request.socket;
+    const visitor = new Visitor(seat.access, await this.#logins.loginOf(token), { ip: plainIp(remoteAddress), port });
     if (request.method !== 'POST') {
-      if (name !== 'session' && !visitor.mayRead) throw new Refusal(401, 'Please log in.');
-      return this.#run(READS, name, { ...call, input: new Input(new URLSearchParams(query)) });
+      if (name === 'session') return session({ seat, visitor });
+      if (!visitor.mayRead) throw new Refusal(401, 'Please log in.');
+      return this.#run(READS, name, visitor, new Input(new URLSearchParams(query)));
     }
-    if (name === 'login') return { token: this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), visitor.ip) };
+    if (name === 'login')
+      return { token: await this.#logins.logIn(await readJson(request, MAX_LOGIN_BYTES), visitor.ip) };
     if (visitor.user === undefined) throw new Refusal(401, 'Please log in.');
     if (name === 'logout') return this.#logins.logOut(token);
-    const answer = await this.#run(CHANGES, name, { ...call, input: await readJson(request, MAX_CHANGE_BYTES) });
-    this.#snapshots.forget();
+    const answer = await this.#run(CHANGES, name, visitor, await readJson(request, MAX_CHANGE_BYTES));
+    this.#shared.snapshots?.forget();
+    this.#shared.cluster.forget();
     return answer;
   }
 
-  async #run(handlers: Record<string, (call: Call) => unknown>, name: string, call: Call): Promise<unknown> {
+  async #run(
+    handlers: Record<string, (call: SiteCall) => unknown>,
+    name: string,
+    visitor: Visitor,
+    input: Input,
+  ): Promise<unknown> {
     if (!Object.hasOwn(handlers, name)) throw new Refusal(404, 'The API has no such request.');
     if (this.#running >= MAX_RUNNING_REQUESTS) throw new Refusal(503, 'The dashboard is busy. Try again.');
     this.#running++;
     try {
-      return await handlers[name]!(call);
+      return await handlers[name]!({
+        ...this.#shared,
+        seat: this.#seat,
+        roll: await this.#roster.get(),
+        visitor,
+        input,
+      });
     } finally {
       this.#running--;
     }

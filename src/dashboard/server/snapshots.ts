@@ -1,4 +1,4 @@
-// Takes snapshots of all topics and all groups, which all visitors share. On a large broker they are costly, so they
+// Takes snapshots of one broker's topics and groups, which all visitors share. On a large broker they are costly, so they
 // are taken less often there.
 
 import {
@@ -12,18 +12,14 @@ import {
 import type { Clock } from '../../common/index.ts';
 import type { TopicRow } from '../api.ts';
 import { Cached } from './cached.ts';
-import { ClusterView } from './cluster-view.ts';
 
 export class Snapshots {
   /** The busiest topic comes first. */
   readonly topics: Cached<TopicRow[]>;
-  /** These figures cover only this broker. */
   readonly groups: Cached<GroupSnapshot[]>;
-  readonly cluster: ClusterView;
 
   constructor(broker: Broker, clock: Clock) {
     const { context } = broker;
-    this.cluster = new ClusterView(broker, clock);
     this.groups = new Cached(clock, () => groupSnapshots(context));
     this.topics = new Cached(clock, async () => {
       const rows = (await topicSnapshots(context)).map((topic) => topicRow(context, topic));
@@ -34,7 +30,6 @@ export class Snapshots {
   forget(): void {
     this.topics.forget();
     this.groups.forget();
-    this.cluster.forget();
   }
 }
 

@@ -1,10 +1,9 @@
 // Decides what one visitor may see and do. Under ACL each view needs the permission of the matching mqadmin command.
 
-import type { Socket } from 'node:net';
-import { type Action, type Need, topicNeed } from '../../auth/index.ts';
-import { type Broker, topicNames } from '../../broker/index.ts';
+import { type AccessControl, type Action, type Need, topicNeed } from '../../auth/index.ts';
+import { topicNames } from '../../broker/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
-import { type Credentials, plainIp } from '../../remoting/index.ts';
+import type { Credentials } from '../../remoting/index.ts';
 import { Refusal } from './input.ts';
 import type { Login } from './logins.ts';
 
@@ -26,14 +25,21 @@ export class Visitor {
   readonly credentials: Credentials | undefined;
   readonly ip: string;
   readonly port: number;
-  readonly #access: Broker['access'];
+  readonly #access: AccessControl;
+  readonly #via: string | undefined;
 
-  constructor(broker: Broker, login: Login | undefined, socket: Socket) {
-    this.#access = broker.access;
+  /** `via` is the address that has told of the visitor's own, if that can't be believed. Rules must then allow both. */
+  constructor(
+    access: AccessControl,
+    login: Login | undefined,
+    peer: { ip: string; port: number; via?: string | undefined },
+  ) {
+    this.#via = peer.via;
+    this.#access = access;
     this.user = login?.user;
     this.credentials = login && this.isUnderAcl ? { accessKey: login.user, secretKey: login.password } : undefined;
-    this.ip = plainIp(socket.remoteAddress ?? '0.0.0.0');
-    this.port = socket.remotePort ?? 0;
+    this.ip = peer.ip;
+    this.port = peer.port;
   }
 
   get isUnderAcl(): boolean {
@@ -54,6 +60,10 @@ export class Visitor {
     return this.#has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
   }
 
+  readsTopic(topic: string): boolean {
+    return this.#has(topicNeed(topic, READ));
+  }
+
   requireSight(type: Need['type'], name: string): void {
     if (!this.sees(type, name)) throw this.#lacks(needOf(type, name, SEE));
   }
@@ -69,11 +79,16 @@ export class Visitor {
    */
   requireChange(action: Action, type: Need['type'], name: string, group?: string): void {
     const need = needOf(type, name, [action], group);
-    if (this.#access.refusal(this.user!, [need], this.ip, 'dashboard') !== undefined) throw this.#lacks(need);
+    for (const ip of new Set([this.#via ?? this.ip, this.ip]))
+      if (this.#access.refusal(this.user!, [need], ip, 'dashboard') !== undefined) throw this.#lacks(need);
   }
 
   #has(need: Need): boolean {
-    return this.#access.allows(this.user ?? '', need, this.ip);
+    const user = this.user ?? '';
+    return (
+      this.#access.allows(user, need, this.ip) &&
+      (this.#via === undefined || this.#access.allows(user, need, this.#via))
+    );
   }
 
   #lacks({ type, name, actions }: Need): Refusal {

@@ -9,7 +9,7 @@ import type { Call } from './call.ts';
 import { messageRow, readFrom } from './records.ts';
 
 const { SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC } = topicNames;
-const MAX_ROWS = 25;
+export const MAX_ROWS = 25;
 const ROWS_PER_LEVEL = 5;
 /** One list reads only this much, because the page asks again and again. */
 const MAX_READ_MESSAGES = 200;

@@ -3,6 +3,7 @@
 import { render } from 'preact';
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import type { Overview, Session } from '../api.ts';
+import { ClusterPage } from './pages/cluster.tsx';
 import { GroupPage, GroupsPage } from './pages/groups.tsx';
 import { MessagePage } from './pages/message.tsx';
 import { MessagesPage } from './pages/messages.tsx';
@@ -17,7 +18,7 @@ import { currentRoute, link } from './route.ts';
 import { save, saved } from './saved.ts';
 import { isChinese, t } from './text.ts';
 
-const TABS = ['Overview', 'Topics', 'Groups', 'Messages', 'Waiting'] as const;
+const TABS = ['Overview', 'Topics', 'Groups', 'Messages', 'Waiting', 'Cluster'] as const;
 const LOGO = 'M3 21V5h18v16M12 5v6M9 11h6v5H9z';
 const HEALTH_COLOURS = { good: '#14a38b', warn: '#e69500', bad: '#e5484d' };
 const PAGES = new Map(
@@ -29,6 +30,7 @@ const PAGES = new Map(
     messages: MessagesPage,
     message: MessagePage,
     waiting: WaitingPage,
+    cluster: ClusterPage,
   }),
 );
 
@@ -41,25 +43,26 @@ function App() {
   const [afterLogin, setAfterLogin] = useState<{ action(): void }>();
   const { data: session, error } = usePolling<Session>(saved('token'), () => get('session', {}), 5000);
   const mayRead = session?.broker !== undefined;
+  const { page, query } = currentRoute();
   const overview = usePolling<Overview | undefined>(
-    `${mayRead} ${session?.user}`,
-    async (last) => (mayRead ? loadOverview(last) : undefined),
+    `${mayRead} ${session?.user} ${query.member}`,
+    async (last) => (mayRead ? loadOverview(last, query.member) : undefined),
     paused ? 0 : 1000,
   );
-  const { page, query } = currentRoute();
   const Page = PAGES.get(page);
   const subject = JSON.stringify([page, query.name, page === 'message' && query]);
   useLayoutEffect(() => {
     scrollTo(0, 0);
     if (session !== undefined) focusMain();
   }, [subject]);
+  const brokers = overview.data?.cluster?.groups.map(({ name }) => name) ?? [];
   const asUser = (action: () => void) => (session?.user === undefined ? setAfterLogin({ action }) : action());
   const loggedIn = () => {
     setAfterLogin(undefined);
     afterLogin?.action();
   };
   return (
-    <Shared.Provider value={{ paused, asUser }}>
+    <Shared.Provider value={{ paused, brokers, home: session?.broker?.name ?? '', asUser }}>
       <button type="button" class="skip" onClick={focusMain}>
         {t('Skip to content')}
       </button>
@@ -88,7 +91,7 @@ function App() {
         )}
         {mayRead && (Page ? <Page query={query} /> : <OverviewPage loaded={overview} broker={session.broker!} />)}
       </main>
-      <footer>{t('Keys: 1 to 5 open the pages, / searches, Esc closes.')}</footer>
+      <footer>{t('Keys: 1 to 6 open the pages, / searches, Esc closes.')}</footer>
       {afterLogin && session && (
         <Dialog title={t('Log in')} onClose={() => setAfterLogin(undefined)}>
           <Login session={session} onDone={loggedIn} />
@@ -122,7 +125,8 @@ function Health(props: {
 }) {
   const { name, overview, paused, onPause } = props;
   const problems = overview.data?.problems.filter((problem) => !isNote(problem)).length ?? 0;
-  const health = overview.error === NO_ANSWER ? 'bad' : problems > 0 ? 'warn' : 'good';
+  const health =
+    overview.error === NO_ANSWER ? 'bad' : problems > 0 || overview.error || overview.data?.missing ? 'warn' : 'good';
   useEffect(() => {
     document.title = `${problems > 0 ? `(${problems}) ` : ''}${name} · Gantry`;
     const path = `<path d="${LOGO}" fill="none" stroke-width="3" stroke="${HEALTH_COLOURS[health]}"/>`;

@@ -9,8 +9,16 @@ const MAX_INTERVAL_MS = 10_000;
 const CHANGED = 'gantry-changed';
 export const NO_ANSWER = 'The broker does not answer.';
 
-/** Every page can use this state. `asUser` runs an action, after a login if one is needed. */
-export const Shared = createContext({ paused: false, asUser: (action: () => void) => action() });
+/**
+ * Every page can use this state. `brokers` names the groups of brokers, and `home` is the one of rows that name none.
+ * `asUser` runs an action, after a login if one is needed.
+ */
+export const Shared = createContext({
+  paused: false,
+  brokers: [] as string[],
+  home: '',
+  asUser: (action: () => void) => action(),
+});
 
 async function request<T>(path: string, init: RequestInit = {}): Promise<T> {
   const headers = { 'content-type': 'application/json', 'x-gantry-token': saved('token') };
@@ -46,6 +54,7 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
   useEffect(() => {
     let timer: number | undefined;
     let newest = 0;
+    let tookBefore = 0;
     const poll = async () => {
       clearTimeout(timer);
       const own = ++newest;
@@ -57,8 +66,11 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       if (own !== newest) return;
       last.current = next.data;
       setState(next);
-      // A slow answer may have cost the broker much, so the next question waits longer.
-      const restMs = Math.min(MAX_INTERVAL_MS, Math.max(intervalMs, 10 * (performance.now() - start)));
+      // Slow answers may cost the broker much, so the next question waits longer. A single one does not count: it comes
+      // when a broker has just stopped answering, and then the page should not look away.
+      const took = performance.now() - start;
+      const restMs = Math.min(MAX_INTERVAL_MS, Math.max(intervalMs, 10 * Math.min(took, tookBefore)));
+      tookBefore = took;
       if (intervalMs > 0) timer = setTimeout(poll, document.hidden ? MAX_INTERVAL_MS : restMs);
     };
     void poll();

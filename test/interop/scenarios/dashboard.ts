@@ -8,7 +8,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
-import { PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
+import { Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
 import { guardedWorld, PASSWORD, position, world } from '../../../src/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
@@ -304,6 +304,85 @@ async function underAcl(visit: Visit): Promise<void> {
   assert.equal(await page.getByText(topic).count(), 0);
 }
 
+/** The brokers are real processes under the supervisor, which starts a dead one again. */
+async function failover({ dir, open, after }: Visit): Promise<void> {
+  const words = 'start --brokers 2 --replicas 3 --port 0 --namesrv-port 0 --proxy-port 0 --json'.split(' ');
+  const gantry = Child.client('Gantry', process.execPath, [join(ROOT, 'dist/lib/gantry.js'), ...words], {
+    cwd: dir,
+    env: {},
+    logFile: join(dir, 'process.log'),
+  });
+  after(() => gantry.signal('SIGTERM'));
+  const ready = await gantry.until('it is ready', (rows) => rows[0]);
+  const url = `${ready['dashboardUrl']}`;
+  const members = ready['members'] as unknown as Array<{ name: string; address: string; pid: number }>;
+  const namesrvAddr = `${ready['namesrvAddr']}`;
+  const producer = new Producer({ namesrvAddr, group: 'checkout', logger: silentLogger });
+  const consumer = new PushConsumer({ namesrvAddr, group: 'billing', logger: silentLogger, handler: () => {} });
+  after(() => Promise.all([producer.close(), consumer.close()]));
+  await producer.start();
+  let sent = 0;
+  const send = () => producer.send({ topic, body: `order ${sent}`, keys: `order-${sent++}` });
+  for (let i = 0; i < 16; i++) await send();
+  consumer.subscribe(topic);
+  await consumer.start();
+  const load = setInterval(() => void send().catch(() => {}), 100);
+  after(() => clearInterval(load));
+
+  const page = await open(`${url}/#/cluster`);
+  const tiles = (role: string, name = 'broker-a'): Locator => page.locator(`[data-group=${name}] [data-role=${role}]`);
+  const whole = () => until('four slaves are in sync', async () => (await page.getByText(/· in sync/).count()) === 4);
+  const pictures = async (name: string, ...routes: string[]): Promise<void> => {
+    await checkLayout(page, `${name}-cluster`);
+    for (const look of ['light', 'dark-chinese', 'phone-dark']) {
+      const other = await open(url, LOOKS[look]);
+      for (const route of routes) {
+        await other.goto(`${url}/#/${route}`);
+        await other.reload();
+        await other.locator('.scroll td').first().waitFor();
+        await checkLayout(other, `${name}-${look}-${route.split('?')[0]}`);
+      }
+      await other.close();
+    }
+  };
+  await whole();
+  await see(page, 'leader');
+  await pictures('whole', 'overview', 'messages', 'topic?name=orders');
+
+  // A master that is frozen stays away until the scenario ends it, so there is time to look.
+  const address = await tiles('master').getByRole('link').textContent();
+  const { pid } = members.find((member) => member.address === address)!;
+  process.kill(pid, 'SIGSTOP');
+  try {
+    await tiles('unknown').getByText(address!).waitFor();
+    await checkLayout(page, 'electing-cluster');
+    await tiles('master').waitFor();
+    await page.locator('.notice').getByText(address!).first().waitFor();
+    await pictures('failover', 'overview', 'cluster');
+  } finally {
+    process.kill(pid, 'SIGKILL');
+  }
+  await tiles('slave').getByText(address!).waitFor();
+  await whole();
+
+  // With all of its copies away, a group is named wherever its part is missing.
+  const others = members.filter(({ name }) => name.startsWith('broker-b'));
+  for (const member of others) process.kill(member.pid, 'SIGSTOP');
+  try {
+    await see(page, 'This page lacks the part of broker-b.');
+    await page.getByRole('link', { name: 'Messages', exact: true }).click();
+    await see(page, 'This page lacks the part of broker-b.');
+    await checkLayout(page, 'missing-messages');
+  } finally {
+    for (const member of others) process.kill(member.pid, 'SIGCONT');
+  }
+  await page
+    .getByRole('link', { name: /^order \d/ })
+    .first()
+    .click();
+  await see(page, 'The record, byte by byte');
+}
+
 export const dashboard: Suite = {
   name: 'dashboard',
   needs: ['chromium'],
@@ -317,4 +396,12 @@ export const dashboard: Suite = {
     inBrowser('another site can neither read nor send', otherSite),
     inBrowser('under ACL and TLS a user sees only what is allowed', underAcl),
   ],
+};
+
+export const dashboardOfCluster: Suite = {
+  name: 'dashboard of a cluster',
+  needs: ['chromium'],
+  shared: 'none',
+  long: true,
+  scenarios: [inBrowser('the page follows a failover, and names the brokers that are away', failover)],
 };

@@ -7,7 +7,7 @@ import { clientJava } from './client-java.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
 import { controller } from './controller.ts';
-import { dashboard } from './dashboard.ts';
+import { dashboard, dashboardOfCluster } from './dashboard.ts';
 import { dayTwo } from './day-two.ts';
 import { delayRetry } from './delay-retry.ts';
 import { clusterInit, compose, helm } from './deployments.ts';
@@ -105,6 +105,7 @@ export const suites: readonly Suite[] = [
   rocksDbGoldensLong,
   mixedCluster,
   dashboard,
+  dashboardOfCluster,
   packed,
   packedJava,
   controller,

@@ -1,6 +1,6 @@
 import { useContext, useState } from 'preact/hooks';
 import type { GroupDetail, GroupQueue, GroupRow } from '../../api.ts';
-import { Amount, Card, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Amount, BrokerBadge, Card, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Change, Dialog } from '../parts/forms.tsx';
 import { Plot, remember } from '../parts/plot.tsx';
 import { ResetForm } from '../parts/reset.tsx';
@@ -113,13 +113,9 @@ function Queues({ detail }: { detail: GroupDetail }) {
   const next = (row: GroupQueue) =>
     row.ageMs !== undefined && (
       <span class="row">
-        {row.broker === undefined ? (
-          <a href={link('message', { topic: row.topic, queue: row.queue, offset: row.offset })}>
-            {t('{0} old', duration(row.ageMs))}
-          </a>
-        ) : (
-          t('{0} old', duration(row.ageMs))
-        )}
+        <a href={link('message', { broker: row.broker, topic: row.topic, queue: row.queue, offset: row.offset })}>
+          {t('{0} old', duration(row.ageMs))}
+        </a>
         <button type="button" onClick={() => asUser(() => setSkip(row))}>
           {t('Skip')}
         </button>
@@ -136,8 +132,7 @@ function Queues({ detail }: { detail: GroupDetail }) {
             title: 'Queue',
             cell: (row) => (
               <>
-                <Name of="topic" name={row.topic} /> / {row.queue}{' '}
-                {row.broker && <span class="badge">{row.broker}</span>}
+                <Name of="topic" name={row.topic} /> / {row.queue} <BrokerBadge name={row.broker} />
               </>
             ),
           },

@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
 import type { MessageDetail, Place, RecordField } from '../../api.ts';
-import { Card, Facts, Failure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { BrokerBadge, Card, Facts, Failure, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Change } from '../parts/forms.tsx';
 import { ResendForm } from '../parts/send.tsx';
 import { Table } from '../parts/table.tsx';
@@ -19,7 +19,8 @@ export function MessagePage({ query }: { query: Query }) {
         title={t(data.deadLetter ? 'Dead letter' : 'Message')}
         note={
           <>
-            <Name of="topic" name={place.topic} /> · {t('Queue')} {place.queue} · {t('Offset')} {place.offset}
+            <Name of="topic" name={place.topic} /> · {t('Queue')} {place.queue} · {t('Offset')} {place.offset}{' '}
+            <BrokerBadge name={place.broker} />
           </>
         }
       >

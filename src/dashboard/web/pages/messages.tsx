@@ -1,10 +1,10 @@
-import { useState } from 'preact/hooks';
+import { useContext, useState } from 'preact/hooks';
 import type { MessageRow } from '../../api.ts';
-import { Card, Heading, Progress } from '../parts/basics.tsx';
-import { Field, Form, TopicField } from '../parts/forms.tsx';
+import { Card, Heading, Name, Progress } from '../parts/basics.tsx';
+import { BrokerField, Field, Form, TopicField } from '../parts/forms.tsx';
 import { SendButton } from '../parts/send.tsx';
 import { type Column, Table } from '../parts/table.tsx';
-import { useRead } from '../requests.ts';
+import { Shared, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { bytes, dateTime, t, visible } from '../text.ts';
 
@@ -33,7 +33,8 @@ export function MessagesPage({ query }: { query: Query }) {
         <SendButton topic={query.topic} />
       </Heading>
       <Search key={key} query={query} onSearch={search} />
-      {query.topic || query.id ? <Results key={key + searches} query={query} /> : <TopicChoice />}
+      {!query.topic && !query.id && <TopicChoice />}
+      <Results key={key + searches} query={query} />
     </>
   );
 }
@@ -44,7 +45,7 @@ function Search({ query, onSearch }: { query: Query; onSearch(values: Query): vo
   return (
     <search class="card">
       <Form action={t('Search')} onSubmit={onSearch}>
-        <TopicField topic={query.topic} required={by !== 'id'} />
+        <TopicField topic={query.topic} required={by !== 'id' && by !== 'newest'} />
         <Field label={t('Find')}>
           <select name="by" value={by} onInput={(event) => setBy(event.currentTarget.value)}>
             <option value="newest">{t('the newest')}</option>
@@ -69,6 +70,7 @@ function Search({ query, onSearch }: { query: Query; onSearch(values: Query): vo
             <input name="time" type="datetime-local" step={1} required defaultValue={time} />
           </Field>
         )}
+        <BrokerField broker={query.broker} none={['*', 'all']} />
         {by !== 'key' && by !== 'id' && (
           <Field label={t('Queue')}>
             <input
@@ -114,16 +116,35 @@ function Results({ query }: { query: Query }) {
       <input type="checkbox" checked={follow} onChange={() => setFollow(!follow)} /> {t('Follow')}
     </label>
   );
+  const isOfAll = newest && !query.topic;
+  const topic: Column<MessageRow> = {
+    title: 'Topic',
+    class: 'clipped',
+    cell: (row) => <Name of="topic" name={row.place.topic} />,
+  };
+  const { brokers, home } = useContext(Shared);
+  const broker: Column<MessageRow> = {
+    title: 'Broker',
+    class: 'clipped extra',
+    cell: (row) => row.place.broker ?? home,
+  };
+  const hasBrokers = brokers.length > 1 || data?.rows.some((row) => row.place.broker !== data.rows[0]!.place.broker);
   return (
-    <Card title={t('Results')} note={data?.cut ? t('Only the newest {0} are shown.', data.rows.length) : note}>
+    <Card
+      title={t(isOfAll ? 'The newest messages' : 'Results')}
+      note={data?.cut ? t('Only the newest {0} are shown.', data.rows.length) : note}
+    >
       <Progress of={loaded} />
+      {data?.someTopics && <p class="muted">{t('These are from the busiest topics. Choose a topic to see others.')}</p>}
       {data && (
         <Table
           rows={data.rows}
           id={messageLink}
           empty="No message found."
           columns={[
-            { title: 'Stored', cell: (row) => dateTime(row.storedAt) },
+            { title: 'Stored', class: isOfAll ? 'extra' : '', cell: (row) => dateTime(row.storedAt) },
+            ...(isOfAll ? [topic] : []),
+            ...(hasBrokers ? [broker] : []),
             { title: 'Queue', class: 'number extra', cell: (row) => row.place.queue },
             { title: 'Offset', class: 'number extra', cell: (row) => row.place.offset },
             { title: 'Tag', class: 'clipped extra', cell: (row) => row.tag },

@@ -1,5 +1,6 @@
 import type { Overview, Session } from '../../api.ts';
 import { Card, Figure, Heading, Progress } from '../parts/basics.tsx';
+import { ClusterMap } from '../parts/cluster-map.tsx';
 import { HISTORY_MS, Plot, remember } from '../parts/plot.tsx';
 import { isNote, Problems } from '../parts/problems.tsx';
 import { SendButton } from '../parts/send.tsx';
@@ -11,8 +12,8 @@ import { GroupTable } from './groups.tsx';
 import { TopicTable } from './topics.tsx';
 
 /** Asks only for the samples that are new. */
-export async function loadOverview(last?: Overview): Promise<Overview> {
-  const next = await get('overview', { since: last?.samples.at(-1)?.[0] });
+export async function loadOverview(last: Overview | undefined, member: string | undefined): Promise<Overview> {
+  const next = await get('overview', { since: last?.samples.at(-1)?.[0], member });
   const kept = last?.samples.filter(([time]) => time > next.now - HISTORY_MS && time <= next.now) ?? [];
   remember('lag', [next.now, next.lag]);
   // The lag is recorded here too, so that the plot of a group that is far behind is not empty when it is opened.
@@ -31,17 +32,21 @@ export function OverviewPage({
   const { data } = loaded;
   if (data === undefined) return <Progress of={loaded} />;
   const [, messagesIn, messagesOut, bytesIn] = data.samples.at(-1) ?? [];
-  const facts = [
-    broker.cluster,
-    broker.address,
-    data.role,
-    data.flush,
-    t('up for {0}', duration(data.now - data.startedAt)),
-  ];
+  const { cluster, drawn } = data;
+  const copies = cluster?.groups.flatMap((group) => group.copies) ?? [];
+  const answering = copies.filter(({ error }) => error === undefined).length;
+  const facts = [drawn.address, data.role, data.flush, t('up for {0}', duration(data.now - data.startedAt))];
+  const note = cluster
+    ? t('Brokers that answer: {0} of {1}', answering, copies.length)
+    : [broker.cluster, ...facts].join(' · ');
+  const isHealthy = data.problems.every(isNote) && answering === copies.length && !data.missing && !loaded.error;
+  const diskUsed = cluster
+    ? Math.max(data.diskUsed ?? -1, ...copies.map((copy) => copy.diskUsed ?? -1))
+    : (data.diskUsed ?? -1);
   return (
     <>
-      <Heading title={broker.name} note={facts.join(' · ')}>
-        {data.problems.every(isNote) && !loaded.error && <span class="badge good">{t('Healthy')}</span>}
+      <Heading title={cluster ? broker.cluster : drawn.name} note={note}>
+        {isHealthy && <span class="badge good">{t('Healthy')}</span>}
         <SendButton />
       </Heading>
       <Progress of={loaded} />
@@ -56,12 +61,17 @@ export function OverviewPage({
           <small>/s</small>
         </Figure>
         <Figure label={t('Lag')}>{count(data.lag)}</Figure>
-        <Figure label={t('Disk used')}>
-          {count(data.diskUsed && data.diskUsed * 100)}
+        <Figure label={t(cluster ? 'Fullest disk' : 'Disk used')}>
+          {count(diskUsed < 0 ? undefined : diskUsed * 100)}
           <small>%</small>
         </Figure>
       </div>
-      <StoreDrawing overview={data} />
+      {cluster && (
+        <Card title={t('Brokers')} note={<a href={link('cluster')}>{t('Show the cluster')}</a>}>
+          <ClusterMap groups={cluster.groups} drawn={drawn.address} />
+        </Card>
+      )}
+      <StoreDrawing key={drawn.address} overview={data} whose={cluster && [drawn.name, ...facts].join(' · ')} />
       <div class="columns">
         <Card title={t('Messages per second')}>
           <Plot lines={[t('In'), t('Out')]} points={data.samples} />

@@ -1,5 +1,5 @@
 import type { TopicDetail, TopicRow } from '../../api.ts';
-import { Amount, Card, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Amount, BrokerBadge, Card, Heading, Name, Progress } from '../parts/basics.tsx';
 import { Plot, type Point, remember } from '../parts/plot.tsx';
 import { SendButton } from '../parts/send.tsx';
 import { Filter, Pager, Table } from '../parts/table.tsx';
@@ -98,14 +98,17 @@ function Queues({ detail }: { detail: TopicDetail }) {
     <Card title={t('Queues')}>
       <Table
         rows={detail.rows}
-        id={(row) => row.queue}
+        id={(row) => `${row.broker} ${row.queue}`}
         columns={[
           {
             title: 'Queue',
-            cell: ({ queue }) => (
-              <a href={link('messages', { topic: detail.topic.name, queue })}>
-                {t('Queue')} {queue}
-              </a>
+            cell: ({ broker, queue }) => (
+              <>
+                <a href={link('messages', { broker, topic: detail.topic.name, queue })}>
+                  {t('Queue')} {queue}
+                </a>{' '}
+                <BrokerBadge name={broker} />
+              </>
             ),
           },
           { title: 'Last message', cell: (row) => dateTime(row.lastAt) },

@@ -1,4 +1,5 @@
 import type { ComponentChildren } from 'preact';
+import type { Joined } from '../../api.ts';
 import type { Loaded } from '../requests.ts';
 import { link } from '../route.ts';
 import { count, fromServer, t, visible } from '../text.ts';
@@ -48,13 +49,28 @@ export function Failure({ error }: { error: string | undefined }) {
   );
 }
 
-/** Shows that data is on its way, or why it did not come. */
+/** Shows that data is on its way, why it did not come, or whose part of it is missing. */
 export function Progress({ of }: { of: Loaded<unknown> }) {
-  return of.data === undefined && of.error === undefined ? (
-    <p class="empty">{t('Loading…')}</p>
-  ) : (
-    <Failure error={of.error} />
+  if (of.data === undefined && of.error === undefined) return <p class="empty">{t('Loading…')}</p>;
+  const { missing } = (of.data ?? {}) as Joined;
+  return (
+    <>
+      <Failure error={of.error} />
+      {missing && (
+        <div class="notice warn name" role="status">
+          <b>{t('This page lacks the part of {0}.', visible(missing.map(({ broker }) => broker).join(', ')))}</b>
+          {missing.map(({ broker, reason }) => (
+            <p key={broker}>{visible(`${broker}: ${reason}`)}</p>
+          ))}
+        </div>
+      )}
+    </>
   );
+}
+
+/** Names the broker of a row, unless that is the one in the dashboard's process. */
+export function BrokerBadge({ name }: { name: string | undefined }) {
+  return name === undefined ? null : <span class="badge">{visible(name)}</span>;
 }
 
 export function Name({ of, name }: { of: 'topic' | 'group'; name: string }) {

@@ -1,7 +1,7 @@
 import { useContext, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Shared, useRead } from '../requests.ts';
 import type { Query } from '../route.ts';
-import { t } from '../text.ts';
+import { type Phrase, t } from '../text.ts';
 import { type Children, Failure } from './basics.tsx';
 
 export function Dialog({ title, onClose, children }: { title: string; onClose(): void } & Children) {
@@ -103,5 +103,23 @@ export function TopicField({ topic = '', required = true }: { topic: string | un
         ))}
       </datalist>
     </>
+  );
+}
+
+/** Offers a choice only if there are several groups of brokers. `none` is the value and the text of making none. */
+export function BrokerField({ broker, none }: { broker?: string | undefined; none: [string, Phrase] }) {
+  const { brokers } = useContext(Shared);
+  const [chosen, setChosen] = useState(broker ?? none[0]);
+  const names = [...new Set([...brokers, broker ?? none[0]])].filter((name) => name !== none[0]);
+  if (brokers.length < 2 && chosen === none[0]) return null;
+  return (
+    <Field label={t('Broker')}>
+      <select name="broker" value={chosen} onInput={(event) => setChosen(event.currentTarget.value)}>
+        <option value={none[0]}>{t(none[1])}</option>
+        {names.map((name) => (
+          <option key={name}>{name}</option>
+        ))}
+      </select>
+    </Field>
   );
 }

@@ -33,18 +33,18 @@ export function Problems({ problems }: { problems: Problem[] }) {
   const rest = problems.slice(worst.length);
   return (
     <>
-      {worst.map(notice)}
+      {worst.map(Notice)}
       {rest.length > 0 && (
         <details>
           <summary>{t('More findings: {0}', rest.length)}</summary>
-          {rest.map(notice)}
+          {rest.map(Notice)}
         </details>
       )}
     </>
   );
 }
 
-function notice(problem: Problem) {
+export function Notice(problem: Problem) {
   const [text, advice] = wordsOf(problem);
   return (
     <div class={`notice ${TONES[problem.severity]}`}>

@@ -1,11 +1,11 @@
 // Moves a group's offsets in two steps: a preview, and then exactly what the preview showed.
 
-import { useRef, useState } from 'preact/hooks';
+import { useContext, useRef, useState } from 'preact/hooks';
 import type { GroupQueue, Reset } from '../../api.ts';
-import { post } from '../requests.ts';
+import { post, Shared } from '../requests.ts';
 import type { Query } from '../route.ts';
 import { count, dateTime, t } from '../text.ts';
-import { Field, Form } from './forms.tsx';
+import { BrokerField, Field, Form } from './forms.tsx';
 import { Table } from './table.tsx';
 
 /** With `skip`, the form is filled in to step over the next message of that queue. */
@@ -14,6 +14,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
   const [anHourAgo] = useState(dateTime(Date.now() - 3_600_000));
   const [preview, setPreview] = useState<{ wish: object; reset: Reset }>();
   const [done, setDone] = useState<Reset>();
+  const { brokers, home } = useContext(Shared);
   const edits = useRef(0);
   const edited = () => {
     edits.current++;
@@ -21,7 +22,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
   };
   const submit = async (values: Query) => {
     const time = to === 'time' ? Date.parse(values.time!) : to === 'start' ? 0 : undefined;
-    const wish = { ...values, group, time, broker: skip?.broker };
+    const wish = { ...values, group, time };
     const editsBefore = edits.current;
     const reset = await post('reset', wish);
     if (edits.current === editsBefore) setPreview({ wish, reset });
@@ -47,6 +48,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
               ))}
             </select>
           </Field>
+          <BrokerField broker={skip && (skip.broker ?? (brokers.length > 1 ? home : undefined))} none={['', 'all']} />
           <Field label={t('Queue')}>
             <input
               name="queue"

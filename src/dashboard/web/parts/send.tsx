@@ -3,7 +3,7 @@ import type { MessageDetail, Sent } from '../../api.ts';
 import { post } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { t, visible } from '../text.ts';
-import { Change, Field, Form, TopicField } from './forms.tsx';
+import { BrokerField, Change, Field, Form, TopicField } from './forms.tsx';
 
 export function SendButton({ topic }: { topic?: string | undefined }) {
   return (
@@ -34,6 +34,7 @@ function SendForm({ topic }: { topic: string | undefined }) {
         </Field>
       </div>
       <div class="row">
+        <BrokerField none={['', 'any']} />
         <Field label={t('Queue')}>
           <input name="queue" type="number" min={0} placeholder={t('any')} />
         </Field>

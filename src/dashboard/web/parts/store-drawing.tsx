@@ -2,7 +2,7 @@
 
 import { useRef } from 'preact/hooks';
 import type { Mark, Overview } from '../../api.ts';
-import { bytes, count, type Phrase, t } from '../text.ts';
+import { bytes, count, type Phrase, t, visible } from '../text.ts';
 import { Card } from './basics.tsx';
 import { wordsOf } from './problems.tsx';
 
@@ -22,7 +22,8 @@ const fileName = (start: number) => String(start).padStart(20, '0');
 const percent = (value: number, from: number, to: number) =>
   `${100 * Math.max(0, Math.min(1, (value - from) / (to - from)))}%`;
 
-export function StoreDrawing({ overview }: { overview: Overview }) {
+/** In a cluster, `whose` says which broker the log belongs to. */
+export function StoreDrawing({ overview, whose }: { overview: Overview; whose: string | undefined }) {
   const { marks, fileBytes, keptHours } = overview;
   const files = Math.floor((marks.wrote - marks.minimum) / fileBytes) + 1;
   const { from, to } = useView(overview);
@@ -35,6 +36,7 @@ export function StoreDrawing({ overview }: { overview: Overview }) {
   );
   return (
     <Card title="CommitLog" note={note}>
+      {whose && <p class="muted name">{visible(whose)}</p>}
       <Files overview={overview} files={files} />
       <div class="lanes">
         <p class="muted">{t('The end of the log, enlarged to {0}', bytes(to - from))}</p>

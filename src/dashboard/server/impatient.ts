@@ -1,0 +1,36 @@
+// Keeps a server that is paused or cut off from holding up every page. After one request to it has timed out, further
+// ones fail at once with the same error, while one at a time is still sent to find out when the server is back.
+
+import { GantryError } from '../../common/index.ts';
+import type { Invoke } from '../../survey/index.ts';
+
+const MAX_SILENT = 1000;
+
+/** Use this only for requests that change nothing: one that has failed may be carried out all the same. */
+export function impatient(invoke: Invoke): Invoke {
+  const silent = new Map<string, { error: unknown; isProbing: boolean }>();
+  const watched: Invoke = async (address, ...request) => {
+    try {
+      const response = await invoke(address, ...request);
+      silent.delete(address);
+      return response;
+    } catch (error) {
+      if (!isTimeout(error)) silent.delete(address);
+      else if (silent.size < MAX_SILENT || silent.has(address)) silent.set(address, { error, isProbing: false });
+      throw error;
+    }
+  };
+  return (address, ...request) => {
+    const known = silent.get(address);
+    if (known === undefined) return watched(address, ...request);
+    if (!known.isProbing) watched(address, ...request).catch(() => {});
+    known.isProbing = true;
+    return Promise.reject(known.error);
+  };
+}
+
+/** A connection that timed out has no cause. One that was refused has, and costs no time. */
+function isTimeout(error: unknown): boolean {
+  if (!(error instanceof GantryError)) return false;
+  return error.code === 'REMOTING_TIMEOUT' || (error.code === 'REMOTING_CONNECT' && error.cause === undefined);
+}

@@ -1,0 +1,70 @@
+// Works out one broker's part of a page, or makes a change on it. The dashboard calls this directly for the broker in its
+// own process, and by a request (serve-parts.ts) for all others. Each part checks the visitor's permissions itself.
+
+import type { Broker } from '../../broker/index.ts';
+import type { Clock } from '../../common/index.ts';
+import { log, pulse, topic, topics } from './broker-views.ts';
+import type { Call } from './call.ts';
+import { send } from './changes.ts';
+import { resend } from './dead-letters.ts';
+import { type Input, Refusal } from './input.ts';
+import { body, message } from './message-detail.ts';
+import { messages } from './message-search.ts';
+import type { RateHistory } from './rate-history.ts';
+import { Snapshots } from './snapshots.ts';
+import type { Visitor } from './visitor.ts';
+import { waiting } from './waiting.ts';
+
+interface Table {
+  log: typeof log;
+  pulse: typeof pulse;
+  topics: typeof topics;
+  topic: typeof topic;
+  messages: typeof messages;
+  message: typeof message;
+  body: typeof body;
+  waiting: typeof waiting;
+  send: typeof send;
+  resend: typeof resend;
+}
+
+export type PartName = keyof Table;
+export type Part<Name extends PartName> = Awaited<ReturnType<Table[Name]>>;
+
+const TABLE: Table = { log, pulse, topics, topic, messages, message, body, waiting, send, resend };
+const MAX_RUNNING = 64;
+
+export class Parts {
+  readonly snapshots: Snapshots;
+  readonly #broker: Broker;
+  readonly #history: RateHistory;
+  #running = 0;
+
+  constructor(broker: Broker, clock: Clock, history: RateHistory) {
+    this.snapshots = new Snapshots(broker, clock);
+    this.#broker = broker;
+    this.#history = history;
+  }
+
+  /** @throws Refusal */
+  async run(name: string, input: Input, visitor: Visitor): Promise<unknown> {
+    if (!Object.hasOwn(TABLE, name)) throw new Refusal(400, 'This broker does not know what the dashboard asks for.');
+    if (this.#running >= MAX_RUNNING) throw new Refusal(503, 'The broker is busy with other visitors. Try again.');
+    const { snapshots } = this;
+    const call: Call = {
+      input,
+      visitor,
+      broker: this.#broker,
+      context: this.#broker.context,
+      snapshots,
+      history: this.#history,
+    };
+    this.#running++;
+    try {
+      return await TABLE[name as PartName](call);
+    } finally {
+      this.#running--;
+      if (name === 'send' || name === 'resend') snapshots.forget();
+    }
+  }
+}

@@ -1,0 +1,111 @@
+// Says where the dashboard runs: beside one broker, or by itself in front of a cluster. The rest of the dashboard is the
+// same in both cases.
+
+import { AccessControl, RemoteAccounts } from '../../auth/index.ts';
+import type { Broker } from '../../broker/index.ts';
+import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { hostBytes, LanguageCode, MQ_VERSION, RemotingClient, type Tls } from '../../remoting/index.ts';
+import { AdminRequests, ANSWER_MS, type Invoke, MASTER_ID, routesAt } from '../../survey/index.ts';
+import type { ClusterReach, DashboardOptions } from './dashboard.ts';
+import { impatient } from './impatient.ts';
+
+/** The body of a message may unpack to 16 MiB, and travels as base64. */
+export const MAX_ANSWER_BYTES: number = 64 * 1024 * 1024;
+
+export interface Seat {
+  /** The broker in this process, if there is one. */
+  readonly broker: Broker | undefined;
+  readonly clusterName: string;
+  readonly access: AccessControl;
+  readonly tls: Tls;
+  readonly logger: Logger;
+  /** Measures the waits for other servers. */
+  readonly peerClock: Clock;
+  /** Reads with the inner credentials. A server that has just let a request time out is not waited for again. */
+  readonly requests: AdminRequests;
+  /** Returns the time of the brokers. */
+  now(): number;
+  nameServers(): readonly string[];
+  close(): Promise<void>;
+}
+
+export function seatOf(options: DashboardOptions): Seat {
+  return options.broker === undefined ? seatInFront(options.cluster, options.logger) : seatBeside(options.broker);
+}
+
+function seatBeside(broker: Broker): Seat {
+  const { clock, config, logger, peerClock, reach } = broker.context;
+  return {
+    broker,
+    clusterName: config.brokerClusterName,
+    access: broker.access,
+    tls: broker.server.tls,
+    logger,
+    peerClock,
+    requests: new AdminRequests(withLoopback(broker, impatient(reach.invoke))),
+    now: () => clock.now(),
+    nameServers: () => reach.nameServers(),
+    close: async () => {},
+  };
+}
+
+function seatInFront(cluster: ClusterReach, logger: Logger): Seat {
+  const { auth, clock, clusterName, credentials, nameServers, tls } = cluster;
+  const client = new RemotingClient({ clock, logger, tls, credentials, limits: { frameLimit: MAX_ANSWER_BYTES } });
+  const invoke = impatient((...request) => client.invoke(...request));
+  const requests = new AdminRequests(invoke);
+
+  // Users are those of the first master of the cluster that answers, as for a proxy without a broker.
+  const accounts = new RemoteAccounts(
+    async (code, ext) => {
+      const routes = await Promise.any(
+        nameServers().map((address) => routesAt(requests.within(ANSWER_MS), address)),
+      ).catch(() => {
+        throw new GantryError('NO_ROUTE', 'no name server answers');
+      });
+      const brokers = routes.brokers.filter((one) => one.cluster === clusterName);
+      let failure: unknown = new GantryError('NO_ROUTE', `no broker of ${clusterName} is registered`);
+      for (const { address } of brokers.sort(
+        (a, b) => Number(a.brokerId !== MASTER_ID) - Number(b.brokerId !== MASTER_ID),
+      )) {
+        try {
+          return await invoke(address, code, ext, null, ANSWER_MS);
+        } catch (error) {
+          failure = error;
+        }
+      }
+      throw failure;
+    },
+    clock,
+    logger,
+  );
+  return {
+    broker: undefined,
+    clusterName,
+    access: new AccessControl(auth, accounts, { clock, logger }),
+    tls,
+    logger,
+    peerClock: clock,
+    requests,
+    now: () => clock.now(),
+    nameServers,
+    close: () => client.close(),
+  };
+}
+
+/** Hands requests for this broker's own address to it directly, because that address may be unreachable from here. */
+export function withLoopback(broker: Pick<Broker, 'connectLoopback' | 'context'>, invoke: Invoke): Invoke {
+  const { brokerAddress } = broker.context;
+  return (address, code, ext, body, timeoutMs) => {
+    if (address !== brokerAddress) return invoke(address, code, ext, body, timeoutMs);
+    const channel = broker.connectLoopback({
+      remoteAddress: '127.0.0.1:0',
+      remoteHost: hostBytes('127.0.0.1', 0),
+      localAddress: brokerAddress,
+      languageCode: LanguageCode.HTTP,
+      version: MQ_VERSION,
+      asked: () => undefined,
+    });
+    return channel.ask(code, ext, body ?? undefined).finally(() => channel.close());
+  };
+}
