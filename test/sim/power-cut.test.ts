@@ -109,6 +109,10 @@ describe('seeded power cuts', () => {
     await replayable(30016);
   });
 
+  it('a deletion that was refused is taken back on disk as soon as the disk works again', async () => {
+    await replayable(33417);
+  });
+
   it('zeros that a cut left in a queue are no units: a queue whose log is all gone begins at 0', async () => {
     await replayable(910005, { retention: true });
   });

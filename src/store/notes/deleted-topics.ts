@@ -29,6 +29,8 @@ export class DeletedTopics {
    * deletion.
    */
   readonly #unbound: Map<string, number>;
+  /** Whether the disk may have a deletion that was refused. */
+  #isInDoubt = false;
   /** The number of deletions so far. */
   deletions = 0;
 
@@ -85,6 +87,7 @@ export class DeletedTopics {
   /** The queues' bounds have been saved. `deletions` is the number of deletions when that began. */
   boundsSaved(deletions: number): void {
     for (const [topic, at] of this.#unbound) if (at <= deletions) this.#unbound.delete(topic);
+    if (this.#isInDoubt) this.#putBack();
   }
 
   /**
@@ -95,7 +98,8 @@ export class DeletedTopics {
     try {
       this.#save(this.#ends);
     } catch {
-      // The caller was told that the disk may have the deletion.
+      // The caller was told that the disk may have the deletion. Each later save of the bounds tries again.
+      this.#isInDoubt = true;
     }
   }
 
@@ -121,6 +125,7 @@ export class DeletedTopics {
     const saved: Saved = { version: 1, ends: Object.fromEntries(ends) };
     saveDurably(this.#fs, this.#path, JSON.stringify(saved));
     this.#ends = ends;
+    this.#isInDoubt = false;
   }
 }
 
