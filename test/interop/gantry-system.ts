@@ -52,6 +52,8 @@ export class GantrySystem implements System {
   async startBroker(options: BrokerOptions): Promise<RunningBroker> {
     const alone = options.namesrvAddr === undefined;
     const port = options.port ?? (await this.#ports.take());
+    // Further brokers listen 10 ports apart, which is two blocks.
+    await Promise.all(Array.from({ length: 2 * ((options.brokers ?? 1) - 1) }, () => this.#ports.take()));
     const namesrvAddr = options.namesrvAddr ?? `127.0.0.1:${await this.#ports.take()}`;
     const dir = this.#newDir('gantry-broker');
     const brokerName = options.brokerName ?? 'interop-broker';
@@ -64,13 +66,15 @@ export class GantrySystem implements System {
       const namesrvPort = alone ? portOf(namesrvAddr) : await this.#ports.take();
       words = ['start', '-c', confFile, '--namesrv-port', String(namesrvPort), '--proxy-port', String(grpcPort ?? 0)];
     }
+    if (options.brokers !== undefined) words.push('--brokers', String(options.brokers));
     if (options.proxyConf !== undefined) words.push('--proxy-config', await this.#proxyFile(dir, options.proxyConf));
     const child = this.#gantry('Gantry broker', dir, words);
     const brokerAddr = `127.0.0.1:${port}`;
     options.spawned?.(brokerAddr);
     await untilReady(child, 'is registered', async () => await isRegistered(namesrvAddr, brokerAddr));
     // The proxy opens its port after the broker has registered.
-    if (grpcPort !== undefined) await untilReady(child, 'is ready', async () => child.tail().includes('is ready'));
+    if (grpcPort !== undefined || options.brokers !== undefined)
+      await untilReady(child, 'is ready', async () => child.tail().includes('is ready'));
     return {
       kind: 'gantry',
       namesrvAddr,

@@ -2,7 +2,8 @@
 // user brings, first against RocketMQ's broker, then against Gantry, with the same settings. They are those for the Java remoting client,
 // or with --suite grpc those for the gRPC client, through the brokers' proxies. Prints what each case did on both, and `N pass on both, M differ`; exits with 1 if a case
 // that passes on Java fails on Gantry. --system runs one of them alone; --threads cases run at once; --disabled runs the
-// cases that the tests switch off as well; --keep leaves the directory with logs and reports.
+// cases that the tests switch off as well; --keep leaves the directory with logs and reports. With --brokers N, Gantry
+// runs as `gantry start --brokers N`; Java still has one broker.
 
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,6 +40,7 @@ const { values, positionals } = parseArgs({
     suite: { type: 'string', default: 'remoting' },
     system: { type: 'string', default: 'both' },
     threads: { type: 'string', default: '8' },
+    brokers: { type: 'string', default: '1' },
     disabled: { type: 'boolean', default: false },
     keep: { type: 'boolean', default: false },
     help: { type: 'boolean', default: false },
@@ -56,7 +58,7 @@ if (
 ) {
   print(
     `usage: npm run test:e2e-public -- [--suite remoting|grpc] [--system both|java|gantry] [--threads N] [--disabled] [--keep]
-       CHECKOUT [CLASS…]`,
+       [--brokers N] CHECKOUT [CLASS…]`,
   );
   process.exit(values.help ? 0 : 2);
 }
@@ -145,6 +147,7 @@ async function runTests(system: System, tests: string, folder: string, home: str
     storeDir: join(home, 'store'),
     brokerName: 'broker-a',
     plain: true,
+    ...(system.kind === 'gantry' && { brokers: Number(values.brokers) }),
     ...(isGrpc ? { grpcPort: 0 } : {}),
     conf: SETTINGS,
   });

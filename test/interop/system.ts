@@ -44,6 +44,8 @@ export interface BrokerOptions {
   port?: number;
   /** Serves gRPC clients too: on this port, or with 0 on a free one. */
   grpcPort?: number;
+  /** Gantry only: runs this many brokers, with `gantry start --brokers`. The result describes the first. */
+  brokers?: number;
   /** More settings of that proxy, as in rmq-proxy.json. */
   proxyConf?: BrokerOptions['conf'];
   /** Only addresses and directories are set, everything else is the system's own default (benchmarks). */

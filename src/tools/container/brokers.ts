@@ -2,11 +2,12 @@
 
 import * as fs from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
 import { GantryError } from '../../common/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
+import { resolveFolders } from '../log-folders.ts';
 import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
 import { MIN_PROCESS_BYTES, memoryLimit } from './member-settings.ts';
 import type { MemberSpec } from './messages.ts';
@@ -65,7 +66,10 @@ export function brokerSpecs(
   settings: Settings,
   { host, names, store }: { host: string; names: readonly string[]; store: string },
 ): MemberSpec[] {
-  const key = OF_ONE_BROKER.find((key) => settings.text(key) !== undefined);
+  // Many files spell out the default folder of the log. Each broker then has that default in its own folder.
+  const hasUsualLog = resolveFolders(settings.text('storePathCommitLog')) === join(store, 'commitlog');
+  const defaults = hasUsualLog ? ['storePathCommitLog'] : [];
+  const key = OF_ONE_BROKER.find((key) => settings.text(key) !== undefined && !defaults.includes(key));
   if (key !== undefined) {
     const advice = 'remove it, or give each broker its own file and use gantry container';
     throw new GantryError('CONFIG_VALUE', `${key} (${settings.origin(key)}) fits only one broker: ${advice}`);
@@ -77,7 +81,11 @@ export function brokerSpecs(
       throw new GantryError('CONFIG_VALUE', `${name} would get port ${port}: choose a lower ${key}, as with --port`);
     });
     const own = [['brokerName', name], ['storePathRootDir', folderOf(store, name, i)], ['bindAddress', host], ...ports];
-    const overrides = own.map(([key, value]) => ({ key: key!, value: value!, from: '--brokers' }));
+    const overrides = [...own, ...defaults.map((key) => [key, ''])].map(([key, value]) => ({
+      key: key!,
+      value: value!,
+      from: '--brokers',
+    }));
     return { name, kind: 'broker', configFile: first.configFile, overrides: [...first.overrides, ...overrides] };
   });
 }
