@@ -76,3 +76,13 @@ export async function startServer(store: string, ...more: string[]): Promise<{ r
   const [, namesrv] = await run.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
   return { run, namesrv: namesrv! };
 }
+
+/** A process that has ended keeps its id until its parent notices. Linux then shows the state Z. */
+export function hasEnded(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return process.platform === 'linux' && /\) Z /.test(fs.readFileSync(`/proc/${pid}/stat`, 'latin1'));
+  } catch {
+    return true;
+  }
+}

@@ -31,6 +31,25 @@ export const CONTAINER_SETTINGS: SettingTable = table('broker container', {
     default: false,
     text: 'Whether its brokers look the names in namesrvAddr up in the DNS again and again.',
   },
+  fetchNamesrvAddrInterval: {
+    type: 'long',
+    default: 10_000,
+    unit: 'ms',
+    text: 'Time between two requests of its brokers to the address server.',
+  },
+  updateNamesrvAddrInterval: {
+    type: 'long',
+    default: 120_000,
+    unit: 'ms',
+    unneeded: 'Each broker looks its name servers up by itself, as its own file says.',
+    text: 'Time between two look-ups of the name servers in the DNS.',
+  },
+  configBlackList: {
+    type: 'text',
+    default: 'configBlackList;brokerConfigPaths',
+    unneeded: 'No setting of a container can be changed by a request.',
+    text: 'Settings that a request may not change.',
+  },
   brokerContainerIP: {
     type: 'text',
     default: null,

@@ -21,7 +21,12 @@ export interface ContainerDependencies {
 }
 
 /** As in RocketMQ, the container finds the name servers for all its brokers. */
-const HANDED_DOWN = ['namesrvAddr', 'fetchNamesrvAddrByAddressServer', 'fetchNameSrvAddrByDnsLookup'];
+const HANDED_DOWN = [
+  'namesrvAddr',
+  'fetchNamesrvAddrByAddressServer',
+  'fetchNameSrvAddrByDnsLookup',
+  'fetchNamesrvAddrInterval',
+];
 const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_WAITING_REQUESTS = 16;
 

@@ -1,8 +1,5 @@
-// Every sub-command of RocketMQ's mqadmin: what is run, in this order, and how far it gets with Gantry. The scenario `mqadmin` runs the list
+// Every sub-command of RocketMQ's mqadmin: what is run, in this order, and what differs with Gantry. The scenario `mqadmin` runs the list
 // against a Java cluster and against Gantry; the table of docs/mqadmin.md is made from it (page.ts).
-
-/** A sub-command prints what it prints with Java, or is about something that Gantry does not have. */
-export type State = 'works' | "can't apply";
 
 /** One call. `{x}` stands for a value of the system that is asked. */
 export interface Run {
@@ -18,8 +15,7 @@ export interface Run {
 
 export interface Command {
   readonly name: string;
-  readonly state: State;
-  /** What differs, or why not; for the page. */
+  /** What differs; for the page. */
   readonly note: string;
   readonly runs: readonly Run[];
   /** Text that differs, as the note says. */
@@ -38,14 +34,11 @@ function runsOf(runs: readonly Words[]): Run[] {
 }
 
 function works(name: string, runs: readonly Words[], more: Partial<Command> = {}): Command {
-  return { name, state: 'works', note: '', runs: runsOf(runs), ...more };
-}
-
-function cannotApply(name: string, note: string, runs: readonly Words[]): Command {
-  return { name, state: "can't apply", note, runs: runsOf(runs) };
+  return { name, note: '', runs: runsOf(runs), ...more };
 }
 
 const LIVE = '-g G-AdminLive';
+const CONTAINER = 'It goes to [`gantry container`](cluster.md#a-broker-container).';
 const BROKER = '-b {broker}';
 const SYSTEM_TOPIC = {
   note: 'The refusal of a system topic also names the setting that causes it.',
@@ -284,10 +277,9 @@ export const COMMANDS: readonly Command[] = [
   // Replicas and containers.
   works('haStatus', [BROKER, '-c {cluster}'], { loose: 'figures' }),
   works('resetMasterFlushOffset', [`${BROKER} -o 0`]),
-  cannotApply('addBroker', 'A Gantry process is no broker container: start one process for each broker.', [
-    '-c {broker} -b {dir}/broker.conf',
-  ]),
-  cannotApply('removeBroker', 'A Gantry process is no broker container.', ['-c {broker} -b {cluster}:{brokerName}:0']),
+  // The scenario `container` runs these two.
+  works('addBroker', [], { note: `${CONTAINER} The file must have a \`brokerName\`.` }),
+  works('removeBroker', [], { note: CONTAINER }),
   // Users and access.
   works('createUser', [`${BROKER} -u ann -p secret -t Normal`]),
   works('updateUser', [`${BROKER} -u ann -p other`]),

@@ -1,12 +1,9 @@
 // What two runs of one command have in common: their output without times, ids, ports and sizes.
 
-import type { Command, State } from './commands.ts';
+import type { Command } from './commands.ts';
 
 /** What a system is called by; each value is replaced by its name. */
 export type Values = Record<string, string>;
-
-/** How a refusal of Gantry reads: what was asked for, and what is missing. */
-const REFUSAL = /is not supported: Gantry has no ([^.\n]*)/;
 
 /** Each with what stands in its place. */
 const VARIES: ReadonlyArray<readonly [RegExp, string]> = [
@@ -72,17 +69,6 @@ export interface Pair {
   readonly words: string;
   readonly java: string;
   readonly gantry: string;
-}
-
-/**
- * Derives a command's state from its runs; undefined for an unexplained difference. Some outputs match only because no
- * server is asked.
- */
-export function stateOf(pairs: readonly Pair[], expected: State): State | undefined {
-  const refusals = pairs.map(({ gantry }) => REFUSAL.exec(gantry)?.[1]);
-  if (refusals.some((thing) => thing !== undefined)) return "can't apply";
-  if (pairs.some(({ java, gantry }) => java !== gantry)) return undefined;
-  return expected === "can't apply" ? expected : 'works';
 }
 
 /** The lines that only one of two texts has, at most `most` of each. */

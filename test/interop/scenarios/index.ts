@@ -6,6 +6,7 @@ import { bun } from './bun.ts';
 import { clientJava } from './client-java.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
+import { container } from './container.ts';
 import { controller } from './controller.ts';
 import { dashboard, dashboardOfCluster } from './dashboard.ts';
 import { dayTwo } from './day-two.ts';
@@ -104,6 +105,7 @@ export const suites: readonly Suite[] = [
   rocksDbGoldens,
   rocksDbGoldensLong,
   mixedCluster,
+  container,
   dashboard,
   dashboardOfCluster,
   packed,

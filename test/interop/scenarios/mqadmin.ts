@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { ALL_COMMANDS, BEFORE, COMMANDS, CONTROLLED, type Command, FRESH } from '../mqadmin/commands.ts';
-import { difference, type Pair, stateOf } from '../mqadmin/compare.ts';
+import { difference, type Pair } from '../mqadmin/compare.ts';
 import { Cluster, Runner } from '../mqadmin/systems.ts';
 import { call } from '../probe.ts';
 import { startController } from '../replicas.ts';
@@ -21,17 +21,12 @@ const CONF = {
 };
 const VIEW_BROKER_STATS_DATA = 315;
 
-/** What is wrong with a command: it differs, or gets further or less far than the list says. */
+/** Returns the runs of a command that print something else than with Java. */
 async function fault(runner: Runner, command: Command, clusters: readonly [Cluster, Cluster]): Promise<string[]> {
   const pairs: Pair[] = [];
   for (const run of command.runs) pairs.push(await runner.both(command, run, clusters));
   const differing = pairs.filter(({ java, gantry }) => java !== gantry);
-  const state = stateOf(pairs, command.state);
-  // Java against Java shows that what is compared does not vary by itself.
-  if (clusters[1].broker.kind === 'java' ? differing.length === 0 : state === command.state) return [];
-  const found = state ?? 'differs';
-  const texts = differing.map(({ words, java, gantry }) => `${words}\n${difference(java, gantry)}`);
-  return [`${command.name} is expected to be "${command.state}", and is "${found}"\n${texts.join('\n')}`];
+  return differing.map(({ words, java, gantry }) => `${words} differs\n${difference(java, gantry)}`);
 }
 
 /** The figures that monitors ask for by name: each is there, or missing, on both. */
