@@ -21,10 +21,9 @@ export interface BrokerFacts {
   readonly zone?: string | undefined;
 }
 
-/** A server that runs in a child process. */
+/** A broker that runs in a child process. */
 export interface MemberLine {
   readonly name: string;
-  readonly kind: 'broker' | 'controller';
   readonly pid: number;
   readonly address: string;
   readonly store: string;
@@ -57,7 +56,7 @@ export function banner(facts: ServerFacts, gantry: string): string {
   if (namesrv !== undefined) add('name server', namesrv);
   if (facts.controller !== undefined) add('controller', facts.controller);
   if (facts.container !== undefined) add('container', facts.container);
-  for (const { address, kind, name, pid } of facts.members ?? []) add(kind, `${name} at ${address}, process ${pid}`);
+  for (const { address, name, pid } of facts.members ?? []) add('broker', `${name} at ${address}, process ${pid}`);
   if (broker !== undefined) {
     const isAlone = facts.members === undefined;
     if (isAlone) add('broker', `${broker.name} in ${broker.cluster}, listening on ${broker.listening}`);

@@ -59,7 +59,7 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
   const folders = await checkMembers(plan?.groups.flat() ?? groups, front, wish);
   const before = readLayout(store);
   return run(options, [wish.settings, front.namesrv, front.proxy], async (running, logger) => {
-    const undoFolders = makeFolders(wish, folders, running, logger);
+    const undoFolders = makeFolders(wish, before, folders, running, logger);
     const names = await openNames(front, settings, running, logger);
     const config = settings.fill(defaultMetricsConfig());
     // The limit of series counts for each broker.
@@ -79,7 +79,7 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
       plan && (await startReplicas(plan, { supervisor, namesrvAddr: names.namesrv, before, running, logger }));
     running.push(() => monitoring.unwatch());
     await monitoring.watch(metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))), () =>
-      supervisor.members.some(({ isUp, spec }) => isUp && spec.kind === 'broker') ? undefined : 'no broker runs',
+      supervisor.members.some(({ isUp }) => isUp) ? undefined : 'no broker runs',
     );
 
     // As beside a single broker, the name server of this process counts only if no other is named.
@@ -103,7 +103,7 @@ async function checkMembers(specs: readonly MemberSpec[], front: Front, wish: Cl
   ]);
   const { warnings } = wish.settings;
   const folders = [];
-  for (const spec of specs.filter(({ kind }) => kind === 'broker')) {
+  for (const spec of specs) {
     const { address, store } = await checkBroker(spec.name, memberSettings(spec, wish.environment), claims, '--port');
     if (address.warning !== undefined && !warnings.includes(address.warning)) warnings.push(address.warning);
     folders.push(store);
@@ -117,11 +117,11 @@ async function checkMembers(specs: readonly MemberSpec[], front: Front, wish: Cl
  */
 function makeFolders(
   { layout, store }: ClusterWish,
+  before: Layout | undefined,
   folders: readonly string[],
   running: Running,
   logger: Logger,
 ): { keep(): void } {
-  const before = readLayout(store);
   const shelves = ['brokers', 'replicas', 'controllers'].map((name) => `${store}/${name}`);
   const made = [...new Set([store, ...shelves, ...folders])].filter((folder) => !fs.existsSync(folder));
   let isKept = false;

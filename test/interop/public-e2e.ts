@@ -104,7 +104,8 @@ async function main(source: string, folder: string): Promise<number> {
 /**
  * Copies the tests for building, with only these changes. Lombok and JVM options suit current JDKs. Deliberately
  * invalid server addresses point to a closed local port, not a foreign host. gRPC timeouts are longer, since dozens of
- * clients start at once on a possibly busy machine.
+ * clients start at once on a possibly busy machine. The check of order tells queues apart by their broker too, and not
+ * only by their number.
  */
 function copyTests(source: string, folder: string, target: string): string {
   const java = join(source, 'java');
@@ -124,6 +125,7 @@ function copyTests(source: string, folder: string, target: string): string {
     edit(join(target, folder, 'src', name), (text) =>
       text
         .replaceAll('https://www.aliyun.com', 'http://127.0.0.1:1')
+        .replace('String.valueOf(receivedMessage.getQueueId())', 'receivedMessage.getStoreHost() + "/" + $&')
         // Half of this time is added to an empty receive of 10 s, which one case expects back within 20 s.
         .replaceAll('setRequestTimeout(Duration.ofSeconds(10))', 'setRequestTimeout(Duration.ofSeconds(16))'),
     );

@@ -69,7 +69,7 @@ export class BrokerContainer {
       }
       await checkBroker(name, settings, claims, `listenPort in ${path}`);
       added.set(name, settings);
-      specs.push({ name, kind: 'broker', ...member });
+      specs.push({ name, ...member });
     }
     for (const [name, { warnings }] of added) for (const text of warnings) this.#deps.logger.warn(`${name}: ${text}`);
     if (this.#isStopping) throw new GantryError('CLIENT_STATE', 'the container is stopping');

@@ -74,19 +74,26 @@ export function brokerSpecs(
     const advice = 'remove it, or give each broker its own file and use gantry container';
     throw new GantryError('CONFIG_VALUE', `${key} (${settings.origin(key)}) fits only one broker: ${advice}`);
   }
+  // Giving a value to haListenPort opens that port, so its default stays untouched.
+  const isMoved = (key: string): boolean => settings.number(key) > 0 && (key === 'listenPort' || settings.isGiven(key));
+  const bucket = settings.text('gantryBucket')?.replace(/\/+$/, '');
   return names.map((name, i) => {
-    const ports = PORTS.filter((key) => settings.number(key) > 0).map((key) => {
+    const ports = PORTS.filter(isMoved).map((key) => {
       const port = settings.number(key) + PORT_STEP * i;
       if (port < 65_535) return [key, String(port)];
       throw new GantryError('CONFIG_VALUE', `${name} would get port ${port}: choose a lower ${key}, as with --port`);
     });
-    const own = [['brokerName', name], ['storePathRootDir', folderOf(store, name, i)], ['bindAddress', host], ...ports];
-    const overrides = [...own, ...defaults.map((key) => [key, ''])].map(([key, value]) => ({
-      key: key!,
-      value: value!,
-      from: '--brokers',
-    }));
-    return { name, kind: 'broker', configFile: first.configFile, overrides: [...first.overrides, ...overrides] };
+    const own: Record<string, string> = {
+      brokerName: name,
+      storePathRootDir: folderOf(store, name, i),
+      bindAddress: host,
+      ...Object.fromEntries(ports),
+      ...(hasUsualLog && { storePathCommitLog: '' }),
+      // The backups lie in the bucket as the folders do in the store.
+      ...(bucket !== undefined && { gantryBucket: folderOf(bucket, name, i) }),
+    };
+    const overrides = Object.entries(own).map(([key, value]) => ({ key, value, from: '--brokers' }));
+    return { name, configFile: first.configFile, overrides: [...first.overrides, ...overrides] };
   });
 }
 

@@ -1,18 +1,16 @@
-// The program of a member. It opens the server that its supervisor names, and runs until it is told to stop.
+// The program of a member. It opens the broker that its supervisor names, and runs until it is told to stop.
 //
 // A member is a process and not a thread, so that a full heap, a fault in a native library or a kill ends only that
 // member, and the system then frees its store's lock, its mapped files and its RocksDB. Nor does it share Node's pool
 // of threads for the disk with the others.
 
-import { readNamesrvSettings } from '../../common/config/index.ts';
 import { errorText, type Logger, loadKoffi, reportBroken, systemClock, withFailStop } from '../../common/index.ts';
 import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metrics/index.ts';
 import { ExitCode, failureLine } from '../exit.ts';
 import { listenHost, openBroker, planBroker, takeStore } from '../open-broker.ts';
 import type { LogLevel } from '../pino-logger.ts';
 import { Running, stopInOrder, tuneForServing } from '../running.ts';
-import { hostBrokerName, readSettingsFile } from '../server-settings.ts';
-import { openController } from '../start-controller.ts';
+import { hostBrokerName } from '../server-settings.ts';
 import { openDashboard } from '../start-dashboard.ts';
 import { memberSettings } from './member-settings.ts';
 import type { FromMember, Household, MemberFacts, MemberSpec, ToMember } from './messages.ts';
@@ -23,7 +21,7 @@ const MAX_WAITING_LINES = 10_000;
 const PR_SET_PDEATHSIG = 1;
 const SIGKILL = 9;
 
-type Opened = Omit<MemberFacts, 'name' | 'kind' | 'pid'>;
+type Opened = Omit<MemberFacts, 'name' | 'pid'>;
 
 /** Resolves when the message has left, or can't leave any more. */
 function tell(message: FromMember): Promise<void> {
@@ -70,7 +68,7 @@ function endWithSupervisor(): void {
   }
 }
 
-async function openBrokerMember(
+async function openMember(
   spec: MemberSpec,
   { memoryBytes, ownNamesrvAddr }: Household,
   running: Running,
@@ -92,20 +90,14 @@ async function openBrokerMember(
   if (!isShared && settings.isGiven('gantryDashboardPort')) {
     const options = { logLevel: 'info' } as const;
     const page = await openDashboard({ settings, options, environment: process.env }, broker, running, logger);
-    if (page !== undefined) logger.info(`the dashboard is at ${page.url}`);
+    const hint = page?.password === undefined ? '' : '; to make changes there, set GANTRY_DASHBOARD_PASSWORD';
+    if (page !== undefined) logger.info(`the dashboard is at ${page.url}${hint}`);
   }
   const ports = { listenPort: String(broker.port), haListenPort: broker.haAddress?.split(':').at(-1) };
   const chosenPorts = Object.entries(settings.number('listenPort') === 0 ? ports : {}).flatMap(([key, value]) =>
     value === undefined ? [] : { key, value, from: 'the port of its first start' },
   );
   return { address: facts.advertised, store: plan.store, broker: facts, chosenPorts };
-}
-
-async function openControllerMember(spec: MemberSpec, running: Running, logger: Logger): Promise<Opened> {
-  const file = spec.configFile === undefined ? undefined : readSettingsFile(spec.configFile);
-  const settings = readNamesrvSettings({ file, overrides: spec.overrides });
-  const address = await openController(settings, running, logger);
-  return { address, store: settings.text('controllerStorePath') ?? '', chosenPorts: [] };
 }
 
 async function serve(spec: MemberSpec, household: Household): Promise<number> {
@@ -128,12 +120,10 @@ async function serve(spec: MemberSpec, household: Household): Promise<number> {
   });
   const running = new Running();
   try {
-    const opened = await (spec.kind === 'controller'
-      ? openControllerMember(spec, running, logger)
-      : openBrokerMember(spec, household, running, logger, (watched) => {
-          source = watched;
-        }));
-    await tell({ type: 'ready', facts: { name: spec.name, kind: spec.kind, pid: process.pid, ...opened } });
+    const opened = await openMember(spec, household, running, logger, (watched) => {
+      source = watched;
+    });
+    await tell({ type: 'ready', facts: { name: spec.name, pid: process.pid, ...opened } });
   } catch (error) {
     await running.undo().catch(() => {});
     throw error;

@@ -20,7 +20,7 @@ export interface MemberLife {
 
 export type Launch = (spec: MemberSpec, household: Household, log: (line: LogLine) => void) => MemberLife;
 
-/** This much is kept of what a member writes to stderr. Only Node itself writes there, when the process crashes. */
+/** This much is kept of what a member writes to stderr. Only Node and native libraries write there. */
 const MAX_STDERR_CHARS = 8192;
 /** Matches the line of a crash report that names the cause. */
 const CAUSE = /^(FATAL ERROR|\w*Error\b).*/m;
@@ -56,7 +56,7 @@ export class MemberProcess implements MemberLife {
     this.ended = new Promise((resolve) => {
       child.on('close', (code, signal) => {
         this.#answerMetrics(undefined);
-        if (code !== 0 && this.#stderr !== '') log({ level: 'error', text: this.#stderr.trim() });
+        if (this.#stderr !== '') log({ level: 'warn', text: this.#stderr.trim() });
         resolve(code === 0 || this.#isUnwanted ? undefined : this.#reason(code, signal));
       });
     });

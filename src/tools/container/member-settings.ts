@@ -36,7 +36,7 @@ export function checkMemory(members: number, limit: number = memoryLimit()): voi
   const fit = Math.max(0, Math.floor(limit / MIN_PROCESS_BYTES) - 1);
   throw new GantryError(
     'CONFIG_VALUE',
-    `${members} servers and their supervisor need ${bytesText(needed)} of memory, but there are ${bytesText(limit)}, ` +
+    `${members} brokers and their supervisor need ${bytesText(needed)} of memory, but there are ${bytesText(limit)}, ` +
       `which is enough for ${fit}; start fewer, or raise the limit`,
   );
 }

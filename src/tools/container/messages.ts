@@ -7,11 +7,10 @@ import type { BrokerFacts, MemberLine } from '../banner.ts';
 import type { LogLevel } from '../pino-logger.ts';
 import type { StopState } from '../stop-watch.ts';
 
-/** A server that runs in a process of its own. */
+/** A broker that runs in a process of its own. */
 export interface MemberSpec {
   /** No two members have the same name. It stands before each line that the member logs. */
   readonly name: string;
-  readonly kind: 'broker' | 'controller';
   readonly configFile?: string | undefined;
   /** These take precedence over the file. Of two with the same key, the later one counts. */
   readonly overrides: readonly Override[];
@@ -31,7 +30,7 @@ export interface Household {
 
 /** What a member reports once it serves. */
 export interface MemberFacts extends MemberLine {
-  readonly broker?: BrokerFacts | undefined;
+  readonly broker?: BrokerFacts;
   /** The ports that the system has chosen. A restart uses them again, because clients have them. */
   readonly chosenPorts: readonly Override[];
 }

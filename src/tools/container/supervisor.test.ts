@@ -13,8 +13,12 @@ class Life implements MemberLife {
   readonly stopState = { moved: 0, filesLeft: 0 };
   #ready!: (facts: MemberFacts | undefined) => void;
   #ended!: (reason: string | undefined) => void;
-  readonly ready = new Promise<MemberFacts | undefined>((resolve) => void (this.#ready = resolve));
-  readonly ended = new Promise<string | undefined>((resolve) => void (this.#ended = resolve));
+  readonly ready = new Promise<MemberFacts | undefined>((resolve) => {
+    this.#ready = resolve;
+  });
+  readonly ended = new Promise<string | undefined>((resolve) => {
+    this.#ended = resolve;
+  });
   wasStopped = false;
 
   constructor(spec: MemberSpec, log: (line: LogLine) => void) {

@@ -64,7 +64,7 @@ export class Supervisor {
   /** Describes the members that have started, for the banner. */
   get lines(): MemberLine[] {
     const started = this.members.flatMap(({ facts }) => facts ?? []);
-    return started.map(({ name, kind, pid, address, store }) => ({ name, kind, pid, address, store }));
+    return started.map(({ name, pid, address, store }) => ({ name, pid, address, store }));
   }
 
   /** Sums up the progress of the members that are stopping. */
@@ -103,13 +103,9 @@ export class Supervisor {
     if (reason !== undefined) throw new GantryError('IO', `${name} has not stopped in order: ${reason}`);
   }
 
-  /** Stops all brokers side by side, and then the controllers, which brokers need to the last. @throws as `remove` */
+  /** Stops all members side by side. @throws as `remove` */
   async stop(): Promise<void> {
-    const outcomes = [];
-    for (const kind of ['broker', 'controller']) {
-      const members = this.members.filter(({ spec }) => spec.kind === kind);
-      outcomes.push(...(await Promise.allSettled(members.map(({ spec }) => this.remove(spec.name)))));
-    }
+    const outcomes = await Promise.allSettled([...this.#members.keys()].map((name) => this.remove(name)));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   }
 
