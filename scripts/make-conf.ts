@@ -1,10 +1,11 @@
-// Writes what is derived from the tables of settings: conf/broker.conf and conf/namesrv.conf, which explain every setting
+// Writes what is derived from the tables of settings: the files in conf/, which explain every setting
 // that works, and the list in docs/compatibility.md of those that don't.
 // Run it after a change of a table: npm run conf
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import {
   BROKER_TABLES,
+  CONTAINER_TABLES,
   NAMESRV_TABLES,
   PROXY_TABLES,
   type Setting,
@@ -33,6 +34,10 @@ export function renderConfFiles(): Record<string, string> {
       'Settings of a broker: gantry broker -c broker.conf, or gantry start -c broker.conf.',
       'This file lists every setting that has an effect, with its default. To change one, remove the # in front of its line. Comments need lines of their own.',
       "RocketMQ's own broker.conf works too. A start names the settings in it that have no effect yet. It stops if ignoring one would be unsafe, as with access control, TLS and replication.",
+    ]),
+    'conf/container.conf': render(CONTAINER_TABLES, [
+      'Settings of a broker container: gantry container -c container.conf. Each of its brokers has a file like broker.conf.',
+      'This file lists every setting that has an effect, with its default. To change one, remove the # in front of its line.',
     ]),
     'conf/namesrv.conf': render(NAMESRV_TABLES, [
       'Settings of a name server: gantry namesrv -c namesrv.conf.',

@@ -171,7 +171,15 @@ test("every setting or field of Gantry's own that a page names is in the source"
 });
 
 test("every line of a page's configuration files sets a setting that conf/ explains", () => {
-  const explained = new Set(matches(read('conf/broker.conf') + read('conf/namesrv.conf'), /^#?([\w.]+)=/gm));
+  const explained = new Set(
+    matches(
+      filesBelow('conf')
+        .filter((path) => path.endsWith('.conf'))
+        .map(read)
+        .join(''),
+      /^#?([\w.]+)=/gm,
+    ),
+  );
   checkAll(
     (page) =>
       matches(read(page), /^```properties\n([\s\S]*?)^```/gm).flatMap((block) => matches(block, /^([\w.]+)=/gm)),

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { COMPATIBILITY_PAGE, renderConfFiles, withMissingSettings } from '../../scripts/make-conf.ts';
-import { readBrokerSettings, readNamesrvSettings } from '../../src/common/config/index.ts';
+import { readBrokerSettings, readContainerSettings, readNamesrvSettings } from '../../src/common/config/index.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/test\/conf$/, '');
 
@@ -14,7 +14,11 @@ for (const [path, text] of Object.entries(renderConfFiles())) {
   });
 
   test(`${path} is read without a warning, as it is and with every default uncommented`, () => {
-    const read = path.includes('namesrv') ? readNamesrvSettings : readBrokerSettings;
+    const read = path.includes('namesrv')
+      ? readNamesrvSettings
+      : path.includes('container')
+        ? readContainerSettings
+        : readBrokerSettings;
     const uncommented = text.replace(/^#(?=\w+=.)/gm, '');
     for (const variant of [text, uncommented]) {
       assert.deepEqual(read({ file: { path, text: variant }, strict: true }).warnings, []);

@@ -14,6 +14,7 @@ export { TLS_SETTINGS } from './remoting-settings.ts';
 export { type ReplicaSettings, replicaSettings, type SettingTexts, weakenedSettings } from './replica-settings.ts';
 export {
   BROKER_TABLES,
+  CONTAINER_TABLES,
   NAMESRV_TABLES,
   PROXY_TABLES,
   parseAddressList,

@@ -37,6 +37,14 @@ export const NAMESRV_TABLES: readonly SettingTable[] = [
   SIGNATURE_SETTINGS,
 ];
 
+/** The file of a broker container may hold the keys of these tables. */
+export const CONTAINER_TABLES: readonly SettingTable[] = [
+  CONTAINER_SETTINGS,
+  SERVER_SETTINGS,
+  TLS_SETTINGS,
+  SIGNATURE_SETTINGS,
+];
+
 /** An rmq-proxy.json may hold the keys of these tables. */
 export const PROXY_TABLES: readonly SettingTable[] = [PROXY_SETTINGS, TLS_SETTINGS, AUTH_SETTINGS];
 
@@ -70,8 +78,7 @@ export function readNamesrvSettings(input: Omit<SettingsInput, 'tables'>): Setti
 
 /** Reads and checks the settings of a broker container. @throws GantryError as the constructor of `Settings` does. */
 export function readContainerSettings(input: Omit<SettingsInput, 'tables'>): Settings {
-  const tables = [CONTAINER_SETTINGS, SERVER_SETTINGS, CLIENT_SETTINGS, TLS_SETTINGS, SIGNATURE_SETTINGS];
-  return new Settings({ ...input, tables });
+  return new Settings({ ...input, tables: CONTAINER_TABLES });
 }
 
 /** Reads and checks the settings of a proxy. @throws GantryError as the constructor of `Settings` does. */
