@@ -2,11 +2,11 @@
 
 import { countOf, timeText } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
-import { REVIVE_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC } from '../../protocol/index.ts';
+import { REVIVE_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { type GroupSource, groupSnapshots } from '../snapshot/group-snapshots.ts';
 import { topicSnapshots } from '../snapshot/topic-snapshots.ts';
-import type { GroupSnapshot } from '../snapshot/types.ts';
+import type { GroupSnapshot, TopicSnapshot } from '../snapshot/types.ts';
 import { delayLevels, timerState, transactionState, type WaitingSource } from '../snapshot/waiting-messages.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 
@@ -30,6 +30,13 @@ const MAX_TIMED_READ = 256;
 const MAX_TIMED_BYTES = 4 * 1024 * 1024;
 const MAX_POP_ROWS = 1000;
 const MAX_NAMED_TOPICS = 3;
+
+const UNREAD: Readonly<Record<TopicSnapshot['kind'], string>> = {
+  normal: 'in a topic in which no group has an offset',
+  retry: 'retries that no consumer has asked for yet',
+  deadLetter: 'dead letters; see "gantry dead-letters"',
+  system: 'transactions that were given up; see "gantry transactions"',
+};
 
 export async function remainsOf(source: RemainsSource): Promise<Remainder[]> {
   const groups = (await groupSnapshots(source)).filter(({ isSystem }) => !isSystem);
@@ -61,12 +68,14 @@ function ofGroup({ clients, consumeEnable, group, topics }: GroupSnapshot): Rema
 /** Broadcasting consumers keep their own offsets, so their topics are among these. */
 async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnapshot[]): Promise<Remainder[]> {
   const read = new Set(groups.flatMap(({ topics }) => topics.map(({ topic }) => topic)));
-  const unread = (await topicSnapshots(source)).filter(({ kind, topic }) => kind !== 'system' && !read.has(topic));
+  const unread = (await topicSnapshots(source)).filter(
+    ({ kind, topic }) => (kind !== 'system' || topic === TRANS_CHECK_MAX_TIME_TOPIC) && !read.has(topic),
+  );
   return unread.map(({ kind, messages, topic }) => ({
     kind: 'topic',
     name: topic,
     count: messages,
-    text: kind === 'deadLetter' ? 'dead letters; see "gantry dead-letters"' : 'no group has an offset in this topic',
+    text: UNREAD[kind],
     // A consumer finds a new retry topic only with its next routes.
     isStuck: kind !== 'retry',
   }));

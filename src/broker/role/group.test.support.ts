@@ -2,7 +2,7 @@
 // raises `aheadMs`; connections and heartbeats run on the real clock.
 
 import type { TestContext } from 'node:test';
-import { innerCredentials } from '../../auth/index.ts';
+import { innerCredentials, tlsOf } from '../../auth/index.ts';
 import type { Settings } from '../../common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
@@ -68,12 +68,13 @@ export class Group {
 
   constructor(t: TestContext, settings?: Settings) {
     this.#settings = settings;
+    const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, logger: this.logger };
     this.#client = new RemotingClient({
       clock: systemClock,
       logger: this.logger,
       credentials: innerCredentials(settings),
+      tls: tlsOf(settings, deps),
     });
-    const deps = { fs: new MemoryFileSystem({ clock: systemClock }), clock: systemClock, logger: this.logger };
     this.#nameServer = NameServer.start({ host: '127.0.0.1', port: 0, kvConfigPath: '/kv.json', deps });
     t.after(async () => {
       await this.#client.close();
