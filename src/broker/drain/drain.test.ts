@@ -61,22 +61,21 @@ test('what holds a drain up is named, also a pop from before a restart', async (
   await group.pop(broker);
   await broker.stop();
   broker = await group.start({}, {}, broker);
+  const expected = [
+    'group G 1 true',
+    'topic Unread 1 true',
+    'pops pops 1 false',
+    'delayed delayed 1 false',
+    'timers timers 1 false',
+    'transactions transactions 1 true',
+  ];
+  let found = await remains();
+  const rows = () => [...found.values()].map(({ count, isStuck, kind, name }) => `${kind} ${name} ${count} ${isStuck}`);
+  // The timer may still have to read what was stored before the stop.
   await group.until(async () => {
-    const found = await remains();
-    return found.has('pops') && found.get('timers')?.untilMs !== undefined;
+    found = await remains();
+    return rows().join() === expected.join();
   });
-  const found = await remains();
-  assert.deepEqual(
-    [...found.values()].map(({ count, isStuck, kind, name }) => `${kind} ${name} ${count} ${isStuck}`),
-    [
-      'group G 1 true',
-      'topic Unread 1 true',
-      'pops pops 1 false',
-      'delayed delayed 1 false',
-      'timers timers 1 false',
-      'transactions transactions 1 true',
-    ],
-  );
   assert.match(found.get('G')!.text, /in T; no consumer is connected/);
   assert.match(found.get('timers')!.text, /for T; one is due only at/);
 });

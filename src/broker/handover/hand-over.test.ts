@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ClientInstance } from '../../client/index.ts';
 import { readBrokerSettings } from '../../common/config/index.ts';
+import { type Clock, silentLogger, systemClock } from '../../common/index.ts';
 import { decodeMessages, encodeBatch } from '../../message/index.ts';
 import { type ExtFields, parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
@@ -160,4 +162,38 @@ test('the leader of a DLedger group hands over, and forwards', async (t) => {
     const { attempt, forwarding } = await stateOf(group, first);
     return attempt?.phase === 'done' && (forwarding?.requests ?? 0) > 0 && codes.every((code) => code === 0);
   });
+});
+
+test("Gantry's client does not give up a request that the former master forwards", async (t) => {
+  const group = new Group(t);
+  const [first, second] = await controlledPair(t, group);
+  await group.send(first);
+  // No time limit of the client runs out, and it asks for routes only when the test says so.
+  const clock: Clock = {
+    now: () => systemClock.now(),
+    monotonic: () => systemClock.monotonic(),
+    after: (ms, run) => systemClock.after(1000 * ms, run),
+    every: (ms, run) => systemClock.every(1000 * ms, run),
+    soon: (run) => systemClock.soon(run),
+  };
+  const client = new ClientInstance({ namesrvAddr: await group.namesrvAddr(), clock, logger: silentLogger });
+  client.acquire();
+  t.after(() => client.release());
+  const masterOf = async (): Promise<string | undefined> => {
+    await client.routes.refresh(TOPIC);
+    return client.routes.masterAddress({ topic: TOPIC, brokerName: 'broker-a', queueId: 0 });
+  };
+  await group.until(async () => (await masterOf()) === first.address);
+  await handOver(group, first);
+  let isAsked = false;
+  first.server.setGate((request, handle) => {
+    isAsked ||= request.code === RequestCode.GANTRY_IS_RELAYING;
+    handle(request);
+  });
+  const wait = { sysFlag: 6, subscription: '*', suspendTimeoutMillis: 60_000 };
+  const pull = { ...QUEUE, ...wait, queueOffset: 1, maxMsgNums: 1 };
+  const pulled = client.invokeBroker(first.address, RequestCode.PULL_MESSAGE, pull, null, 60_000);
+  await group.until(async () => (await masterOf()) === second.address && isAsked);
+  assert.equal(await group.send(second), 0);
+  assert.equal((await pulled).code, ResponseCode.SUCCESS);
 });
