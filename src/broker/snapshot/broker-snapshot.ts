@@ -10,7 +10,7 @@ import { delayLevels, timerState, transactionState, type WaitingSource } from '.
 
 export type SnapshotSource = WaitingSource &
   ReplicationSource &
-  Pick<BrokerContext, 'brokerAddress' | 'fs' | 'groups' | 'logger' | 'revive' | 'stats' | 'topics'>;
+  Pick<BrokerContext, 'backup' | 'brokerAddress' | 'fs' | 'groups' | 'logger' | 'revive' | 'stats' | 'topics'>;
 
 export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSnapshot> {
   const { clock, config, stats, store, watch } = context;
@@ -37,6 +37,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
       forcedFiles: retention.counts.forcedFiles,
       obstacle: retention.obstacle,
     },
+    ...(context.backup && { bucket: context.backup.uploader.status }),
     unwritableReason: store.unwritableReason,
     refusals,
     coldGroup: stats.coldGroup,

@@ -1,5 +1,6 @@
 // Says what is wrong with a broker, from its snapshot alone.
 
+import { backupBehind } from './bucket-checks.ts';
 import { noMaster, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
 import {
   consumersBehind,
@@ -27,6 +28,7 @@ type Check = (broker: BrokerSnapshot, groups: readonly GroupSnapshot[]) => Itera
 /** Causes come before their effects. */
 const CHECKS: readonly Check[] = [
   loggedFindings,
+  backupBehind,
   diskNearlyFull,
   logFolders,
   filesNotDeleted,

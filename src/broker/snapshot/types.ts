@@ -1,6 +1,7 @@
 // The broker's state as plain data. Admin answers, metrics, commands and the dashboard all read it.
 // An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
 
+import type { UploadStatus } from '../../bucket/index.ts';
 import type { Lag, StandingFinding } from '../../common/index.ts';
 import type { FolderUsage, Watermarks } from '../../store/index.ts';
 
@@ -20,6 +21,8 @@ export interface BrokerSnapshot {
   readonly log: LogState;
   readonly disk: DiskState | undefined;
   readonly retention: RetentionState;
+  /** How the backup stands. It is absent without `gantryBucket`. */
+  readonly bucket?: UploadStatus | undefined;
   readonly totals: Totals;
   /** The rates are those of the last ten seconds. */
   readonly rates: Totals | undefined;
@@ -215,6 +218,7 @@ export type FindingId =
   | 'dispatch-behind'
   | 'disk-nearly-full'
   | 'log-folder'
+  | 'backup-behind'
   | 'cold-reads'
   | 'delay-level-stuck'
   | 'timer-behind'

@@ -7,6 +7,7 @@ import { buildTimerInPlace, StoreDirectory, type StoreSettings } from '../../off
 import { isInternalTopic } from '../../protocol/index.ts';
 import { isLightQueue, MessageStore } from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
+import { KEEPS_JAVA_OUT } from './work-directory.ts';
 
 interface BuildDependencies {
   readonly fs: FileSystem;
@@ -24,6 +25,8 @@ export interface BuiltStore {
 }
 
 const MAX_NAMED = 10;
+/** The start warns of what is as it should be here: expired queues, queues that are new, and the restore's own file. */
+const EXPECTED = ['messages are gone from the log', 'they are built from the log', KEEPS_JAVA_OUT];
 
 /** The store is closed and durable on return. @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED */
 export async function buildStore(
@@ -86,12 +89,11 @@ export async function buildStore(
   };
 }
 
-/** Such a start would warn of every queue whose messages have expired. Its progress and its errors are of interest. */
 function startLogger(logger: Logger): Logger {
   return {
     ...silentLogger,
     info: (text) => logger.info(text),
-    warn: (text) => (text.includes('its messages are gone from the log') ? undefined : logger.warn(text)),
+    warn: (text) => (EXPECTED.some((words) => text.includes(words)) ? undefined : logger.warn(text)),
     error: (text) => logger.error(text),
   };
 }

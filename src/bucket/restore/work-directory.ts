@@ -33,7 +33,7 @@ export interface RestoreState {
   readonly recipe: string;
 }
 
-const KEEPS_JAVA_OUT = 'restore-is-not-finished';
+export const KEEPS_JAVA_OUT = 'restore-is-not-finished';
 const NOT_DATA = new Set(['lost+found', 'lock', 'pid', 'restore.json.tmp', KEEPS_JAVA_OUT]);
 /** All that a restore makes in the store's directory, apart from the log and the folder `gantry`. */
 const BUILT =

@@ -8,6 +8,7 @@ import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
 import { markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
 import { decodeRows, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
+import { jsonOf } from './read-tables.ts';
 
 interface WriteDependencies {
   readonly fs: FileSystem;
@@ -69,8 +70,7 @@ async function writeRows(deps: WriteDependencies, path: string, family: string, 
 
 /** A queue without a message in the restored log goes on at its end, so that no offset is given twice. */
 function* queueEndsOf({ tables }: RestorePlan): Generator<QueueBeginning> {
-  const ends: unknown = JSON.parse(Buffer.from(tables.get(QUEUE_ENDS) ?? Buffer.from('{}')).toString());
-  for (const [topic, queues] of Object.entries(isRecord(ends) ? ends : {})) {
+  for (const [topic, queues] of Object.entries(jsonOf(tables.get(QUEUE_ENDS)))) {
     for (const [queueId, end] of Object.entries(isRecord(queues) ? queues : {})) {
       if (Number.isSafeInteger(end)) yield { topic, queueId: Number(queueId), minOffset: end as number };
     }

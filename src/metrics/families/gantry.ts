@@ -2,6 +2,7 @@
 
 import { diagnose } from '../../broker/index.ts';
 import { counter, type Family, gauge, type Point, summed } from '../family.ts';
+import { bucketMetrics } from './bucket.ts';
 import { MS, type Reading } from './reading.ts';
 
 export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
@@ -44,5 +45,6 @@ export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
     counter('gantry_checked_bytes_total', 'Bytes of the log that were checked', [[{}, repair?.checkedBytes]]),
     counter('gantry_check_passes_total', 'Background checks of the whole log', [[{}, repair?.passes]]),
     gauge('gantry_replica_behind', 'Bytes that a slave lacks', replicas, 'bytes'),
+    ...bucketMetrics(broker.bucket),
   ];
 }

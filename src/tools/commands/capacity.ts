@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import type { BrokerSnapshot } from '../../broker/index.ts';
-import { bytesText, durationText, percentText } from '../../common/index.ts';
+import { bytesText, countText, durationText, percentText } from '../../common/index.ts';
 import { ExitCode } from '../exit.ts';
 import { facts, print, printJson } from '../output/index.ts';
 import { clusterCommand, onCluster } from './cluster-command.ts';
@@ -30,6 +30,19 @@ export interface Forecast {
   readonly hoursThatFit: number | undefined;
   /** For a log in several folders, this lists the partitions that get new files, and their bytes below the limit. */
   readonly disks?: ReadonlyArray<{ folders: string[]; freeBytes: number }> | undefined;
+  /** Only a master with `gantryBucket` has this. */
+  readonly bucket?: BucketForecast | undefined;
+}
+
+interface BucketForecast {
+  readonly url: string;
+  /** The bytes of the log in the bucket, and how many it gains in a day. Queues and index are not uploaded. */
+  readonly bytes: number;
+  readonly bytesPerDay: number;
+  readonly behindBytes: number;
+  /** The requests of a day, at the mean rate since the start. Providers bill writes and listings alike. */
+  readonly writesPerDay: number;
+  readonly readsPerDay: number;
 }
 
 const DAY_MS = 86_400_000;
@@ -78,6 +91,7 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
   const daysUntilFull = freeBytes <= 0 ? 0 : fills ? freeBytes / bytesPerDay : undefined;
   const hoursThatFit =
     bytesPerDay > 0 ? Math.floor((24 * Math.max(0, roomBytes - log.fileBytes)) / bytesPerDay) : undefined;
+  const bucket = bucketForecast(broker, perMs * DAY_MS);
   return {
     bytesPerDay,
     measuredMs,
@@ -89,7 +103,16 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
     daysUntilFull,
     hoursThatFit,
     ...(disks && { disks }),
+    ...(bucket && { bucket }),
   };
+}
+
+function bucketForecast({ bucket, atMs, bootMs }: BrokerSnapshot, bytesPerDay: number): BucketForecast | undefined {
+  if (bucket === undefined || bucket.state === 'standby') return undefined;
+  const { url, bytes, behindBytes, counts } = bucket;
+  const perDay = (count: number): number => Math.round((count * DAY_MS) / Math.max(1, atMs - bootMs));
+  const [writesPerDay, readsPerDay] = [perDay(counts.puts + counts.lists), perDay(counts.gets)];
+  return { url, bytes, bytesPerDay, behindBytes, writesPerDay, readsPerDay };
 }
 
 /**
@@ -144,7 +167,17 @@ function forecastText(forecast: Forecast): string {
       `${bytesText(freeBytes)} for ${folders.join(', ')}`,
     ]),
     ['full', days === undefined ? 'never at this rate' : `${when}: ${remedy}`],
+    ...(forecast.bucket === undefined ? [] : bucketFacts(forecast.bucket)),
   ]);
+}
+
+function bucketFacts(bucket: BucketForecast): Array<[string, string]> {
+  const { url, bytes, bytesPerDay, behindBytes, writesPerDay, readsPerDay } = bucket;
+  return [
+    ['bucket', `${url} holds ${bytesText(bytes)}, and is ${bytesText(behindBytes)} behind`],
+    ['uploads', `${bytesText(bytesPerDay)} a day`],
+    ['requests', `${countText(writesPerDay)} PUT and LIST, ${countText(readsPerDay)} GET a day, as since the start`],
+  ];
 }
 
 function parseBytes(text: string): number {

@@ -1,0 +1,25 @@
+// Checks of the backup. The uploader raises findings of its own for what fails, and those name the cause.
+
+import { bytesText, durationText } from '../../common/index.ts';
+import type { BrokerSnapshot, Finding } from './types.ts';
+
+/** One slow request should not raise an alarm, so the backup may be late by its limit once more, and by this at least. */
+const MIN_GRACE_MS = 5000;
+
+export function* backupBehind({ bucket }: BrokerSnapshot): Iterable<Finding> {
+  if (bucket === undefined || bucket.state === 'refused') return;
+  const { url, state, behindBytes: bytes, behindMs: ms, maxLagMs, problem } = bucket;
+  if (ms <= maxLagMs + Math.max(maxLagMs, MIN_GRACE_MS)) return;
+  const slow = state === 'starting' ? 'its first upload has not ended' : 'the upload does not keep up';
+  yield {
+    id: 'backup-behind',
+    severity: 'warning',
+    figures: { ms, bytes, reason: problem },
+    text: `The backup in ${url} is ${bytesText(bytes)} and ${durationText(ms)} behind: ${problem ?? slow}.`,
+    advice: `A lost disk would take that much with it. ${
+      problem === undefined
+        ? 'A first upload takes as long as the log is large. Otherwise, check the bandwidth to the bucket.'
+        : 'The backup catches up by itself when the cause is gone.'
+    }`,
+  };
+}

@@ -1,0 +1,75 @@
+// Reads the tables of a manifest for a log that may reach further than they do. Two things can have happened in between
+// that the log does not tell: an election, and the deletion of a topic. The newest manifest knows of both.
+
+import { isRecord, type JsonObject, parseJson, toJsonBytes } from '../../common/index.ts';
+import { BucketDamage, type Manifest, QUEUE_ENDS, readTable } from '../format/index.ts';
+import type { Bucket } from '../target/index.ts';
+
+const EPOCHS = 'epochFileCheckpoint';
+const DELETED = 'gantry/deleted-topics.json';
+/** In these tables, each key of that field is TOPIC@GROUP. */
+const POSITIONS = [
+  ['config/consumerOffset.json', 'offsetTable'],
+  ['config/lmqConsumerOffset.json', 'offsetTable'],
+  ['config/consumerOrderInfo.json', 'table'],
+] as const;
+
+type Tables = Map<string, Uint8Array>;
+
+/** Returns the content of each table by its name. @throws BucketDamage, BucketError */
+export async function readTables(bucket: Bucket, of: Manifest, newest: Manifest, logEnd: number): Promise<Tables> {
+  const tables: Tables = new Map();
+  for (const table of of.tables) tables.set(table.name, await readTable(bucket, table));
+  if (of.progressAt > logEnd)
+    saveEnds(
+      tables,
+      [...endsOf(tables.get(DELETED))].filter(([, end]) => end < logEnd),
+    );
+  if (of === newest) return tables;
+  // A broker ignores the epochs that begin behind the end of its log.
+  const epochs = await readIfSound(bucket, newest, EPOCHS);
+  if (epochs !== undefined) tables.set(EPOCHS, epochs);
+  applyDeletions(tables, endsOf(await readIfSound(bucket, newest, DELETED)), logEnd);
+  return tables;
+}
+
+async function readIfSound(bucket: Bucket, manifest: Manifest, name: string): Promise<Uint8Array | undefined> {
+  const table = manifest.tables.find((one) => one.name === name);
+  try {
+    return table && (await readTable(bucket, table));
+  } catch (error) {
+    if (error instanceof BucketDamage) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * A topic that was deleted and created again counts from 0, so a group's old position would skip its messages. A
+ * deletion at the very end of the log may have come after the point of the restore, and does not count.
+ */
+function applyDeletions(tables: Tables, later: ReadonlyMap<string, number>, logEnd: number): void {
+  const known = endsOf(tables.get(DELETED));
+  const deleted = new Map([...later].filter(([topic, end]) => end < logEnd && end > (known.get(topic) ?? 0)));
+  if (deleted.size === 0) return;
+  saveEnds(tables, [...known, ...deleted]);
+  const without = (entries: unknown): JsonObject =>
+    Object.fromEntries(Object.entries(entries ?? {}).filter(([key]) => !deleted.has(key.split('@', 1)[0]!)));
+  tables.set(QUEUE_ENDS, toJsonBytes(without(jsonOf(tables.get(QUEUE_ENDS)))));
+  for (const [name, field] of POSITIONS) {
+    const json = jsonOf(tables.get(name));
+    if (tables.has(name)) tables.set(name, toJsonBytes({ ...json, [field]: without(json[field]) }));
+  }
+}
+
+export function jsonOf(table: Uint8Array | undefined): JsonObject {
+  const json = table && parseJson(Buffer.from(table).toString(), { exactLongs: true });
+  return isRecord(json) ? (json as JsonObject) : {};
+}
+
+function endsOf(deletedTopics: Uint8Array | undefined): Map<string, number> {
+  return new Map(Object.entries(jsonOf(deletedTopics)['ends'] ?? {}).map(([topic, end]) => [topic, Number(end)]));
+}
+
+function saveEnds(tables: Tables, ends: Array<[topic: string, end: number]>): void {
+  tables.set(DELETED, toJsonBytes({ version: 1, ends: Object.fromEntries(ends) }));
+}
