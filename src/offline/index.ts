@@ -15,4 +15,11 @@ export { MessageFinder, type Selection } from './select.ts';
 export { defaultSettings, type StoreSettings } from './settings.ts';
 export { type Progress, StoreDirectory } from './store-directory.ts';
 export { buildTimerInPlace } from './timer-in-place.ts';
-export { type Fault, KIND_NAMES, type QueueKind, STORE_TYPES, type StoreReport } from './verify/index.ts';
+export {
+  continueBatchQueues,
+  type Fault,
+  KIND_NAMES,
+  type QueueKind,
+  STORE_TYPES,
+  type StoreReport,
+} from './verify/index.ts';

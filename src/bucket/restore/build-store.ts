@@ -3,11 +3,12 @@
 
 import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { buildTimerInPlace, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
+import { buildTimerInPlace, continueBatchQueues, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
 import { isInternalTopic } from '../../protocol/index.ts';
 import { isLightQueue, MessageStore } from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
+import { queueEndsOf } from './write-tables.ts';
 
 interface BuildDependencies {
   readonly fs: FileSystem;
@@ -63,14 +64,18 @@ export async function buildStore(
     messages += count;
     if (count > 0 && !topics.has(topic)) nameless.add(topic);
   }
+  const expired = [...queueEndsOf(plan)].filter(
+    ({ topic, queueId }) => plan.from > 0 && isBatchTopic(topic) && store.maxOffsetInQueue(topic, queueId) === 0,
+  );
   const { end, damage } = store.recovery;
   await store.close();
   if (fs.stat(`${root}/abort`) !== undefined) throw new GantryError('IO', `${root} could not be closed in order`);
   if (end < plan.end) logger.warn(`the log ends at ${end} and not at ${plan.end}: ${errorText(damage)}`);
 
+  await continueBatchQueues(deps, settings, plan.from, expired);
   const built = directory.reread();
-  // With timers in RocksDB, the broker's first start sorts the timed messages into rows.
-  if (!settings.timerRocksDBEnable) await buildTimerInPlace(built, settings);
+  // The broker's first start sorts the timed messages into RocksDB, and finds those that are only in the bucket.
+  if (!settings.timerRocksDBEnable && !plan.leavesOlder) await buildTimerInPlace(built, settings);
 
   if (nameless.size > 0) {
     logger.warn(

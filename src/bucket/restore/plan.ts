@@ -1,6 +1,7 @@
 // Decides what a restore fetches: a range of the log, and the tables of one manifest. It changes nothing.
 
 import { GantryError, type Logger, timeText } from '../../common/index.ts';
+import { planRecent } from '../cold/index.ts';
 import { BucketDamage, BucketLog, earlierManifests, type Manifest, type Piece, wholeFrom } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { readTables } from './read-tables.ts';
@@ -8,6 +9,8 @@ import { readTables } from './read-tables.ts';
 export interface RestoreWishes {
   /** Leaves out what was stored after this time, and takes the tables as they were then. */
   readonly untilMs?: number | undefined;
+  /** Leaves the part of the log in the bucket that a broker can read from there. */
+  readonly recent?: boolean | undefined;
   /** These physical offsets leave out a damaged part of the bucket. */
   readonly logStart?: number | undefined;
   readonly logEnd?: number | undefined;
@@ -20,6 +23,8 @@ export interface RestorePlan {
   /** The log is restored from `from`, where a file begins, to `end`. */
   readonly from: number;
   readonly end: number;
+  /** Tells whether the broker is to read the messages before `from` from the bucket. */
+  readonly leavesOlder: boolean;
   /** The tables are those of this manifest. If the bucket has such a one, no progress in them lies beyond `end`. */
   readonly tablesOf: Manifest;
   readonly tables: ReadonlyMap<string, Uint8Array>;
@@ -27,6 +32,25 @@ export interface RestorePlan {
 
 /** Damage that the plan can go around is logged. @throws BucketError, BucketDamage, GantryError CONFIG_VALUE */
 export async function planRestore(bucket: Bucket, wishes: RestoreWishes, logger: Logger): Promise<RestorePlan> {
+  const plan = await planWhole(bucket, wishes, logger);
+  if (!wishes.recent) return { ...plan, leavesOlder: false };
+  const { newest, end, tablesOf } = plan;
+  const readableTo = (await planRecent(bucket, newest))?.from ?? 0;
+  // The last record stays, since it tells replicas and the uploader which log this is. So does all that is newer than
+  // the tables, which say where the queues without a message go on.
+  const limit = Math.min(readableTo, end - 1, tablesOf.progressAt);
+  const from = Math.max(plan.from, limit - (limit % newest.fileSize));
+  if (from === plan.from && end - from > 2 * newest.fileSize) {
+    logger.warn('a broker could not yet read the older messages from the bucket, so the whole log is fetched');
+  }
+  return { ...plan, from, leavesOlder: from > plan.from };
+}
+
+async function planWhole(
+  bucket: Bucket,
+  wishes: RestoreWishes,
+  logger: Logger,
+): Promise<Omit<RestorePlan, 'leavesOlder'>> {
   const passOver = (damage: BucketDamage): void => logger.warn(`${damage.message}; an earlier manifest is used`);
   const log = await BucketLog.open(bucket, passOver);
   if (log === undefined) throw new GantryError('BUCKET', `${bucket.url} holds no backup: it has no manifest`);

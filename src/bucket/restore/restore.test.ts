@@ -164,6 +164,21 @@ test('a queue whose messages have all expired goes on at its old offset', async 
   assert.deepEqual(origin.logger.texts('warn'), []);
 });
 
+test('so does a batch queue', async (t) => {
+  const origin = await Origin.start(t);
+  await origin.send(10, 'Old');
+  await origin.send(100);
+  origin.tables.set(
+    'config/topics.json',
+    '{"topicConfigTable":{"T":{},"Old":{"attributes":{"queue.type":"BatchCQ"}}}}',
+  );
+  await origin.upload();
+  const fs = origin.newDisk();
+  await origin.restore(fs, { logStart: 2 * FILE_BYTES });
+  assert.deepEqual(fs.list(`${ROOT}/batchconsumequeue`), ['Old']);
+  assert.deepEqual(await origin.boundsOn(fs, 'Old'), [10, 10]);
+});
+
 test('a point in time has the messages and offsets of then, and its store writes to the bucket only on request', async (t) => {
   const origin = await Origin.start(t);
   const beginning = origin.clock.now();

@@ -8,7 +8,7 @@
 import { bytesText, type Clock, crc32, GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
-import { epochOf, manifestKey } from '../format/index.ts';
+import { epochOf, manifestKey, wholeFrom } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { type BuiltStore, buildStore } from './build-store.ts';
 import { LogFetch, SAVE_EVERY_BYTES } from './fetch-log.ts';
@@ -40,7 +40,9 @@ export interface Restored extends BuiltStore {
   /** The physical offsets of the restored log. */
   readonly logStart: number;
   readonly logEnd: number;
-  /** An earlier attempt had fetched this many bytes of it. */
+  /** This many bytes of the log were left in the bucket, and a broker reads them from there. */
+  readonly olderBytes: number;
+  /** An earlier attempt had fetched this many bytes of the log. */
   readonly resumedBytes: number;
   /** When the manifest with the topics, groups and offsets was written. */
   readonly tablesMs: number;
@@ -95,6 +97,7 @@ export async function restoreStore(
     ...built,
     logStart: from,
     logEnd: end,
+    olderBytes: plan.leavesOlder ? from - wholeFrom(newest) : 0,
     resumedBytes,
     tablesMs: tablesOf.timeMs,
     settings: settings.needed,

@@ -69,7 +69,7 @@ async function writeRows(deps: WriteDependencies, path: string, family: string, 
 }
 
 /** A queue without a message in the restored log goes on at its end, so that no offset is given twice. */
-function* queueEndsOf({ tables }: RestorePlan): Generator<QueueBeginning> {
+export function* queueEndsOf({ tables }: RestorePlan): Generator<QueueBeginning> {
   for (const [topic, queues] of Object.entries(jsonOf(tables.get(QUEUE_ENDS)))) {
     for (const [queueId, end] of Object.entries(isRecord(queues) ? queues : {})) {
       if (Number.isSafeInteger(end)) yield { topic, queueId: Number(queueId), minOffset: end as number };

@@ -21,6 +21,7 @@ import {
   openQueueKinds,
   parseDelayLevels,
   QUEUE_SIDES,
+  type QueueBeginning,
   type QueueBounds,
   type QueueKinds,
   ReadCache,
@@ -165,8 +166,8 @@ function beginningOf(topic: string, { marks, queues, bounds }: Old, logStart: nu
 }
 
 async function openQueues(
-  { fs, clock, config: given, target }: BuildInput,
-  choice: DerivedChoice,
+  { fs, clock, config: given, target }: Omit<BuildInput, 'log'>,
+  choice: Pick<DerivedChoice, 'queues' | 'kinds' | 'isBatchTopic'>,
 ): Promise<QueueKinds> {
   const { kinds = ['file'] } = choice;
   const config = { ...given, storePathRootDir: target };
@@ -265,5 +266,30 @@ function keepExpiredQueues({ queues, marks }: Old, kinds: QueueKinds, logStart: 
       const { physicalOffset, size, queueOffset, count } = last;
       kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), physicalOffset, size, 0, 0, queueOffset, count);
     }
+  }
+}
+
+/**
+ * Lets batch queues that the store lacks go on at `minOffset`. Such a queue has no fillers, so it gets one unit for a
+ * record that ends where the log begins, which counts as expired. @throws GantryError IO, DISK_FULL.
+ */
+export async function continueBatchQueues(
+  { fs, clock }: Pick<BuildInput, 'fs' | 'clock'>,
+  config: MessageStoreConfig,
+  logStart: number,
+  queues: readonly QueueBeginning[],
+): Promise<void> {
+  if (queues.length === 0) return;
+  const target = config.storePathRootDir;
+  const input = { fs: withTopicFolders(fs, target, true), clock, config, target };
+  const kinds = await openQueues(input, { queues: false, isBatchTopic: () => true });
+  try {
+    for (const { topic, queueId, minOffset } of queues)
+      kinds.batch.put(kinds.batch.findOrCreate(topic, queueId), logStart - 1, 1, 0, 0, minOffset - 1, 1);
+    while (kinds.sweep());
+    const failure = await new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
+    if (failure !== undefined) throw failure;
+  } finally {
+    await kinds.close();
   }
 }

@@ -1,6 +1,6 @@
 // Reads, checks and builds the files of a store that is not open.
 
-export { type BuildInput, buildDerived, refuseDamage } from './build-derived.ts';
+export { type BuildInput, buildDerived, continueBatchQueues, refuseDamage } from './build-derived.ts';
 export { buildTimer, type TimerSettings } from './build-timer.ts';
 export { byName, differences } from './compare-saved.ts';
 export { type Fault, faultOfPath } from './fault.ts';

@@ -15,6 +15,7 @@ export function addRestore(program: Command): void {
       '-c, --configFile <file>',
       'the broker.conf of the broker that will run on it (default: what the backup says)',
     )
+    .option('--recent', 'fetch only the newest part of the log; the broker reads the rest from the bucket')
     .option('--log-start <offset>', 'leave out the log before this physical offset, to get around damage', zeroOrMore)
     .option('--log-end <offset>', 'leave out the log from this physical offset on, to get around damage', zeroOrMore)
     .option('--json', 'print JSON')

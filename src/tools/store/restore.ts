@@ -27,6 +27,7 @@ import { printSettings } from './output.ts';
 interface RestoreCommandOptions {
   from?: string;
   until?: number;
+  recent?: boolean;
   configFile?: string;
   logStart?: number;
   logEnd?: number;
@@ -35,7 +36,7 @@ interface RestoreCommandOptions {
 
 export async function restore(directory: string, options: RestoreCommandOptions): Promise<void> {
   const root = resolve(directory).replaceAll(sep, '/');
-  const { configFile, until: untilMs, logStart, logEnd } = options;
+  const { configFile, until: untilMs, recent, logStart, logEnd } = options;
   const bucket = bucketOf(options);
   const settings = configFile === undefined ? undefined : await givenSettings(root, { configFile });
   const isNew = !existsSync(root);
@@ -49,7 +50,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
     const restored = await restoreStore(
       bucket,
       root,
-      { untilMs, logStart, logEnd, settings },
+      { untilMs, recent, logStart, logEnd, settings },
       {
         fs: nodeFileSystem,
         clock: systemClock,
@@ -74,7 +75,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
 
 function bucketOf({ from, configFile }: RestoreCommandOptions): Bucket {
   const settings = brokerSettings({ ...(configFile === undefined ? {} : { configFile }), logLevel: 'warn' }, {});
-  const text = (key: string): string | undefined => (settings.knows(key) ? settings.text(key) : undefined);
+  const text = (key: string): string | undefined => settings.text(key);
   const url = from ?? text('gantryBucket');
   if (url === undefined)
     throw new CommandFailure('name the bucket with --from, or a file that has gantryBucket with -c');
@@ -103,13 +104,14 @@ function loggerOf(bar: Progress, warnings: string[]): Logger {
 }
 
 function printRestored(root: string, { url }: Bucket, restored: Restored): void {
-  const { brokerName, messages, topics, groups, logStart, logEnd, resumedBytes, takeOver } = restored;
+  const { brokerName, messages, topics, groups, logStart, logEnd, olderBytes, resumedBytes, takeOver } = restored;
   const resumed = resumedBytes > 0 ? `, of which an earlier attempt had ${bytesText(resumedBytes)}` : '';
   print(safeText(`Restored ${brokerName} from ${url} into ${root}.`));
   print(
     facts([
       ['holds', `${countOf(messages, 'message')}, ${countOf(topics, 'topic')} and ${countOf(groups, 'group')}`],
       ['log', `${bytesText(logEnd - logStart)}${resumed}`],
+      ['older', olderBytes > 0 ? `${bytesText(olderBytes)} stay in the bucket; keep gantryBucket=${url}` : undefined],
       ['newest record', restored.newestMs === undefined ? undefined : timeText(restored.newestMs)],
       ['offsets as of', timeText(restored.tablesMs)],
       ['took', `${durationText(restored.fetchMs)} to fetch, ${durationText(restored.buildMs)} to build`],
