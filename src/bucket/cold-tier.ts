@@ -343,7 +343,17 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     if (manifest.end >= catalog.log.to + manifest.fileSize) {
       const log = await this.#logUpTo(0);
       const [hasLightQueues, localMinimum] = [store.config.enableMultiDispatch, store.watermarks.minimum];
-      const deps = { logger, log, token: this.#token, hasLightQueues, localMinimum, deletedBelow, pause: this.#pause };
+      const isBatch = (topic: string): boolean => store.replication.hasBatchQueues(topic);
+      const deps = {
+        logger,
+        log,
+        token: this.#token,
+        isBatch,
+        hasLightQueues,
+        localMinimum,
+        deletedBelow,
+        pause: this.#pause,
+      };
       return await this.#change(catalog, (draft) => indexNextFile(deps, draft));
     }
     const isDeleted = (topic: string): boolean =>

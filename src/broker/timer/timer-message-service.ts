@@ -257,7 +257,8 @@ export class TimerMessageService implements RetentionFloor {
 
   async #queueOffsetOf(offset: number, size: number): Promise<number | undefined> {
     const { store } = this.#deps;
-    const record = await store.recordAt(offset);
+    // A start must not depend on the bucket. Without the record, the checkpoint says where reading goes on.
+    const record = offset < store.watermarks.minimum ? undefined : await store.recordAt(offset);
     if (record === undefined || record.length !== size) return undefined;
     const [message] = decodeMessages(record);
     if (message?.topic !== TIMER_TOPIC || message.queueOffset >= store.maxOffsetInQueue(TIMER_TOPIC, 0))

@@ -33,6 +33,8 @@ export interface Chain {
   /** The physical offsets that they cover. */
   from: number;
   to: number;
+  /** The latest store time in the last section. */
+  newest: number;
   /** Each token is part of the names of the sections from its number on. So no writer replaces another's section. */
   tokens: Array<readonly [first: number, token: string]>;
 }
@@ -56,7 +58,7 @@ interface Saved {
 }
 
 export function emptyChain(folder: string, at: number): Chain {
-  return { folder, first: 0, end: 0, from: at, to: at, tokens: [] };
+  return { folder, first: 0, end: 0, from: at, to: at, newest: 0, tokens: [] };
 }
 
 /** The checksum keeps apart topics whose names differ only in case or in characters that a key can't have. */
@@ -72,8 +74,10 @@ export function sectionKey(chain: Chain, number: number): string {
   return `${chain.folder}${digits(number)}-${chain.tokens.findLast(([first]) => first <= number)?.[1]}`;
 }
 
-/** Adds a section to a chain, and returns the key under which it must be stored. */
-export function extendChain(chain: Chain, token: string): string {
+/** Adds a section that ends at `to` to a chain, and returns the key under which it must be stored. */
+export function extendChain(chain: Chain, token: string, to: number, newest: number): string {
+  chain.to = to;
+  chain.newest = newest;
   if (chain.tokens.at(-1)?.[1] !== token) chain.tokens.push([chain.end, token]);
   return sectionKey(chain, chain.end++);
 }
@@ -233,7 +237,7 @@ function isFolder(value: unknown): boolean {
 
 function isChain(value: unknown): boolean {
   if (!isRecord(value) || !isFolder(value) || !Array.isArray(value.tokens)) return false;
-  return [value.first, value.end, value.from, value.to].every(Number.isSafeInteger);
+  return [value.first, value.end, value.from, value.to, value.newest].every(Number.isSafeInteger);
 }
 
 function isSaved(value: unknown): value is Saved {

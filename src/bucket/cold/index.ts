@@ -1,5 +1,5 @@
 export { ByteCache } from './byte-cache.ts';
-export { Catalog, type Chain, type ColdQueue, emptyChain, extendChain, packFolder } from './catalog.ts';
+export { Catalog, type Chain, type ColdQueue, emptyChain, packFolder } from './catalog.ts';
 export { followFork, forkIn } from './forks.ts';
 export { indexNextFile } from './indexer.ts';
 export { type LookUpDependencies, queryKey, recordAt } from './look-ups.ts';

@@ -4,7 +4,7 @@
 // Records get their queues by the rules of the store's dispatch (src/store/dispatch/dispatcher.ts).
 
 import { ByteTable, copyBytes, type Logger } from '../../common/index.ts';
-import { isCounted, MIN_RECORD_BYTES, parsePropertyBytes, RecordView, SysFlag, Verify } from '../../message/index.ts';
+import { isCounted, MIN_RECORD_BYTES, parsePropertyBytes, RecordView, Verify } from '../../message/index.ts';
 import {
   canBeFolder,
   Found,
@@ -18,7 +18,7 @@ import {
   topicSeeds,
 } from '../../store/index.ts';
 import { BucketDamage, type BucketLog, type Piece } from '../format/index.ts';
-import { type Catalog, extendChain } from './catalog.ts';
+import type { Catalog } from './catalog.ts';
 import { SectionBuilder } from './section-builder.ts';
 
 /** A section ends with the piece that brings it to this length. */
@@ -36,6 +36,7 @@ export interface IndexerDependencies {
   /** The start of the log on this broker's disk. */
   readonly localMinimum: number;
   deletedBelow(topic: string): number;
+  isBatch(topic: string): boolean;
   /** Gives other work a turn. It rejects if the work must end. */
   pause(): Promise<void>;
 }
@@ -44,6 +45,7 @@ interface Topic {
   readonly name: string;
   readonly seeds: TopicSeeds;
   readonly deletedBelow: number;
+  readonly isBatch: boolean;
 }
 
 /** Adds the file at the end of the draft's log to it. @throws BucketError, BucketDamage */
@@ -88,10 +90,8 @@ class FileIndexer {
 
   async #endSection(to: number): Promise<void> {
     const draft = this.#draft;
-    const key = extendChain(draft.log, this.#deps.token);
-    const object = this.#builder.finish(key, to, [...draft.queues()], ({ end }) => end);
+    const [key, object] = this.#builder.finish(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
     this.#builder = new SectionBuilder(to, false);
-    draft.log.to = to;
     await this.#deps.log.bucket.put(key, object);
   }
 
@@ -143,10 +143,7 @@ class FileIndexer {
     const named = properties.hasInner
       ? parsePropertyBytes(bytes, record.propertiesStart, record.propertiesEnd)
       : undefined;
-    const batch =
-      named !== undefined && (record.sysFlag & SysFlag.INNER_BATCH) !== 0
-        ? innerRange(named, record.queueOffset)
-        : undefined;
+    const batch = named !== undefined && topic.isBatch ? innerRange(named, record.queueOffset) : undefined;
     if (
       this.#put(
         topic.name,
@@ -206,7 +203,12 @@ class FileIndexer {
     if (known !== undefined) return known;
     const own = copyBytes(bytes, start, end);
     const name = Buffer.from(own).toString('utf8');
-    const topic = { name, seeds: topicSeeds(name), deletedBelow: this.#deletedBelow(name) };
+    const topic = {
+      name,
+      seeds: topicSeeds(name),
+      deletedBelow: this.#deletedBelow(name),
+      isBatch: this.#deps.isBatch(name),
+    };
     this.#topics.add(topic, own);
     return topic;
   }

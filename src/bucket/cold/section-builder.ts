@@ -4,7 +4,7 @@ import { javaHashUtf8, viewOf } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import { keyHash, type RecordProperties, type TopicSeeds } from '../../store/index.ts';
 import { addSums, objectBytes } from '../format/index.ts';
-import type { ColdQueue } from './catalog.ts';
+import { type Chain, type ColdQueue, extendChain } from './catalog.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
   KEY_BYTES,
@@ -158,10 +158,19 @@ export class SectionBuilder {
   }
 
   /**
-   * Returns the object `key`. The directory gets all `queues`, also those without a unit here, each with its `endOf`.
+   * Adds the section to a chain, and returns the object to store. The directory gets all `queues`, also those without a unit here, each with its `endOf`.
    * Their units follow one another in that order. Units of other queues are left out.
    */
-  finish(key: string, to: number, queues: readonly ColdQueue[], endOf: (queue: ColdQueue) => number): Uint8Array {
+  finish(
+    chain: Chain,
+    token: string,
+    to: number,
+    queues: readonly ColdQueue[],
+    endOf: (queue: ColdQueue) => number,
+  ): [key: string, object: Uint8Array] {
+    // Searches by time need times that rise from section to section, so an empty one takes that of the one before it.
+    if (this.isEmpty) this.#oldest = this.#newest = chain.newest;
+    const key = extendChain(chain, token, to, this.#newest);
     const head: SectionHead = {
       version: SECTION_VERSION,
       from: this.from,
@@ -183,7 +192,7 @@ export class SectionBuilder {
     const places = this.#writeUnits(viewOf(object.subarray(layout.units)));
     this.#writeKeys(viewOf(object.subarray(layout.slots)), viewOf(object.subarray(layout.keys)), places);
     this.#records.bytes.copy(object, layout.records, 0, this.#records.length);
-    return addSums(key, object, layout.end);
+    return [key, addSums(key, object, layout.end)];
   }
 
   #writeDirectory(target: Buffer, queues: readonly ColdQueue[], endOf: (queue: ColdQueue) => number): void {

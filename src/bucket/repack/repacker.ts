@@ -8,7 +8,6 @@ import {
   type Catalog,
   type ColdQueue,
   emptyChain,
-  extendChain,
   packFolder,
   type Section,
   SectionBuilder,
@@ -114,12 +113,8 @@ export class Repacker {
       this.#open.delete(topic);
       const chain = draft.packs.get(topic) ?? emptyChain(packFolder(topic), builder.from);
       draft.packs.set(topic, chain);
-      chain.to = to;
-      const key = extendChain(chain, this.#deps.token);
-      await this.#deps.bucket.put(
-        key,
-        builder.finish(key, to, draft.queuesOf(topic), ({ packedEnd }) => packedEnd),
-      );
+      const [key, object] = builder.finish(chain, this.#deps.token, to, draft.queuesOf(topic), (q) => q.packedEnd);
+      await this.#deps.bucket.put(key, object);
     }
   }
 }

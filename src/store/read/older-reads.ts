@@ -22,6 +22,7 @@ import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } fro
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { type QueueKinds, storeTimeIn } from '../consume-queue/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
+import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { ReadLane, Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere, type TagFilter } from './get.ts';
@@ -49,6 +50,7 @@ export interface OlderReadsDependencies {
   config: MessageStoreConfig;
   log: CommitLog;
   kinds: QueueKinds;
+  deleted: DeletedTopics;
   reads: ReadLane;
   reader: MessageReader;
 }
@@ -294,7 +296,8 @@ export class OlderReads {
   /** Completes what a look-up by key has found in the log. Both lists have the oldest record first. */
   async completeQuery(inLog: Uint8Array[], query: Omit<KeyQuery, 'below'>): Promise<Uint8Array[]> {
     const limit = this.#limits.get(query.topic);
-    let records = limit?.appliesToLog ? inLog.filter((bytes) => storeTimeIn(viewOf(bytes), 0) >= limit.since) : inLog;
+    const [since, deletedBelow] = [limit?.appliesToLog ? limit.since : 0, this.#deps.deleted.endOf(query.topic)];
+    let records = inLog.filter((bytes) => storeTimeIn(viewOf(bytes), 0) >= since && positionOf(bytes) >= deletedBelow);
     const begin = Math.max(query.begin, limit?.since ?? 0);
     for (const source of this.#sources) {
       // A unique key names one message, so it is not searched for further once it is found.
