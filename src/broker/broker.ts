@@ -56,6 +56,7 @@ import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import { type ConfigManager, saveInTurn } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
+import { openJavaTier } from './java-tier.ts';
 import type { LedgerRole } from './ledger-role.ts';
 import { PullRequestHold } from './longpolling/pull-request-hold.ts';
 import type { NameServers } from './name-servers.ts';
@@ -65,7 +66,7 @@ import { createRegistration } from './register/create-registration.ts';
 import { findNameServers } from './register/find-name-servers.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import { TopicSpread } from './register/topic-spread.ts';
-import { LogCopies, runsRepair } from './repair/log-copies.ts';
+import { LogCopies } from './repair/log-copies.ts';
 import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
 import type { Replication } from './role/replication.ts';
 import { takeBackProgress } from './role/take-back.ts';
@@ -125,8 +126,6 @@ export interface BrokerDependencies {
   bucket?: Bucket;
   memoryBytes?: number;
   processId?: number;
-  /** Whether self-repair runs. By default it does, unless `fs` or `clock` is not the real one. */
-  repairs?: boolean;
 }
 
 /** A stop waits this long for requests in progress. */
@@ -158,6 +157,7 @@ interface RunningParts {
   readonly replication: Replication | undefined;
   readonly ledger: LedgerRole | undefined;
   readonly spread: TopicSpread;
+  readonly tier: { close(): void } | undefined;
   readonly routes: TopicRoutes;
   readonly hold: PullRequestHold;
 }
@@ -260,8 +260,7 @@ export class Broker {
       const shared: BrokerConfig = { ...config, listenPort: options.advertisedPort ?? port };
       const invoke: NameServers['invoke'] = (...request) => client.invoke(...request);
       const copies = new LogCopies({ ...options, ...deps, config: shared, invoke, hasReplicas: hasReplicaPort });
-      const repair = runsRepair(options.deps) ? copies.forStore : undefined;
-      const opening = openStore(options.storeConfig, shared, { ...deps, repair });
+      const opening = openStore(options.storeConfig, shared, { ...deps, repair: copies.forStore });
       const { store, tables, filters, useTopics } = await opening.finally(() => copies.endStart());
       undo.push(() => store.close());
       undo.push(() => tables.close());
@@ -312,6 +311,8 @@ export class Broker {
       undo.push(async () => context.timer.release());
       await context.timer.load();
       useTopics(context.topics);
+      const tier = await openJavaTier(context);
+      undo.push(async () => tier?.close());
       const lowered = context.offsets.clampTo(store);
       if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
 
@@ -352,6 +353,7 @@ export class Broker {
         replication,
         ledger,
         spread,
+        tier,
         ...serving,
       };
       const broker = new Broker(port, running);
@@ -521,6 +523,7 @@ export class Broker {
 
   async #stopServices(): Promise<void> {
     for (const timer of this.#timers) timer.cancel();
+    this.#running.tier?.close();
     this.#running.spread.stop();
     this.#running.routes.stop();
     for (const service of this.#services.toReversed()) {

@@ -1,6 +1,7 @@
 export { planRecent, type RecentPlan } from './cold/index.ts';
 export { ColdTier } from './cold-tier.ts';
 export * from './format/index.ts';
+export * from './java-tier/index.ts';
 export * from './restore/index.ts';
 export * from './target/index.ts';
 export * from './upload/index.ts';

@@ -98,6 +98,7 @@ export async function guardedWorld(
     }),
     config: { brokerIP1: '127.0.0.1', listenPort: 0 },
     storeConfig: {
+      gantrySelfRepair: false,
       storePathRootDir: '/store',
       mappedFileSizeCommitLog: 2 ** 23,
       maxHashSlotNum: 100,

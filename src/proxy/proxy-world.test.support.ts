@@ -55,6 +55,7 @@ export async function openProxyWorld(
     namesrvAddrs,
     config: { listenPort: 0, brokerIP1: HOST, brokerName: 'broker-a', ...brokerConfig },
     storeConfig: {
+      gantrySelfRepair: false,
       storePathRootDir: root,
       mappedFileSizeCommitLog: 16 * 1024 * 1024,
       mappedFileSizeConsumeQueue: 60_000,

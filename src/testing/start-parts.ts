@@ -17,6 +17,8 @@ export const SMALL_FILES: Partial<MessageStoreConfig> = {
   mappedFileSizeConsumeQueue: 20 * 3_000,
   maxHashSlotNum: 50_000,
   maxIndexNum: 200_000,
+  // Its background pass would keep a test's clock and disk busy.
+  gantrySelfRepair: false,
 };
 
 /** Returns a logger that passes on only warnings: to the test's own logger, or else to standard error. */

@@ -26,6 +26,7 @@ import { storeDirectory } from './server-settings.ts';
 import { checkSettings } from './settings-check.ts';
 import { openStore } from './store/open.ts';
 import { damageOf, foldersOf, lastStopOf, libraryOf } from './store-diagnosis.ts';
+import { checkTier } from './tier-check.ts';
 
 export interface MigrationCheck {
   readonly carriesOver: readonly string[];
@@ -53,14 +54,20 @@ export async function checkMigration(
   const store = await openStore(root, settings === undefined ? {} : options);
   const inspection = inspectStore(store);
   const working = verdicts.filter(({ verdict }) => verdict === 'works').length;
+  const tier = checkTier(store, settings);
   return {
-    carriesOver: [...contentsOf(store, inspection), ...(working > 0 ? [countOf(working, 'setting')] : [])],
+    carriesOver: [
+      ...contentsOf(store, inspection),
+      ...tier.carriesOver,
+      ...(working > 0 ? [countOf(working, 'setting')] : []),
+    ],
     settings: verdicts,
     findings: [
       ...damageOf(inspection),
       ...foldersOf(store),
       ...libraryOf(inspection, 'error'),
       ...mismatchedSettings(store, inspection, settings),
+      ...tier.findings,
       ...findings,
       ...lastStopOf(inspection),
     ],

@@ -29,5 +29,5 @@ for (const [path, text] of Object.entries(renderConfFiles())) {
 test(`${COMPATIBILITY_PAGE} lists the missing settings (npm run conf makes the list anew)`, () => {
   const page = readFileSync(`${root}/${COMPATIBILITY_PAGE}`, 'utf8');
   assert.equal(page, withMissingSettings(page));
-  assert.match(page, /^\| `messageStorePlugIn` \|.*stops the start/m);
+  assert.match(page, /^\| `duplicationEnable` \|.*stops the start/m);
 });

@@ -2,9 +2,9 @@
 // bucket. The store may ask for them while it opens, before the broker has any other part.
 
 import type { Bucket, BucketLog } from '../../bucket/index.ts';
-import { type Clock, errorText, type Logger, type Random, splitEntries, systemClock } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, type Random, splitEntries } from '../../common/index.ts';
 import { type LookupNetwork, NameServerList } from '../../discovery/index.ts';
-import { type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import type { FileSystem } from '../../io/index.ts';
 import { addressText } from '../../remoting/index.ts';
 import type { LogSource, StoreDependencies } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -36,15 +36,6 @@ interface RunningBroker {
 }
 
 const TIMEOUT_MS = 2000;
-
-/**
- * Background work on a disk or a clock that a test has passed in would change what that test sees. So self-repair runs
- * there only if `repairs` asks for it.
- */
-export function runsRepair(given: { fs?: FileSystem; clock?: Clock; repairs?: boolean } = {}): boolean {
-  const { fs = nodeFileSystem, clock = systemClock, repairs } = given;
-  return repairs ?? (fs === nodeFileSystem && clock === systemClock);
-}
 
 export class LogCopies {
   readonly #deps: LogCopiesDependencies;

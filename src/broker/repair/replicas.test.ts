@@ -15,7 +15,7 @@ import { GET_LOG_RANGE, replicaSource } from './replica-source.ts';
 
 const FILE = 65_536;
 const MESSAGES = 120;
-const STORE = { gantryCheckPauseMillis: 100, gantryCheckBytesPerSecond: 1e9 };
+const STORE = { gantrySelfRepair: true, gantryCheckPauseMillis: 100, gantryCheckBytesPerSecond: 1e9 };
 
 /** Starts the member with a number, on the disk of a stopped one if that is given. */
 type Start = (member: number, before?: Broker) => Promise<Broker>;
@@ -56,7 +56,6 @@ async function inLedger(group: Group, t: TestContext): Promise<Start> {
 
 /** Flips 1,000 bits in the log of the running master, and then 1,000 in that of a stopped slave. */
 async function rot(group: Group, start: Start): Promise<void> {
-  group.repairs = true;
   const brokers = [await start(0), await start(1), await start(2)];
   const master = () => brokers.find(({ context }) => !context.role.isSlave) ?? brokers[0]!;
   await group.until(() => brokers.every(({ context }) => !context.role.isSlave || context.role.hasMaster));
@@ -128,7 +127,6 @@ test('1,000 flipped bits in one replica of three are mended', { concurrency: tru
 
 test('a broker without replicas mends its log from its bucket, while it runs and at its start', async (t) => {
   const group = new Group(t);
-  group.repairs = true;
   const start = (before?: Broker) => group.start({ gantryBucket: 'file:///bucket' }, STORE, before);
   const first = await start();
   for (let n = 0; n < 60; n++) await group.send(first, { text: `${n}`.padEnd(1500, '.') });
@@ -162,8 +160,7 @@ test('under ACL only a signed request gets bytes of the log, and wrong fields ar
     'innerClientAuthenticationCredentials={"accessKey":"root","secretKey":"secret-word"}',
   ].join('\n');
   const group = new Group(t, readBrokerSettings({ file: { path: 'broker.conf', text } }));
-  group.repairs = true;
-  const broker = await group.start();
+  const broker = await group.start({}, STORE);
   await group.send(broker);
   const stranger = new RemotingClient({ clock: systemClock, logger: silentLogger });
   t.after(() => stranger.close());

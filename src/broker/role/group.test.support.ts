@@ -46,14 +46,13 @@ const SMALL: Partial<MessageStoreConfig> = {
   syncFlushTimeout: LIMIT_MS,
   slaveTimeout: LIMIT_MS,
   messageDelayLevel: '1h 2h',
+  gantrySelfRepair: false,
 };
 
 export class Group {
   readonly logger: CollectingLogger = new CollectingLogger();
   /** Ms that the brokers' time of day is ahead. */
   aheadMs = 0;
-  /** Whether the brokers that start from now on run self-repair. */
-  repairs = false;
   readonly #clock: Clock = {
     now: () => systemClock.now() + this.aheadMs,
     monotonic: () => systemClock.monotonic(),
@@ -101,7 +100,7 @@ export class Group {
       namesrvAddrs: (await this.#nameServer).address,
       host: '127.0.0.1',
       haPort: 0,
-      deps: { fs, clock: this.#clock, peerClock: systemClock, logger: this.logger, repairs: this.repairs },
+      deps: { fs, clock: this.#clock, peerClock: systemClock, logger: this.logger },
     });
     this.#brokers.push(broker);
     return broker;

@@ -86,16 +86,6 @@ export const ROLES = {
     live: true,
     text: 'How long a request for a static topic waits when another broker has to answer it.',
   },
-  messageStorePlugIn: {
-    type: 'text',
-    default: '',
-    text: 'Java classes that change how messages are stored, such as tiered storage.',
-    missing: 'All messages stay in the local store.',
-    guard: mustBeEmpty(
-      'Gantry cannot load Java classes',
-      'remove this setting if all messages are in the local store, or keep RocketMQ for this broker',
-    ) as Guard,
-  },
   brokerConfigPaths: {
     type: 'text',
     default: null,

@@ -9,6 +9,7 @@ import { ROLES } from './broker-role-settings.ts';
 import { TRANSACTIONS } from './broker-transaction-settings.ts';
 import { BUCKET } from './bucket-settings.ts';
 import { type SettingTable, table } from './setting.ts';
+import { TIER } from './tier-settings.ts';
 
 const OTHERS = {
   // Limits on runtime changes, where new groups start reading, and message type checks.
@@ -302,6 +303,7 @@ export const BROKER_SETTINGS: SettingTable<
     typeof LITE_TOPICS,
     typeof STATISTICS,
     typeof BUCKET,
+    typeof TIER,
     typeof OTHERS,
   ]
-> = table('broker', BASICS, SENDS_AND_PULLS, ROLES, POP, TRANSACTIONS, LITE_TOPICS, STATISTICS, BUCKET, OTHERS);
+> = table('broker', BASICS, SENDS_AND_PULLS, ROLES, POP, TRANSACTIONS, LITE_TOPICS, STATISTICS, BUCKET, TIER, OTHERS);

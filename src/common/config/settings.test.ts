@@ -109,7 +109,8 @@ test('a setting that decides who may write, who may connect, what is durable or 
   const refused = [
     'duplicationEnable=true',
     'configManagerVersion=v3',
-    'messageStorePlugIn=org.apache.rocketmq.tieredstore.TieredMessageStore',
+    'messageStorePlugIn=com.example.OwnStore',
+    'tieredBackendServiceProvider=com.example.OssSegment',
   ];
   for (const line of refused) {
     const message = refusal(`\n${line}`, 'CONFIG_UNSUPPORTED');

@@ -27,7 +27,10 @@ interface ReadLog {
 export interface ReadGuard {
   /** Tries to mend a record that has failed its check. Resolves with whether it is worth reading again. */
   mendRecord(offset: number, size: number): Promise<boolean>;
-  /** Fills `target` with checked bytes of one file, after a repair if they need one. The error may be STORE_DAMAGED. */
+  /**
+   * Fills `target` with checked bytes of one file, after a repair if they need one. With the error STORE_DAMAGED it
+   * holds the bytes as they are.
+   */
   read(offset: number, target: Uint8Array, isPaced: boolean, done: Done): void;
   /** Returns whether the reader of a damaged record should wait for a repair. `ready` then tells it to read again. */
   holds(offset: number, size: number, ready: Ready): boolean;

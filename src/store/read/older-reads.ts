@@ -135,7 +135,8 @@ export class OlderReads {
     return first;
   }
 
-  #localMin(topic: string, queueId: number): number {
+  /** Returns the first offset of a queue that the log has. */
+  localMin(topic: string, queueId: number): number {
     return this.#deps.kinds.find(topic, queueId)?.minOffset ?? 0;
   }
 
@@ -197,7 +198,7 @@ export class OlderReads {
 
   /** See `MessageStore.unitsOf`. A source has no tagsCode, so it is NaN. An offset without a message has the place -1. */
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
-    if (offset >= this.#localMin(topic, queueId) || offset < this.minOffset(topic, queueId)) {
+    if (offset >= this.localMin(topic, queueId) || offset < this.minOffset(topic, queueId)) {
       return this.#deps.reader.units(topic, queueId, offset, count, units, ready);
     }
     const run = this.#runOf({ topic, queueId, offset, maxMessages: count, maxBytes: 1, filter: EVERY_TAG }, ready);
@@ -253,8 +254,9 @@ export class OlderReads {
   /** See `MessageStore.recordAt`. */
   async recordAt(offset: number): Promise<Uint8Array | undefined> {
     const local = await this.#deps.reader.recordAt(offset);
-    if (local !== undefined || !(Number.isSafeInteger(offset) && offset >= 0 && offset < this.#deps.log.minimum))
-      return local;
+    // A source may give its records offsets behind the log, if they have lost their own.
+    const isInLog = offset >= this.#deps.log.minimum && offset <= this.#deps.log.wrote;
+    if (local !== undefined || !Number.isSafeInteger(offset) || offset < 0 || isInLog) return local;
     for (const source of this.#sources) {
       const record = await source.recordAt(offset);
       if (record !== undefined) return record;
@@ -265,7 +267,7 @@ export class OlderReads {
   /** See `MessageStore.messageStoreTimestamp`. */
   async storeTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
     if (offset < this.minOffset(topic, queueId)) return -1;
-    if (offset >= this.#localMin(topic, queueId)) return await this.#deps.reader.storeTimestamp(topic, queueId, offset);
+    if (offset >= this.localMin(topic, queueId)) return await this.#deps.reader.storeTimestamp(topic, queueId, offset);
     const [record] = (await this.#read({ topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: EVERY_TAG }))
       .records;
     return record === undefined || record.queueOffset > offset ? -1 : storeTimeIn(viewOf(record.bytes), 0);
@@ -275,7 +277,7 @@ export class OlderReads {
   async firstSince(topic: string, queueId: number, time: number): Promise<number> {
     let first: number = await this.#deps.reader.offsetByTime(topic, queueId, time, 'LOWER');
     // If the log has an older message, no source is asked.
-    if (first > this.#localMin(topic, queueId)) return first;
+    if (first > this.localMin(topic, queueId)) return first;
     for (const source of this.#sources) {
       if ((source.firstOffset(topic, queueId) ?? first) >= first) continue;
       first = Math.min(first, (await source.firstSince(topic, queueId, time)) ?? first);
@@ -287,7 +289,7 @@ export class OlderReads {
   async offsetByTime(topic: string, queueId: number, time: number, boundary: 'LOWER' | 'UPPER'): Promise<number> {
     let offset = await this.firstSince(topic, queueId, boundary === 'LOWER' ? time : time + 1);
     if (boundary === 'UPPER') {
-      const isInLog = offset > this.#localMin(topic, queueId);
+      const isInLog = offset > this.localMin(topic, queueId);
       offset = isInLog ? await this.#deps.reader.offsetByTime(topic, queueId, time, boundary) : offset - 1;
     }
     return Math.max(offset, this.minOffset(topic, queueId));

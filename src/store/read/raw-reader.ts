@@ -4,7 +4,7 @@
 import { GantryError } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 
-/** Called with the number of bytes that were read from disk. */
+/** Called with the number of bytes that were read from disk. With the error STORE_DAMAGED they were read, too. */
 export type RawRead = (error: GantryError | undefined, length: number) => void;
 
 export class RawReader {
@@ -50,7 +50,7 @@ export class RawReader {
       // The bytes may be those from before the cut. No replica may get them.
       const isCut = log.cuts !== cuts;
       const reason = isCut ? new GantryError('REMOVED', `the log was cut while it was read at ${offset}`) : error;
-      done(reason, reason === undefined ? length : 0);
+      done(reason, reason === undefined || reason.code === 'STORE_DAMAGED' ? length : 0);
     };
     const { guard } = log.reads;
     if (guard !== undefined) guard.read(offset, target.subarray(0, length), isPaced, ended);

@@ -108,7 +108,7 @@ export class DamageBook {
       severity: 'error',
       text: `The log is damaged in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
       advice:
-        'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then no replica or bucket gets ' +
+        'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then no replica gets ' +
         'them from here. To give them up, stop the broker, run "gantry store repair DIRECTORY --write", and remove gantry/sums.',
     });
   }

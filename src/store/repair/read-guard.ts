@@ -6,10 +6,11 @@ import { ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReadGuard } from '../commit-log/log-reads.ts';
 import { Found, LogReader, recordStarts } from '../scan/log-reader.ts';
-import { type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
+import { type Ready, segmentAt } from '../segment/index.ts';
 import type { Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
 import { type Mender, RETRY_MS } from './mender.ts';
+import { Rest } from './sum-table.ts';
 
 /** A checked read gives up if its bytes are still damaged after this many repairs. */
 const MAX_REPAIRS = 10_000;
@@ -73,57 +74,74 @@ export class RepairingGuard implements ReadGuard {
   }
 
   async #read(offset: number, target: Uint8Array, isPaced: boolean): Promise<void> {
-    const [log, mender] = [this.#log, this.#mender];
-    const { cuts } = log;
-    const start = mender.sums.blockOf(offset);
+    const { cuts } = this.#log;
     for (let repairs = 0; ; repairs++) {
-      const file = segmentAt(log.files, offset);
-      if (file === undefined || log.cuts !== cuts || log.isClosed)
-        throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
-      const end = Math.min(log.committed, mender.sums.blockEnd(offset + target.length - 1));
-      const bytes = Buffer.allocUnsafe(end - start);
-      await new Promise<void>((resolve, reject) => {
-        log.reads.readStored(start, bytes, isPaced, (error) => (error ? reject(error) : resolve()));
-      });
-      if (log.cuts !== cuts) continue;
-      const bad = await this.#faultsIn(file, start, bytes);
-      if (bad.length === 0) return target.set(bytes.subarray(offset - start, offset - start + target.length));
+      let bad = await this.#readBlocks(offset, target, isPaced, cuts);
+      if (bad.length === 0) bad = await this.#badRecords(offset, target);
+      const [first] = bad;
+      if (first === undefined) return;
       if (repairs < MAX_REPAIRS && (await this.#mendAll(bad))) continue;
-      throw new GantryError(
-        'STORE_DAMAGED',
-        `the log is damaged from ${bad[0]!.start} to ${bad[0]!.end} (${bad[0]!.reason})`,
-      );
+      const { start, end, reason } = first;
+      throw new GantryError('STORE_DAMAGED', `the log is damaged from ${start} to ${end} (${reason})`);
     }
   }
 
-  async serve(offset: number, length: number): Promise<Uint8Array> {
+  /** Fills `target`, and returns the blocks in it that fail their sums. */
+  async #readBlocks(offset: number, target: Uint8Array, isPaced: boolean, cuts: number): Promise<Place[]> {
     const [log, mender] = [this.#log, this.#mender];
-    const { cuts } = log;
+    const { sums } = mender;
+    const read = async (from: number, bytes: Uint8Array): Promise<void> => {
+      const look = (): void => {
+        if (log.cuts === cuts && offset >= log.minimum && !log.isClosed) return;
+        throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
+      };
+      look();
+      await new Promise<void>((resolve, reject) => {
+        log.reads.readStored(from, bytes, isPaced, (error) => (error ? reject(error) : resolve()));
+      });
+      look();
+    };
+    const end = offset + target.length;
+    const bad: Place[] = [];
+    for (let at = offset; at < end; ) {
+      const block = sums.blockOf(at);
+      const wholeEnd = sums.blockEnd(end - 1) === end ? end : sums.blockOf(end - 1);
+      // Whole blocks are read straight into the target. One of which only a part is wanted needs a buffer.
+      const isWhole = at === block && wholeEnd > at;
+      const to = isWhole ? wholeEnd : Math.min(log.committed, sums.blockEnd(at));
+      const bytes = isWhole ? target.subarray(at - offset, to - offset) : Buffer.allocUnsafe(Math.max(0, to - block));
+      await read(block, bytes);
+      bad.push(...mender.badBlocks(block, bytes));
+      if (!isWhole) target.set(bytes.subarray(at - block, Math.min(to, end) - block), at - offset);
+      at = to;
+    }
+    return bad;
+  }
+
+  async serve(offset: number, length: number): Promise<Uint8Array> {
+    const log = this.#log;
     const file = segmentAt(log.files, offset);
     const end = Math.min(offset + length, log.committed, file?.end ?? 0);
     if (file === undefined || end <= offset) return new Uint8Array(0);
-    const start = mender.sums.blockOf(offset);
-    const bytes = Buffer.allocUnsafe(Math.min(log.committed, mender.sums.blockEnd(end - 1)) - start);
-    await new Promise<void>((resolve, reject) => {
-      log.reads.readStored(start, bytes, false, (error) => (error ? reject(error) : resolve()));
-    });
-    if (log.cuts !== cuts) throw new GantryError('REMOVED', `the log was cut while it was read at ${offset}`);
-    const bad = mender.badBlocks(start, bytes);
-    if (bad.length === 0) return bytes.subarray(offset - start, end - start);
+    const bytes = Buffer.allocUnsafe(end - offset);
+    const bad = await this.#readBlocks(offset, bytes, false, log.cuts);
+    if (bad.length === 0) return bytes;
     // The answer does not wait for this repair, which may have to ask the same peer.
     void this.#orFalse(this.#mendAll(bad));
     throw new GantryError('STORE_DAMAGED', `its own log is damaged from ${bad[0]!.start} to ${bad[0]!.end}`);
   }
 
-  /** Returns the blocks that fail their sums. Where there are no sums, it returns the first record that is not sound. */
-  async #faultsIn(file: SegmentFile, start: number, bytes: Uint8Array): Promise<Place[]> {
+  /** Returns the first record in `bytes` that is not sound, unless all of them have sums. */
+  async #badRecords(start: number, bytes: Uint8Array): Promise<Place[]> {
     const { sums } = this.#mender;
-    const bad = this.#mender.badBlocks(start, bytes);
-    if (bad.length > 0) return bad;
+    const file = segmentAt(this.#log.files, start);
+    if (file === undefined) return [];
+    const end = start + bytes.length;
     let isCovered = true;
-    for (let block = start; isCovered && block < start + bytes.length; block = sums.blockEnd(block)) {
+    for (let block = sums.blockOf(start); isCovered && block < end; block = sums.blockEnd(block)) {
       const sum = sums.get(block);
-      isCovered = sum !== undefined && block + sum.used <= start + bytes.length;
+      isCovered =
+        sum !== undefined && (sum.rest !== Rest.OPEN || block + sum.used >= Math.min(end, sums.blockEnd(block)));
     }
     const [first] = isCovered ? [] : recordStarts(bytes, start);
     if (first === undefined) return [];

@@ -192,7 +192,7 @@ test('a consumer waits for the repair, and gets neither damaged properties nor a
   assert.deepEqual(world.log(), world.copy);
 });
 
-test('what cannot be mended is named, goes to no replica or bucket, and is mended when a copy is back', async (t) => {
+test('what cannot be mended is named, is not passed on as sound, and is mended when a copy is back', async (t) => {
   const world = new World(t);
   await world.fill();
   const { copy } = world;
@@ -212,6 +212,26 @@ test('what cannot be mended is named, goes to no replica or bucket, and is mende
   world.copy = copy;
   await until(() => world.figures.unmended.log === 0, { step: () => world.clock.advance(500) });
   assert.deepEqual([world.log(), world.findings], [copy, ['store-mended']]);
+});
+
+test('a read for a replica is mended first, wherever it begins and ends', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open(NO_PASS);
+  for (const [from, to] of [
+    [10, 150_000],
+    [0, 131_072],
+    [66_000, 70_000],
+    [65_536, FILE],
+  ] as const) {
+    for (const at of [from, to - 1]) flip(world.fs, `${LOG}/${segmentName(0)}`, at);
+    assert.deepEqual(Buffer.from(await world.readRaw(from, to - from)), world.copy!.subarray(from, to));
+  }
+  await world.store.close();
+  world.fs.removeTree('/s/gantry/sums');
+  await world.open(NO_PASS);
+  world.flip(3, BODY);
+  assert.deepEqual(Buffer.from(await world.readRaw(100, 9000)), world.copy!.subarray(100, 9100));
 });
 
 test('a copy that is damaged itself is not taken', async (t) => {

@@ -22,6 +22,7 @@ import { javaAdmin } from './java-admin.ts';
 import { javaConsumer } from './java-consumer.ts';
 import { javaProducer } from './java-producer.ts';
 import { javaRest } from './java-rest.ts';
+import { javaTier } from './java-tier.ts';
 import { liteTopics } from './lite-topics.ts';
 import { messageRows, messageRowsLong } from './message-rows.ts';
 import { metrics } from './metrics.ts';
@@ -87,6 +88,7 @@ export const suites: readonly Suite[] = [
   replicationLong,
   divergence,
   retention,
+  javaTier,
   metrics,
   transactions,
   delayRetry,

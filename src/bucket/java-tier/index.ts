@@ -1,0 +1,2 @@
+export { JavaTier } from './java-tier.ts';
+export { readsTier, readTierList, type TierSettings } from './tier-list.ts';

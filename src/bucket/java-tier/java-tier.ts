@@ -1,0 +1,234 @@
+// Serves the messages that a Java broker has moved into its tiered store, until they expire (docs/java-tier.md).
+//
+// In the tier a record has its position in its queue's own log as its physical offset. Unlike RocketMQ, Gantry doesn't
+// hand that number out: a consumer that sends the message back would name another record of the broker's log with it.
+// The queues of the tier get ranges of offsets from 2^52 on instead, far behind any log, and `recordAt` finds them there.
+
+import {
+  type Clock,
+  clearFinding,
+  countOf,
+  errorText,
+  GantryError,
+  type Logger,
+  raiseFinding,
+  reportBroken,
+  type Timer,
+} from '../../common/index.ts';
+import { type FileSystem, findSaved, saveDurably } from '../../io/index.ts';
+import {
+  type GetRequest,
+  hasKey,
+  type KeyQuery,
+  type MessageStore,
+  type OlderMessages,
+  type OlderRun,
+} from '../../store/index.ts';
+import { FlatQueue, queueOffsetOf, storeTimeOf } from './flat-queue.ts';
+import { candidatesIn, type IndexFile, openIndexFiles } from './tier-index.ts';
+import { readTierList, type TierList, type TierSettings } from './tier-list.ts';
+
+const TIER_PLACES_FROM = 2 ** 52;
+const HOUR_MS = 3_600_000;
+const EXPIRY_MS = 60_000;
+/** The index tells times to the second. */
+const INDEX_ROUNDING_MS = 1000;
+/** A look-up by key reads at most this many records. */
+const MAX_CANDIDATES = 1024;
+
+export interface JavaTierDependencies {
+  readonly fs: FileSystem;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly config: TierSettings;
+  readonly store: Pick<MessageStore, 'config' | 'older' | 'watchLog'>;
+  /** Returns the attribute reserve.time of a topic, if it has one. */
+  readonly reserveHours: (topic: string) => number | undefined;
+}
+
+export class JavaTier implements OlderMessages {
+  readonly #deps: JavaTierDependencies;
+  readonly #list: TierList;
+  readonly #all: FlatQueue[] = [];
+  readonly #topics = new Map<string, Map<number, FlatQueue>>();
+  readonly #index: readonly IndexFile[];
+  /** The topics that were deleted under Gantry, with the ids that they have in the tier. */
+  readonly #deleted = new Map<string, number>();
+  readonly #notePath: string;
+  #timer: Timer | undefined;
+
+  private constructor(deps: JavaTierDependencies) {
+    const { fs, config, logger, store } = deps;
+    const root = store.config.storePathRootDir;
+    this.#deps = deps;
+    this.#list = readTierList(fs, root, config);
+    this.#index = [...this.#list.index.map(({ path }) => ({ path, isCompacted: true })), ...openIndexFiles(fs, root)];
+    this.#notePath = `${root}/gantry/java-tier.json`;
+    findSaved(fs, logger, this.#notePath, ({ deleted }) => {
+      for (const [topic, id] of deleted as Array<[string, number]>) this.#deleted.set(topic, id);
+      return undefined;
+    });
+    const reading = {
+      fs,
+      pace: (bytes: number) => store.older.pace(bytes),
+      onDamage: (what: string) => this.#damaged(what),
+    };
+    for (const listed of this.#list.queues) {
+      const queue = new FlatQueue(reading, listed, this.#all.at(-1)?.placesTo ?? TIER_PLACES_FROM);
+      this.#all.push(queue);
+      if (this.#deleted.get(listed.topic) === this.#idOf(listed.topic)) continue;
+      this.#topics.set(listed.topic, (this.#topics.get(listed.topic) ?? new Map()).set(listed.queueId, queue));
+    }
+  }
+
+  /** Adds the tier to the store's sources of older messages. @throws GantryError CONFIG_FILE, IO. */
+  static async open(deps: JavaTierDependencies): Promise<JavaTier> {
+    const { clock, logger, store } = deps;
+    const tier = new JavaTier(deps);
+    await tier.#expire();
+    store.older.add(tier);
+    store.watchLog({ topicDeleted: (topic) => tier.#forget(topic) });
+    tier.#timer = clock.every(EXPIRY_MS, () => void tier.#expire().catch((error) => reportBroken(logger, error)));
+    return tier;
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+  }
+
+  firstOffset(topic: string, queueId: number): number | undefined {
+    const queue = this.#topics.get(topic)?.get(queueId);
+    return queue !== undefined && queue.first < queue.end ? queue.first : undefined;
+  }
+
+  async read({ topic, queueId, offset, maxMessages, maxBytes, filter }: Readonly<GetRequest>): Promise<OlderRun> {
+    const queue = this.#topics.get(topic)?.get(queueId);
+    if (queue === undefined) return { records: [], next: Number.POSITIVE_INFINITY };
+    // The store filters, so a reader with a filter needs more records than it has asked for.
+    const isFiltered = !filter.all || filter.record !== undefined;
+    return await this.#told(
+      isFiltered ? queue.read(offset, Infinity, Infinity) : queue.read(offset, maxMessages, maxBytes),
+    );
+  }
+
+  async firstSince(topic: string, queueId: number, time: number): Promise<number | undefined> {
+    const queue = this.#topics.get(topic)?.get(queueId);
+    return queue && (await this.#told(queue.firstSince(time)));
+  }
+
+  async recordAt(offset: number): Promise<Uint8Array | undefined> {
+    const queue = this.#all.find(({ placesFrom, placesTo }) => offset >= placesFrom && offset < placesTo);
+    if (queue === undefined || !this.#topics.has(queue.listed.topic)) return undefined;
+    return await this.#told(queue.recordAt(offset - queue.placesFrom));
+  }
+
+  async query({ topic, key, type, begin, end, maxCount }: KeyQuery): Promise<Uint8Array[]> {
+    const { config, fs, store } = this.#deps;
+    const queues = this.#topics.get(topic);
+    // The tier's index has no tags.
+    if (queues === undefined || type === 'T' || [...queues.values()].every((queue) => queue.first >= queue.end))
+      return [];
+    const candidates = [];
+    for (const file of this.#index) {
+      const found = await this.#told(
+        candidatesIn(fs, file, config.tieredStoreIndexFileMaxHashSlotNum, `${topic}#${key}`),
+      );
+      for (const one of found) {
+        const isInTime = one.time > begin - INDEX_ROUNDING_MS && one.time < end + INDEX_ROUNDING_MS;
+        if (isInTime && one.topicId === this.#idOf(topic)) candidates.push(one);
+      }
+    }
+    candidates.sort((a, b) => b.time - a.time || b.position - a.position);
+    const records = new Map<string, Uint8Array>();
+    for (const { queueId, position } of candidates.slice(0, MAX_CANDIDATES)) {
+      if (records.size >= maxCount) break;
+      const bytes = await this.#told(queues.get(queueId)?.recordAt(position) ?? Promise.resolve(undefined));
+      if (bytes === undefined || !hasKey(bytes, topic, key, type)) continue;
+      const [offset, time] = [queueOffsetOf(bytes), storeTimeOf(bytes)];
+      // The tier also has messages that are still in the log, where the store has found them already.
+      if (time >= begin && time <= end && offset < store.older.localMin(topic, queueId))
+        records.set(`${queueId} ${offset}`, bytes);
+    }
+    return [...records.values()].reverse();
+  }
+
+  /** Hides what has expired, and tells `doctor` what is left. */
+  async #expire(): Promise<void> {
+    const { clock, config, logger, reserveHours } = this.#deps;
+    let [messages, lastExpiry] = [0, 0];
+    let failure: unknown;
+    for (const [topic, queues] of this.#topics) {
+      const own = reserveHours(topic) ?? this.#list.topics.get(topic)?.reserveHours ?? -1;
+      const hours = config.tieredStoreDeleteFileEnable
+        ? own > 0
+          ? own
+          : config.tieredStoreFileReservedTime
+        : Infinity;
+      for (const queue of queues.values()) {
+        await queue.expireBefore(clock.now() - hours * HOUR_MS).catch((error: unknown) => {
+          if (!(error instanceof GantryError)) throw error;
+          failure ??= error;
+        });
+        messages += queue.end - queue.first;
+        if (queue.first < queue.end)
+          lastExpiry = Math.max(lastExpiry, queue.listed.log.at(-1)!.endTime + hours * HOUR_MS);
+      }
+    }
+    if (failure !== undefined) this.#unreadable(failure);
+    const until = lastExpiry < 8.64e15 ? `, the last until ${new Date(lastExpiry).toISOString()}` : '';
+    raiseFinding(logger, {
+      id: 'java-tier',
+      severity: 'note',
+      text:
+        messages > 0
+          ? `The tier that Java wrote serves ${countOf(messages, 'message')}${until}. New messages do not go into it.`
+          : 'The tier that Java wrote has no messages left. New messages do not go into it.',
+      advice:
+        messages > 0
+          ? 'To keep them longer than fileReservedTime, set gantryBucket.'
+          : 'Remove messageStorePlugIn from the settings, and the files below tieredStoreFilePath.',
+    });
+    if (messages === 0) clearFinding(logger, 'java-tier-unreadable');
+  }
+
+  /** A topic that is made anew begins at offset 0, and must not get the messages of the deleted one. */
+  #forget(topic: string): void {
+    if (!this.#topics.delete(topic)) return;
+    this.#deleted.set(topic, this.#idOf(topic));
+    saveDurably(this.#deps.fs, this.#notePath, JSON.stringify({ version: 1, deleted: [...this.#deleted] }));
+  }
+
+  #idOf(topic: string): number {
+    return this.#list.topics.get(topic)?.id ?? -1;
+  }
+
+  /** Passes a result on, and reports a failure to `doctor` as well. */
+  #told<T>(work: Promise<T>): Promise<T> {
+    return work.catch((error: unknown) => {
+      this.#unreadable(error);
+      throw error;
+    });
+  }
+
+  #unreadable(error: unknown): void {
+    raiseFinding(this.#deps.logger, {
+      id: 'java-tier-unreadable',
+      severity: 'error',
+      text: `The tier that Java wrote cannot be read: ${errorText(error)}. Consumers of its messages wait.`,
+      advice:
+        'Check tieredStoreFilePath and brokerClusterName, and mount its disk. "gantry reset" lets a group pass over them.',
+      forMs: 2 * EXPIRY_MS,
+    });
+  }
+
+  #damaged(what: string): void {
+    raiseFinding(this.#deps.logger, {
+      id: 'java-tier-damaged',
+      subject: what,
+      severity: 'warning',
+      text: `A message in the tier that Java wrote is damaged, and consumers pass over it: ${what}.`,
+      advice: 'If there is a copy of that file, put it back.',
+      forMs: HOUR_MS,
+    });
+  }
+}

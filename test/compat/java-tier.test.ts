@@ -1,0 +1,197 @@
+// Gantry on a store and a tier that RocketMQ 5.5.0 has written. The first two files of the log are gone, so the older
+// half of the messages lies only in the tier. test/interop/scenarios/java-tier.ts makes the fixture.
+
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { type TestContext, test } from 'node:test';
+import { gunzipSync } from 'node:zlib';
+import { Broker } from '../../src/broker/index.ts';
+import { readBrokerSettings } from '../../src/common/config/index.ts';
+import { FakeClock, silentLogger, systemClock } from '../../src/common/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { MemoryFileSystem, writeWhole } from '../../src/io/index.ts';
+import { decodeMessages } from '../../src/message/index.ts';
+import { type ExtFields, RemotingClient, RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import { checkTier } from '../../src/tools/tier-check.ts';
+import { overwrite, packed, readTar, sha256, unpack } from './golden.ts';
+
+const FILES = readTar(gunzipSync(readFileSync('test/fixtures/550-tier.tar.gz')));
+interface JavaMessage {
+  queueId: number;
+  queueOffset: number;
+  bodySha256: string;
+  storeTimestamp: string;
+  properties: Record<string, string>;
+}
+const MESSAGES = (JSON.parse(Buffer.from(FILES.get('messages.json')!).toString()) as Array<[string, JavaMessage]>).map(
+  ([, message]) => message,
+);
+const inQueue = (id: number): JavaMessage[] => MESSAGES.filter(({ queueId }) => queueId === id);
+const timeOf = ({ storeTimestamp }: JavaMessage): number => Number(storeTimestamp);
+const LAST_MS = Math.max(...MESSAGES.map(timeOf));
+const HOUR_MS = 3_600_000;
+const FIRST_LOG = '/j/tier/80ebd668_InteropCluster/tiered/Tiered/0/COMMIT_LOG/cfcd208400000000000000000000';
+const CONFIG = {
+  brokerClusterName: 'InteropCluster',
+  brokerName: 'tiered',
+  messageStorePlugIn: 'org.apache.rocketmq.tieredstore.TieredMessageStore',
+  tieredBackendServiceProvider: 'org.apache.rocketmq.tieredstore.provider.PosixFileSegment',
+  tieredStoreFilePath: '/j/tier',
+  tieredStoreIndexFileMaxHashSlotNum: 50,
+};
+
+function javasDisk(): MemoryFileSystem {
+  const fs = new MemoryFileSystem({ clock: systemClock });
+  unpack(fs, '/j', FILES);
+  return fs;
+}
+
+async function takeOver(t: TestContext, fs = javasDisk()) {
+  const clock = new FakeClock(LAST_MS + HOUR_MS);
+  const broker = await Broker.start({
+    config: { ...CONFIG, listenPort: 0, mappedFileSizeTimerLog: 65_536 },
+    storeConfig: {
+      storePathRootDir: '/j/store',
+      mappedFileSizeCommitLog: 65_536,
+      mappedFileSizeConsumeQueue: 2000,
+      maxHashSlotNum: 100,
+      maxIndexNum: 400,
+      fileReservedTime: 1_000_000,
+      gantrySelfRepair: false,
+    },
+    host: '127.0.0.1',
+    deps: { fs, clock, peerClock: systemClock, logger: silentLogger },
+  });
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => Promise.all([client.close(), broker.stop()]));
+  const ask = (code: number, ext: ExtFields) => client.invoke(broker.address, code, ext, null, 60_000);
+  const pull = (queueId: number, queueOffset: number) => {
+    const rest = { sysFlag: 4, subscription: '*', subVersion: 0, commitOffset: 0, suspendTimeoutMillis: 0 };
+    const queue = { consumerGroup: 'G', topic: 'Tiered', queueId, queueOffset, maxMsgNums: 32 };
+    return ask(RequestCode.PULL_MESSAGE, { ...queue, ...rest });
+  };
+  const drain = async (queueId: number) => {
+    const found = [];
+    for (let offset = 0; offset < inQueue(queueId).length; ) {
+      const { body, ext } = await pull(queueId, offset);
+      found.push(...decodeMessages(body));
+      assert.ok(Number(ext['nextBeginOffset']) > offset, `the queue ends at ${offset}`);
+      offset = Number(ext['nextBeginOffset']);
+    }
+    return found;
+  };
+  const findings = () => broker.context.logger.findings!.list().map(({ id }) => id);
+  return { fs, clock, broker, store: broker.context.store, ask, pull, drain, findings };
+}
+
+test('every message is pulled as Java stored it, and the tier stays as it is', async (t) => {
+  const { fs, broker, store, drain, findings } = await takeOver(t);
+  const before = packed(fs, '/j/tier');
+  assert.ok(store.older.localMin('Tiered', 0) > 40);
+  for (const queueId of [0, 1]) {
+    assert.deepEqual(
+      (await drain(queueId)).map((one) => [
+        one.queueOffset,
+        sha256(one.body),
+        one.storeTimestamp,
+        one.properties.get('KEYS'),
+      ]),
+      inQueue(queueId).map((one) => [one.queueOffset, one.bodySha256, timeOf(one), one.properties['KEYS']]),
+    );
+  }
+  assert.ok(findings().includes('java-tier'));
+  await broker.stop();
+  assert.deepEqual(packed(fs, '/j/tier'), before);
+});
+
+test('pops, send-backs, and look-ups by time and key reach the tier', async (t) => {
+  const { clock, store, ask, pull } = await takeOver(t);
+  const popping = { consumerGroup: 'P', topic: 'Tiered', queueId: 1, maxMsgNums: 3, initMode: 0 };
+  const popped = await ask(RequestCode.POP_MESSAGE, {
+    ...popping,
+    invisibleTime: HOUR_MS,
+    pollTime: 60_000,
+    bornTime: Math.max(Date.now(), clock.now()),
+  });
+  assert.deepEqual(
+    decodeMessages(popped.body).map(({ queueOffset }) => queueOffset),
+    [0, 1, 2],
+  );
+
+  const [message] = decodeMessages((await pull(1, 7)).body);
+  const back = { group: 'G', offset: message!.physicalOffset, delayLevel: -1, maxReconsumeTimes: 1 };
+  assert.equal((await ask(RequestCode.CONSUMER_SEND_MSG_BACK, back)).code, ResponseCode.SUCCESS);
+  assert.deepEqual(await store.recordAt(message!.physicalOffset + 1), undefined);
+  await until(() => store.maxOffsetInQueue('%DLQ%G', 0) === 1);
+  const { records: dead } = await store.queryMessage('%DLQ%G', 't-all', 1, 0, Number.MAX_SAFE_INTEGER, 'K');
+  assert.equal(decodeMessages(dead[0]!)[0]!.properties.get('index'), message!.properties.get('index'));
+
+  for (const wanted of MESSAGES) {
+    const first = inQueue(wanted.queueId).find((one) => timeOf(one) >= timeOf(wanted))!;
+    assert.equal(await store.offsetInQueueByTime('Tiered', wanted.queueId, timeOf(wanted), 'LOWER'), first.queueOffset);
+    for (const key of [wanted.properties['KEYS']!.split(' ')[0]!, wanted.properties['UNIQ_KEY']!]) {
+      const { records } = await store.queryMessage('Tiered', key, 32, timeOf(wanted), timeOf(wanted), 'K');
+      assert.deepEqual(
+        records.map((record) => decodeMessages(record)[0]!.queueOffset),
+        [wanted.queueOffset],
+        key,
+      );
+    }
+  }
+});
+
+test('messages expire file by file, as in Java', async (t) => {
+  const { clock, store } = await takeOver(t);
+  // The first file of the queue holds 17 messages.
+  clock.jump(timeOf(inQueue(0)[16]!) + 1 + 72 * HOUR_MS - 60_000 - clock.now());
+  clock.advance(60_000);
+  await until(() => store.minOffsetInQueue('Tiered', 0) === 17);
+  clock.advance(60_000);
+  await until(() => store.minOffsetInQueue('Tiered', 0) === store.older.localMin('Tiered', 0));
+});
+
+test('a damaged message is left out and named, and a consumer waits for a file that is away', async (t) => {
+  const { fs, pull, drain, findings } = await takeOver(t);
+  fs.rename(FIRST_LOG, '/away');
+  assert.ok(![ResponseCode.SUCCESS, ResponseCode.PULL_OFFSET_MOVED].includes((await pull(0, 0)).code as 0));
+  assert.ok(findings().includes('java-tier-unreadable'));
+  fs.rename('/away', FIRST_LOG);
+  overwrite(fs, FIRST_LOG, 1138 + 500, Buffer.from('damage'));
+  const offsets = (await drain(0)).map(({ queueOffset }) => queueOffset);
+  assert.deepEqual(
+    offsets,
+    inQueue(0)
+      .map(({ queueOffset }) => queueOffset)
+      .toSpliced(1, 1),
+  );
+  assert.ok(findings().includes('java-tier-damaged'));
+});
+
+test('the messages of a deleted topic do not come back, also after a restart', async (t) => {
+  const first = await takeOver(t);
+  const [message] = decodeMessages((await first.pull(0, 0)).body);
+  await first.store.deleteTopics(['Tiered']);
+  assert.equal(await first.store.recordAt(message!.physicalOffset), undefined);
+  await first.broker.stop();
+  const { store } = await takeOver(t, first.fs);
+  assert.equal(await store.recordAt(message!.physicalOffset), undefined);
+});
+
+test('the check of a migration names the tier, the way back, and files that are missing', async (t) => {
+  const fs = javasDisk();
+  const text = Object.entries(CONFIG)
+    .map(([key, value]) => `${key}=${value}\n`)
+    .join('');
+  const settings = readBrokerSettings({ file: { path: 'broker.conf', text } });
+  const check = (given = settings) => checkTier({ fs, root: '/j/store' }, given);
+  assert.match(check().carriesOver[0]!, /in the tier, in 2 queues/);
+  assert.match(check().findings[1]!.text, /On the way back/);
+  const plain = readBrokerSettings({ file: { path: 'broker.conf', text: '' } });
+  assert.equal(check(plain).findings[0]!.severity, 'warning');
+  fs.remove(FIRST_LOG);
+  assert.match(check().findings[0]!.text, /lacks 1 file/);
+  for (const end of ['', '.bak'])
+    writeWhole(fs, `/j/store/config/tieredStoreMetadata.json${end}`, '{"topicMetadataTable":7}');
+  assert.match(check().findings[0]!.text, /topicMetadataTable/);
+  await assert.rejects(takeOver(t, fs), { code: 'CONFIG_FILE' });
+});
