@@ -55,7 +55,7 @@ async function send({ brokers, pid }: Started, load: { seconds: number; conns: n
   );
   const sum = (of: (run: (typeof runs)[number]) => number): number => runs.reduce((total, run) => total + of(run), 0);
   const supervisor = brokers.length > 1 ? cpuMicros(pid) - supervisorBefore : 0;
-  const micros = (sum((run) => run.serverCpuMicros * run.messages) + supervisor) / sum((run) => run.messages);
+  const micros = (sum((run) => run.serverCpuMicros) + supervisor) / sum((run) => run.messages);
   return { perSecond: sum((run) => run.perSecond), micros };
 }
 

@@ -5,6 +5,7 @@ import * as fs from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, systemClock } from '../common/index.ts';
 import { defaultMetricsConfig, Monitoring } from '../metrics/index.ts';
+import { layoutOf } from '../tables/index.ts';
 import {
   brokerSpecs,
   type Claims,
@@ -116,7 +117,7 @@ async function checkMembers(specs: readonly MemberSpec[], front: Front, wish: Cl
  * back, unless a client has already sent a message to one of the new brokers.
  */
 function makeFolders(
-  { layout, store }: ClusterWish,
+  { layout, settings, store }: ClusterWish,
   before: Layout | undefined,
   folders: readonly string[],
   running: Running,
@@ -138,6 +139,11 @@ function makeFolders(
       `new topics get queues on ${added.join(', ')}, too. Existing topics keep theirs, and with them the order of ` +
         'their messages; "gantry topics set TOPIC" gives one queues on all brokers',
     );
+  }
+  const hasRows = layoutOf(settings.fill({ storeType: '', configManagerVersion: '' })) !== 'json';
+  if (added.length > 0 && hasRows && fs.existsSync(`${store}/config`)) {
+    const advice = 'repeat "gantry groups set" for those that have settings of their own';
+    logger.warn(`consumer groups are not copied from RocksDB to ${added.join(', ')}: ${advice}`);
   }
   writeLayout(store, layout);
   for (const folder of folders) if (folder !== store && made.includes(folder)) inherit(store, folder);
