@@ -1,6 +1,7 @@
 // Deliberate engine bugs that the simulation must detect. Each replaces texts in the compiled code, so production code
 // needs no switch. Each text must occur exactly once, so an outdated mutation is noticed at once.
 
+import { BUCKET_MUTATIONS } from './bucket/mutation-list.ts';
 import { CLUSTER_MUTATIONS } from './cluster/mutation-list.ts';
 import { DLEDGER_MUTATIONS } from './dledger/mutation-list.ts';
 import { RAFT_MUTATIONS } from './raft/mutation-list.ts';
@@ -235,6 +236,7 @@ export const MUTATIONS: readonly Mutation[] = [
     changes: [{ file: 'broker/pop/pop-queue.js', find: 'ranges[done].logEnd <= flushed', replace: 'true' }],
   },
   ...CLUSTER_MUTATIONS,
+  ...BUCKET_MUTATIONS,
   ...RAFT_MUTATIONS,
   ...DLEDGER_MUTATIONS,
 ];

@@ -9,10 +9,12 @@
 //   --kinds, --pop, --compaction     simulate all kinds of queues, pops, or a compacted topic
 //   --cluster, --raft, --dledger     simulate a master with two slaves and a controller, a Raft group, or a DLedger
 //                                    group on real stores
+//   --bucket                         simulates masters that upload to a bucket which fails, and restores a store
 
 import { mock } from 'node:test';
 import { parseArgs } from 'node:util';
 import { FailStop } from '../../src/common/assert.ts';
+import { runBucketHistory } from './bucket/history.ts';
 import { runClusterHistory } from './cluster/history.ts';
 import { runCompactionHistory } from './compaction-history.ts';
 import { runLedgerHistory } from './dledger/history.ts';
@@ -29,6 +31,7 @@ const { values } = parseArgs({
     from: { type: 'string', default: '0' },
     seed: { type: 'string' },
     flush: { type: 'string' },
+    bucket: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
     compaction: { type: 'boolean', default: false },
     kinds: { type: 'boolean', default: false },
@@ -72,7 +75,7 @@ const flags =
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
   (values.cluster ? ' --cluster' : '') +
-  (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger'] as const)
+  (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
 /** A store that has failed an assertion only refuses its callers, which a history might take for a fault of the disk. */
@@ -87,6 +90,7 @@ const run = async (seed: number, more: HistoryOptions): Promise<object> => {
 };
 
 const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
+  if (values.bucket) return await runBucketHistory(seed, more.trace);
   if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
   if (values.cluster) return await runClusterHistory(seed, more.trace);

@@ -200,7 +200,8 @@ export class LogDraft {
       const lastCrc = crc32(bytes, last - start, stored);
       const piece: Piece = { level: 0, start, end, writer: this.#writer, newestMs, stored, last, lastCrc };
       const before = start < at ? NO_SMALL : small;
-      const isSmall = end < fileEnd && end - (before.pieces[0]?.start ?? start) < smallBytes;
+      // A merged piece that the next record did not fit into is final, or it would be merged again for ever.
+      const isSmall = end > at && end < fileEnd && end - (before.pieces[0]?.start ?? start) < smallBytes;
       const after = isSmall && {
         pieces: [...before.pieces, piece],
         crc: crc32On(before.crc, bytes.subarray(0, stored)),

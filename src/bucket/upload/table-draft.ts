@@ -61,8 +61,13 @@ export class TableDraft {
     this.progress = inherited;
   }
 
-  /** Reads the tables that have changed, and returns where the log ends then. */
-  async copy(): Promise<number> {
+  /** Returns where the log ended after the last copy. It is Infinity if the log was cut since. */
+  get logEnd(): number {
+    return this.#newest?.logEnd ?? 0;
+  }
+
+  /** Reads the tables that have changed. */
+  async copy(): Promise<void> {
     const { clock, store } = this.#deps;
     const [timeMs, cuts] = [clock.now(), this.#cuts];
     const before = this.#read;
@@ -77,7 +82,6 @@ export class TableDraft {
     this.#read = read;
     this.#newest = { tables: Array.from(read.values(), ({ table }) => table), logEnd, timeMs };
     this.#waiting ??= this.#newest;
-    return logEnd;
   }
 
   /** Forgets the copies that may describe bytes which a failed write has taken from the log. */

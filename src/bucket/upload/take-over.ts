@@ -43,6 +43,13 @@ export interface Inheritance extends DraftStart, Pick<Manifest, 'storeId' | 'par
   readonly progress: TableCopy;
 }
 
+interface Verdict {
+  /** The log in the bucket stays up to here. */
+  readonly keptEnd: number;
+  /** Whether the local log is known to continue that part. */
+  readonly isOneHistory: boolean;
+}
+
 const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
 
@@ -69,7 +76,7 @@ export async function takeOver(
   const look = async (onDamage: (damage: BucketDamage) => void) => {
     const log = await BucketLog.open(bucket, onDamage);
     check();
-    return log && { head: log.manifest, keptEnd: await judge(deps, log, deposed) };
+    return log && { head: log.manifest, ...(await judge(deps, log, deposed)) };
   };
   const first = await look(() => {});
   // The manifest's epoch counts too, in case somebody has removed the claims.
@@ -85,10 +92,12 @@ export async function takeOver(
     const storeId = Array.from({ length: 4 }, () => random.int(0x10000).toString(16).padStart(4, '0')).join('');
     return { ...empty, storeId, forks: [], progress: NO_PROGRESS };
   }
-  const { head, keptEnd } = found;
+  const { head, keptEnd, isOneHistory } = found;
   const log = await new LogIndex(bucket).below(head.log, keptEnd);
   const hasLog = keptEnd > head.start || (head.start >= minimum && head.start <= committed);
   const gaps = head.gaps.flatMap(([from, to]) => (from < keptEnd ? [[from, Math.min(to, keptEnd)] as const] : []));
+  // A restore must not join two logs that may have given the same queue offsets. An empty gap keeps them apart.
+  if (!isOneHistory && keptEnd > head.start && gaps.at(-1)?.[1] !== keptEnd) gaps.push([keptEnd, keptEnd]);
   const sharedEnd = hasLog ? keptEnd : Math.min(keptEnd, minimum);
   const isFork = sharedEnd < head.end;
   if (isFork) {
@@ -97,18 +106,19 @@ export async function takeOver(
         `${sharedEnd}. The backup follows this log; the other messages stay in reach of ${manifestKey(head)}`,
     );
   }
+  const parent = { key: manifestKey(head), end: isOneHistory ? sharedEnd : 0 };
   return {
     ...(hasLog ? { writer, start: head.start, end: keptEnd, gaps, log } : empty),
     storeId: head.storeId,
-    parent: { key: manifestKey(head), end: sharedEnd },
+    parent,
     forks: isFork ? [...head.forks, { epoch: epochOf(writer), at: sharedEnd }] : head.forks,
     expiredMs: head.expiredMs,
-    progress: await progressWithin(deps, head, sharedEnd),
+    progress: await progressWithin(deps, head, parent.end),
   };
 }
 
-/** Returns up to where the log in the bucket stays. @throws Refusal */
-async function judge(deps: UploadDependencies, log: BucketLog, deposed: string | undefined): Promise<number> {
+/** @throws Refusal */
+async function judge(deps: UploadDependencies, log: BucketLog, deposed: string | undefined): Promise<Verdict> {
   const { config, fs, store } = deps;
   const { manifest: head } = log;
   const { mappedFileSizeCommitLog, storePathRootDir } = store.config;
@@ -120,13 +130,14 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   }
   const { sharedEnd, isProven } = await compareLogs(log, store);
   const epoch = epochOf(head.writer);
-  if (config.gantryBucketTakeOver === epoch) return sharedEnd;
+  const note = readStoreNote(fs, storePathRootDir);
+  const isOwn = head.writer === note?.writer || head.writer === deposed;
+  const verdict = { keptEnd: sharedEnd, isOneHistory: isProven || isOwn };
+  if (config.gantryBucketTakeOver === epoch) return verdict;
 
   const refuse = (reason: string, advice: string): never => {
     throw new Refusal(reason, `${advice} To let this broker take the prefix over, set gantryBucketTakeOver=${epoch}.`);
   };
-  const note = readStoreNote(fs, storePathRootDir);
-  const isOwn = head.writer === note?.writer || head.writer === deposed;
   const term = deps.term();
   if (term < head.term && !isOwn) {
     refuse(`the master of election ${head.term} has written there`, 'This broker should become a slave by itself.');
@@ -148,7 +159,7 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   if (deposed !== undefined && !isOwn && term === head.term && store.watermarks.confirmed <= head.end) {
     refuse('another master with a copy of this store writes there', OWN_PREFIX);
   }
-  return sharedEnd;
+  return verdict;
 }
 
 /** Returns the newest progress in the bucket that lies within the log up to `end`. */

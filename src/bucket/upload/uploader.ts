@@ -194,7 +194,9 @@ export class Uploader {
     }
     tenure.roundAtMs = clock.monotonic() + this.#roundMs;
     const isFirst = writer.manifest === undefined;
-    const completeMs = await writer.round(this.#expireBelow, goesOn);
+    // Until a writer's first manifest is there, the one before may take the prefix back. So that round is a short one.
+    const endMs = tenure.roundAtMs - (isFirst ? this.#roundMs / 2 : 0);
+    const completeMs = await writer.round(this.#expireBelow, () => clock.monotonic() < endMs);
     check();
     this.#manifest = writer.manifest;
     tenure.completeMs = Math.max(tenure.completeMs, completeMs);

@@ -66,12 +66,12 @@ export class Writer {
   async round(expireBelow: number, goesOn: () => boolean): Promise<number> {
     const { clock, store } = this.#deps;
     const { log } = this;
-    const wanted = await this.#tables.copy();
-    for (let look = 0; look < CONFIRM_LOOKS && store.watermarks.confirmed < wanted; look++) {
+    await this.#tables.copy();
+    for (let look = 0; look < CONFIRM_LOOKS && store.watermarks.confirmed < this.#tables.logEnd; look++) {
       await new Promise<void>((resolve) => clock.after(CONFIRM_LOOK_MS, resolve));
     }
     this.#check();
-    await log.uploadTo(wanted, goesOn);
+    await log.uploadTo(this.#tables.logEnd, goesOn);
     await this.#expire(expireBelow);
     const tables = this.#tables.choose(log.end);
     const last = this.manifest;

@@ -1,0 +1,1 @@
+export { type BucketReport, type VerifyOptions, verifyBucket } from './verify.ts';

@@ -1,0 +1,185 @@
+// Checks that a backup can be restored. It only reads, and a broker may go on writing meanwhile.
+
+import { GantryError } from '../../common/index.ts';
+import { Verify } from '../../message/index.ts';
+import {
+  BucketDamage,
+  BucketLog,
+  type Entry,
+  isPiece,
+  LogIndex,
+  type Manifest,
+  manifestKey,
+  manifestNames,
+  objectBytes,
+  type Piece,
+  pieceKey,
+  readManifest,
+  readTable,
+} from '../format/index.ts';
+import { type Bucket, listAll } from '../target/index.ts';
+import { cutPiece } from '../upload/index.ts';
+
+export interface VerifyOptions {
+  /** Only compares the pieces with a listing, and reads no manifest but the newest. */
+  readonly quick?: boolean | undefined;
+  /** Gets the bytes of the log that are checked, and how many there are. */
+  readonly progress?: ((done: number, total: number) => void) | undefined;
+}
+
+export interface BucketProblem {
+  readonly key: string;
+  /** The physical offsets that can't be restored, if the object holds a part of the log. */
+  readonly range?: readonly [from: number, to: number] | undefined;
+  readonly text: string;
+}
+
+export interface BucketReport {
+  /** This manifest was the newest sound one. */
+  readonly manifest: Manifest;
+  readonly manifests: number;
+  readonly pieces: number;
+  /** Only the first are listed, and `problemCount` counts all. */
+  readonly problems: readonly BucketProblem[];
+  readonly problemCount: number;
+}
+
+const MAX_PROBLEMS = 1000;
+const READS_AT_ONCE = 4;
+
+/** Returns undefined if the bucket has no manifest. @throws BucketError, and BucketDamage if no manifest is sound. */
+export async function verifyBucket(bucket: Bucket, options: VerifyOptions = {}): Promise<BucketReport | undefined> {
+  const passed: BucketDamage[] = [];
+  const log = await BucketLog.open(bucket, (damage) => passed.push(damage));
+  return log && (await new Verification(log, options).run(passed));
+}
+
+class Verification {
+  readonly #log: BucketLog;
+  readonly #bucket: Bucket;
+  /** The reader may go on to newer manifests. This is the one that is checked. */
+  readonly #manifest: Manifest;
+  readonly #options: VerifyOptions;
+  readonly #index: LogIndex;
+  readonly #problems: BucketProblem[] = [];
+  #problemCount = 0;
+  #pieces = 0;
+  #manifests = 1;
+  #checkedBytes = 0;
+  /** The sizes of the objects in the folder that was listed last. */
+  #listed = { folder: '', sizes: new Map<string, number>() };
+
+  constructor(log: BucketLog, options: VerifyOptions) {
+    this.#log = log;
+    this.#bucket = log.bucket;
+    this.#manifest = log.manifest;
+    this.#options = options;
+    this.#index = new LogIndex(log.bucket);
+  }
+
+  async run(passed: readonly BucketDamage[]): Promise<BucketReport> {
+    const { quick } = this.#options;
+    const manifest = this.#manifest;
+    for (const damage of passed) this.#note(damage);
+    for (const table of manifest.tables) await this.#attempt(() => readTable(this.#bucket, table));
+    await inParallel(this.#wholeLog(), quick ? 1 : READS_AT_ONCE, (piece) => this.#checkPiece(piece));
+    if (!quick) {
+      const names = manifestNames(this.#bucket, manifestKey(manifest));
+      await inParallel(names, READS_AT_ONCE, ({ key }) => this.#checkOlderManifest(key));
+    }
+    const counts = { manifests: this.#manifests, pieces: this.#pieces, problemCount: this.#problemCount };
+    return { manifest, ...counts, problems: this.#problems };
+  }
+
+  /** Yields all pieces that can be found, and notes the ranges that have none and are no known gap. */
+  async *#wholeLog(): AsyncGenerator<Piece> {
+    const { start, end, gaps, log } = this.#manifest;
+    let at = start;
+    const reach = (offset: number): void => {
+      if (offset <= at || gaps.some(([from, to]) => from <= at && offset <= to)) return;
+      const key = manifestKey(this.#manifest);
+      this.#note(new BucketDamage(this.#bucket.url, key, 'names no piece for a part of the log'), [at, offset]);
+    };
+    for await (const entry of this.#leaves(log)) {
+      reach(entry.start);
+      at = entry.end;
+      if (isPiece(entry)) yield entry;
+    }
+    reach(end);
+  }
+
+  /** Yields the pieces, and the pages that can't be read. */
+  async *#leaves(entries: readonly Entry[]): AsyncGenerator<Entry> {
+    for (const entry of entries) {
+      if (entry.end <= this.#manifest.start) continue;
+      const inner = isPiece(entry) ? undefined : await this.#attempt(() => this.#index.entriesOf(entry), entry);
+      if (inner === undefined) yield entry;
+      else yield* this.#leaves(inner);
+    }
+  }
+
+  async #checkPiece(piece: Piece): Promise<void> {
+    const { fileSize, start, end } = this.#manifest;
+    const key = pieceKey(piece, fileSize);
+    this.#pieces++;
+    // A piece that the listing lacks may have been merged since, which the reader finds out.
+    if (!this.#options.quick || (await this.#listedSize(key)) !== objectBytes(piece.stored)) {
+      const bytes = await this.#attempt(() => this.#log.read(piece.start, piece.start + piece.stored), piece);
+      const fileEnd = piece.start - (piece.start % fileSize) + fileSize;
+      const cut =
+        bytes && cutPiece({ bytes, start: piece.start, fileEnd, limit: piece.start + piece.stored }, Verify.BODY_CRC);
+      if (typeof cut === 'object' && cut.damage !== undefined) {
+        const reason = `holds a record that was damaged before its upload, ${cut.damage}`;
+        this.#note(new BucketDamage(this.#bucket.url, key, reason));
+      }
+    }
+    this.#checkedBytes += piece.end - piece.start;
+    this.#options.progress?.(this.#checkedBytes, end - start);
+  }
+
+  async #listedSize(key: string): Promise<number | undefined> {
+    const folder = key.slice(0, key.lastIndexOf('/') + 1);
+    if (this.#listed.folder !== folder) {
+      this.#listed = { folder, sizes: new Map() };
+      for await (const object of listAll(this.#bucket, folder)) this.#listed.sizes.set(object.key, object.size);
+    }
+    return this.#listed.sizes.get(key);
+  }
+
+  /** A restore to an earlier time needs these. One that has been removed since the listing is no fault. */
+  async #checkOlderManifest(key: string): Promise<void> {
+    try {
+      const { tables } = await readManifest(this.#bucket, key);
+      for (const table of tables) if (table.key === key) await readTable(this.#bucket, table);
+      this.#manifests++;
+    } catch (error) {
+      if (!(error instanceof BucketDamage)) throw error;
+      if (!error.isMissing) this.#note(error);
+    }
+  }
+
+  /** Notes damage, unless the entry has expired or was cut off since the check began. */
+  async #attempt<T>(read: () => Promise<T>, entry?: Entry): Promise<T | undefined> {
+    try {
+      return await read();
+    } catch (error) {
+      if (error instanceof GantryError && error.code === 'REMOVED') return undefined;
+      if (!(error instanceof BucketDamage)) throw error;
+      if (entry !== undefined && !isPiece(entry)) await this.#log.refresh();
+      if (entry === undefined) this.#note(error);
+      else if (entry.end > this.#log.manifest.start) this.#note(error, [entry.start, entry.end]);
+      return undefined;
+    }
+  }
+
+  #note({ key, message }: BucketDamage, range?: BucketProblem['range']): void {
+    if (++this.#problemCount <= MAX_PROBLEMS) this.#problems.push({ key, range, text: message });
+  }
+}
+
+async function inParallel<T>(items: AsyncGenerator<T>, lanes: number, work: (item: T) => Promise<void>): Promise<void> {
+  const lane = async (): Promise<void> => {
+    for await (const item of items) await work(item);
+  };
+  await Promise.all(Array.from({ length: lanes }, lane));
+}
