@@ -4,7 +4,13 @@
 export { ROCKSDB_TRANS_HALF_TOPIC as ROW_HALF_TOPIC } from '../protocol/index.ts';
 export { DurableMark, StoreCheckpoint } from './checkpoint/index.ts';
 export { CompactionUnit, UNIT_BYTES as COMPACTION_UNIT_BYTES } from './compaction/compaction-format.ts';
-export { type CompactionFault, type CompactionReport, isBlankKey, verifyCompaction } from './compaction/index.ts';
+export {
+  type CompactionFault,
+  type CompactionReport,
+  isBlankKey,
+  seedCompactionLog,
+  verifyCompaction,
+} from './compaction/index.ts';
 export { basesIn, logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
 export { KeyLook } from './compaction/record-copy.ts';
 export * from './consume-queue/index.ts';

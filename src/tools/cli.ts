@@ -3,6 +3,7 @@
 
 import { Command, CommanderError } from 'commander';
 import { addAcl } from './commands/acl.ts';
+import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
 import { addBroker } from './commands/broker.ts';
 import { addCapacity } from './commands/capacity.ts';
@@ -52,7 +53,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Access:': [addUsers, addAcl],
   'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
   'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity, addBench],
-  'Files and settings:': [addStore, addRestore, addMaintain, addMigrate, addConfig],
+  'Files and settings:': [addStore, addBackup, addRestore, addMaintain, addMigrate, addConfig],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };
 

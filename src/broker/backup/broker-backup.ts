@@ -6,6 +6,7 @@ import { errorText, type Timer, withWallTime } from '../../common/index.ts';
 import { keepOf } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { BrokerTables, type TableDependencies } from './broker-tables.ts';
+import { compactedSource } from './compacted-source.ts';
 
 export type BackupDependencies = TableDependencies &
   Pick<BrokerContext, 'config' | 'clock' | 'random' | 'logger' | 'role'>;
@@ -52,6 +53,7 @@ export class BrokerBackup {
       term: () =>
         Math.max(0, store.ledger?.endTerm ?? (store.config.enableControllerMode ? topics.dataVersion.stateVersion : 0)),
       tables: () => tables.list(),
+      compacted: compactedSource(deps),
       settings: layoutSettings({ ...config, ...store.config }),
       entriesFrom: store.ledger?.entriesFrom,
     });

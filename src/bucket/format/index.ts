@@ -1,9 +1,11 @@
 export { addSums, BLOCK_BYTES, objectBytes } from './blocks.ts';
 export { BucketLog, sharedEnd } from './bucket-log.ts';
+export { COMPACTED_LIST, type CompactedQueue, readCompactedList, readCompactedQueue } from './compacted.ts';
 export { BucketDamage, getNeeded } from './damage.ts';
 export { earlierManifests, manifestNames, newestManifest } from './find-manifest.ts';
 export { LogIndex } from './log-index.ts';
 export {
+  type CompactedCopy,
   type Entry,
   encodeDocument,
   type Fork,
@@ -16,6 +18,8 @@ export {
   wholeFrom,
 } from './manifest.ts';
 export {
+  COMPACTED,
+  compactedFolder,
   EPOCHS,
   endOfKey,
   epochOf,

@@ -67,6 +67,14 @@ export interface Fork {
   readonly at: number;
 }
 
+/** A copy of the compaction logs, as `compacted.ts` describes it. */
+export interface CompactedCopy {
+  readonly folder: string;
+  /** With the log from this physical offset on, or from an earlier one, it has the newest message of every key. */
+  readonly covers: number;
+  readonly topics: readonly string[];
+}
+
 export interface Manifest extends ManifestName {
   /** It is drawn when the first manifest of a prefix is written, and never changes. */
   readonly storeId: string;
@@ -97,6 +105,7 @@ export interface Manifest extends ManifestName {
   readonly completeMs: number;
   /** The latest store time of the messages that have expired, if any have. Older tables are of no use. */
   readonly expiredMs?: number | undefined;
+  readonly compacted?: CompactedCopy | undefined;
 }
 
 /** Returns the physical offset from which the bucket has the log without a gap. A restored log begins there. */
@@ -183,7 +192,8 @@ function isTableRef(value: unknown): boolean {
 function isManifest(value: unknown): value is Manifest {
   const numbers = ['sequence', 'timeMs', 'term', 'fileSize', 'start', 'end', 'progressAt', 'completeMs'];
   if (!hasCounts(value, ...numbers) || value['fileSize'] === 0 || !isRecord(value['settings'])) return false;
-  const { gaps, forks, log, tables } = value;
+  const { compacted, gaps, forks, log, tables } = value;
+  if (compacted !== undefined && !(hasCounts(compacted, 'covers') && Array.isArray(compacted['topics']))) return false;
   return (
     ['writer', 'storeId', 'cluster', 'brokerName'].every((name) => typeof value[name] === 'string') &&
     Array.isArray(gaps) &&

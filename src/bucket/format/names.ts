@@ -5,6 +5,7 @@ export const EPOCHS = 'epochs/';
 export const MANIFESTS = 'manifests/';
 export const PIECES = 'log/';
 export const PAGES = 'index/';
+export const COMPACTED = 'compacted/';
 
 const MAX_COUNT = 9_999_999_999;
 const MAX_TOKEN = 99_999_999;
@@ -76,6 +77,11 @@ export function pieceKey({ start, end, writer }: Range, fileSize: number): strin
 
 export function pageKey({ start, end, writer, level }: Range & { readonly level: number }): string {
   return `${PAGES}${digits(end, 20)}-${end - start}-${level}-${writer}`;
+}
+
+/** Returns the folder for one attempt to copy the compaction logs. The folders of later attempts sort later. */
+export function compactedFolder(covers: number, writer: string, attempt: number): string {
+  return `${COMPACTED}${writer}-${digits(attempt, 10)}-${covers}`;
 }
 
 /** Returns the physical offset at which a piece or page ends, or undefined if the key names neither. */

@@ -9,6 +9,8 @@ import { isLightQueue, MessageStore } from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
 import { queueEndsOf } from './write-tables.ts';
+import { hasAllKeys } from './write-compacted.ts';
+
 
 interface BuildDependencies {
   readonly fs: FileSystem;
@@ -82,9 +84,11 @@ export async function buildStore(
       `the log has messages of ${listOf(nameless)}, which the restored topics lack; create them to read them`,
     );
   }
-  const compacted = plan.from > 0 ? [...topics.keys()].filter(isCompactionTopic) : [];
+  const compacted = hasAllKeys(plan) ? [] : [...topics.keys()].filter(isCompactionTopic);
   if (compacted.length > 0) {
-    logger.warn(`of the compacted topics ${listOf(compacted)}, only the messages that the log still has are restored`);
+    logger.warn(
+      `of the compacted topics ${listOf(compacted)}, keys may be missing whose messages are older than the restored log`,
+    );
   }
   return {
     topics: [...topics.keys()].filter((topic) => !isInternalTopic(topic)).length,

@@ -16,6 +16,7 @@ import { patientReader } from './patient-bucket.ts';
 import { planRestore, type RestorePlan, type RestoreWishes } from './plan.ts';
 import { settingsFor } from './settings.ts';
 import { WorkDirectory } from './work-directory.ts';
+import { writeCompacted } from './write-compacted.ts';
 import { writeTables } from './write-tables.ts';
 
 export interface RestoreOptions extends RestoreWishes {
@@ -84,6 +85,7 @@ export async function restoreStore(
     requireRoom(fs, work, plan);
     work.begin(plan, recipe);
     for (const name of await writeTables(deps, root, plan)) logger.warn(`the unknown table ${name} is left out`);
+    await writeCompacted(fs, settings.store, plan);
     const saveEveryBytes = options.saveEveryBytes ?? SAVE_EVERY_BYTES;
     await new LogFetch(plan, work, { fs, logger, progress, saveEveryBytes }).run();
     work.note({ step: 'building' });

@@ -1,4 +1,4 @@
 export { cutPiece } from './cut-piece.ts';
-export type { TableSource, UploadDependencies, UploadSizes } from './source.ts';
+export type { CompactedSource, TableSource, UploadDependencies, UploadSizes } from './source.ts';
 export type { UploadState, UploadStatus } from './status.ts';
 export { Uploader } from './uploader.ts';

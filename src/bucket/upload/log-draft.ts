@@ -1,6 +1,6 @@
 // The log as the next manifest will describe it: what the last one had, and the pieces that were uploaded since.
 
-import { crc32, crc32On, raiseFinding } from '../../common/index.ts';
+import { crc32, crc32On, type GantryError, raiseFinding } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
   addSums,
@@ -20,6 +20,9 @@ import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } f
 const MAX_PUTS_AT_ONCE = 3;
 /** Bytes this near the end of the log were checked moments ago. Older ones have lain on the disk, and are checked. */
 const FRESH_BYTES = 64 * 1024 * 1024;
+
+/** The upload waits this long for a repair of damaged bytes. After that, the messages behind them matter more. */
+const REPAIR_WAIT_MS = 60_000;
 
 export type DraftStart = Pick<Manifest, 'start' | 'end' | 'gaps' | 'log'>;
 
@@ -56,6 +59,8 @@ export class LogDraft {
   #small = NO_SMALL;
   #replaced: string[] = [];
   #spareBuffers: Uint8Array[] = [];
+  /** When the reads of the next piece first met damage. */
+  #damagedAtMs: number | undefined;
 
   /** `check` throws once this writer must leave the store alone. */
   constructor(deps: UploadDependencies, writer: string, from: DraftStart, check: () => void) {
@@ -164,6 +169,7 @@ export class LogDraft {
     this.log = [...this.log.slice(0, this.log.length - merged.length), piece];
     this.end = piece.end;
     this.#small = small;
+    this.#damagedAtMs = undefined;
     if (buffer.length === objectBytes(this.#sizes.pieceBytes)) this.#spareBuffers.push(buffer);
   }
 
@@ -182,7 +188,7 @@ export class LogDraft {
       const bytes = buffer.subarray(0, length);
       this.#check();
       this.readTo = Math.max(this.readTo, start + length);
-      await readLocal(store, start, bytes);
+      await readLocal(store, start, bytes, (damage) => this.#takesDamage(damage));
       const cut = cutPiece({ bytes, start, fileEnd, limit }, verify);
       if (typeof cut === 'number') {
         length = cut;
@@ -209,6 +215,14 @@ export class LogDraft {
       const key = pieceKey(piece, this.#fileSize);
       return { piece, key, buffer, object: addSums(key, buffer, stored), small: after || NO_SMALL };
     }
+  }
+
+  #takesDamage({ message }: GantryError): boolean {
+    const { clock, logger } = this.#deps;
+    this.#damagedAtMs ??= clock.monotonic();
+    if (clock.monotonic() - this.#damagedAtMs < REPAIR_WAIT_MS) return false;
+    logger.warn(`${message}, and no repair has come; these bytes go into the bucket as they are`);
+    return true;
   }
 
   /** Buffers of whole pieces are used again, because the garbage collector would let many of them pile up. */

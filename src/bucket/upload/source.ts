@@ -15,6 +15,12 @@ export interface TableSource {
   read(): Promise<Uint8Array | undefined> | Uint8Array | undefined;
 }
 
+export interface CompactedSource {
+  queues(): ReadonlyArray<{ readonly topic: string; readonly queueId: number }>;
+  /** Yields the compaction log of a queue as far as it is dispatched, as whole records of about `chunkBytes` at a time. */
+  records(topic: string, queueId: number, chunkBytes: number): AsyncIterable<Uint8Array>;
+}
+
 /** Tests make these small, so that short histories meet every limit. */
 export interface UploadSizes {
   /** A piece has at most this many bytes, unless one record is longer. */
@@ -25,6 +31,9 @@ export interface UploadSizes {
   /** This many entries make a page. */
   readonly pageEntries: number;
 }
+
+/** The store copies or checks one read in one step, during which no send is answered. */
+const READ_BYTES = 1024 * 1024;
 
 export const DEFAULT_SIZES: UploadSizes = {
   pieceBytes: 8 * 1024 * 1024,
@@ -51,19 +60,32 @@ export interface UploadDependencies {
   term(): number;
   /** Lists the tables. They are read in this order, and other work may run in between. */
   tables(): Iterable<TableSource>;
+  readonly compacted?: CompactedSource | undefined;
   /** `Manifest` explains these two. */
   readonly settings: Readonly<Record<string, string>>;
   readonly entriesFrom?: number | undefined;
   readonly sizes?: UploadSizes | undefined;
 }
 
-/** Fills `target` with written bytes of the local log. @throws GantryError IO, REMOVED */
-export async function readLocal(store: UploadDependencies['store'], offset: number, target: Uint8Array): Promise<void> {
+/**
+ * Fills `target` with written bytes of the local log. `takesDamage` is asked about bytes that fail the store's checks.
+ * @throws GantryError IO, REMOVED, STORE_DAMAGED
+ */
+export async function readLocal(
+  store: UploadDependencies['store'],
+  offset: number,
+  target: Uint8Array,
+  takesDamage?: (damage: GantryError) => boolean,
+): Promise<void> {
   for (let at = 0; at < target.length; ) {
     const count = await new Promise<number>((resolve, reject) => {
-      const done = (error: GantryError | undefined, length: number) => (error ? reject(error) : resolve(length));
+      const done = (error: GantryError | undefined, length: number): void => {
+        if (error === undefined || (error.code === 'STORE_DAMAGED' && length > 0 && takesDamage?.(error)))
+          resolve(length);
+        else reject(error);
+      };
       // The upload must keep up with the senders, so it does not share the budget of reads of old messages.
-      const copied = store.readRaw(offset + at, target.subarray(at), done, false);
+      const copied = store.readRaw(offset + at, target.subarray(at, at + READ_BYTES), done, false);
       if (copied >= 0) resolve(copied);
     });
     if (count === 0) throw new GantryError('REMOVED', `the log ends at ${offset + at}`);

@@ -1,7 +1,7 @@
 // Removes objects that are no longer needed. It goes only by manifests that count, since every later writer begins with
 // at least those. So it does no harm if its writer has been deposed meanwhile.
 
-import { endOfKey, type Manifest, manifestKey, manifestNames, PAGES, PIECES } from '../format/index.ts';
+import { COMPACTED, endOfKey, type Manifest, manifestKey, manifestNames, PAGES, PIECES } from '../format/index.ts';
 import { listAll } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
@@ -18,6 +18,8 @@ export class Sweeper {
   #replaced: Array<{ key: string; sequence: number; atMs: number }> = [];
   /** All that lay below this start of the log is gone. */
   #expiredTo = 0;
+  /** The copies of compaction logs before this one are gone. */
+  #onlyCompacted: string | undefined;
   #thinnedAtMs: number;
   /** The manifests from this one back in time have been thinned out. */
   #thinnedFrom: string | undefined;
@@ -49,6 +51,13 @@ export class Sweeper {
       this.#thinnedAtMs = now;
     }
     this.#expiredTo = manifest.start;
+    const folder = manifest.compacted?.folder;
+    if (folder === undefined || folder === this.#onlyCompacted) return;
+    for await (const { key } of listAll(this.#deps.bucket, COMPACTED)) {
+      if (key >= folder) break;
+      await this.#delete(key);
+    }
+    this.#onlyCompacted = folder;
   }
 
   /** Goes by the names, so that it also finds what an interrupted upload or another history has left. */

@@ -38,7 +38,9 @@ export class Refusal extends GantryError {
 }
 
 /** What a writer takes from the one before. */
-export interface Inheritance extends DraftStart, Pick<Manifest, 'storeId' | 'parent' | 'forks' | 'expiredMs'> {
+export interface Inheritance
+  extends DraftStart,
+    Pick<Manifest, 'storeId' | 'parent' | 'forks' | 'expiredMs' | 'compacted'> {
   readonly writer: string;
   readonly progress: TableCopy;
 }
@@ -113,6 +115,8 @@ export async function takeOver(
     parent,
     forks: isFork ? [...head.forks, { epoch: epochOf(writer), at: sharedEnd }] : head.forks,
     expiredMs: head.expiredMs,
+    // A start cuts the messages of another history out of a restored compaction log, so an old copy is better than none.
+    compacted: head.compacted && { ...head.compacted, covers: Math.min(head.compacted.covers, parent.end) },
     progress: await progressWithin(deps, head, parent.end),
   };
 }

@@ -67,6 +67,7 @@ export class Uploader {
         this.stop();
         this.start();
       },
+      topicDeleted: (topic) => this.#tenure?.writer?.compacted.topicDeleted(topic),
     });
   }
 
@@ -144,8 +145,9 @@ export class Uploader {
   }
 
   /**
-   * Lets the log in the bucket begin at the start of a file. It resolves once a manifest says so. The older pieces and
-   * their tables are removed after that, in the background. @throws as `uploadNow`.
+   * Lets the log in the bucket begin at the start of a file. It resolves after a round. `manifest.start` has then
+   * moved, unless compacted topics must be copied first. The older objects are removed in the background.
+   * @throws as `uploadNow`.
    */
   expireBelow(offset: number): Promise<void> {
     this.#expireBelow = Math.max(this.#expireBelow, offset);
@@ -203,6 +205,14 @@ export class Uploader {
     tenure.failure = undefined;
     this.#clearFindings();
     if (isFirst) logger.info(`the backup goes to ${bucket.url}, in epoch ${epochOf(writer.id)}`);
+    const failure = writer.compacted.takeFailure();
+    if (failure !== undefined && !reportBroken(logger, failure.error)) {
+      const cause = errorText(failure.error);
+      this.#seldom.warn(
+        'compacted',
+        `compacted topics cannot be copied, so the bucket's log stays (${cause}); tried again`,
+      );
+    }
     void this.#sweep(tenure, writer);
   }
 

@@ -6,6 +6,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
+import { CompactedCopier } from './compacted-copier.ts';
 import { LogDraft } from './log-draft.ts';
 import type { UploadDependencies } from './source.ts';
 import { Sweeper } from './sweeper.ts';
@@ -28,6 +29,7 @@ export class Writer {
   readonly id: string;
   readonly log: LogDraft;
   readonly sweeper: Sweeper;
+  readonly compacted: CompactedCopier;
   /** The newest manifest that counts: every later writer will see it. */
   manifest: Manifest | undefined;
   readonly #deps: UploadDependencies;
@@ -45,6 +47,7 @@ export class Writer {
     this.id = inherited.writer;
     this.log = new LogDraft(deps, this.id, inherited, check);
     this.sweeper = new Sweeper(deps, check);
+    this.compacted = new CompactedCopier(deps, this.id, inherited.compacted, check);
     this.#deps = deps;
     this.#inherited = inherited;
     this.#tables = new TableDraft(deps, inherited.progress, check);
@@ -75,7 +78,11 @@ export class Writer {
     await this.#expire(expireBelow);
     const tables = this.#tables.choose(log.end);
     const last = this.manifest;
-    const isSame = last?.start === log.start && last.end === log.end && last.term === this.#deps.term();
+    const isSame =
+      last?.start === log.start &&
+      last.end === log.end &&
+      last.term === this.#deps.term() &&
+      last.compacted === this.compacted.copy;
     if (!isSame || this.#isInDoubt || !this.#tables.isStored(tables)) await this.#publish(tables);
     return this.#tables.progress.timeMs;
   }
@@ -83,7 +90,9 @@ export class Writer {
   async #expire(wanted: number): Promise<void> {
     const { bucket, store } = this.#deps;
     const { log } = this;
-    const below = Math.min(wanted, log.end);
+    // A log that begins late, or has a gap, needs a copy of the compaction logs too.
+    const needed = Math.max(Math.min(wanted, log.end), log.start, log.gaps.at(-1)?.[1] ?? 0);
+    const below = Math.min(wanted, log.end, this.compacted.allow(needed, log.end));
     const start = below - (below % store.config.mappedFileSizeCommitLog);
     if (start <= log.start) return;
     // The tables for times before the last expired message go too. A filler has no time, so the whole file is looked at.
@@ -129,6 +138,7 @@ export class Writer {
       progressAt: progress.logEnd,
       completeMs: progress.timeMs,
       expiredMs: this.#expiredMs,
+      compacted: this.compacted.copy,
     };
     this.#isInDoubt = true;
     await bucket.put(key, [encodeDocument(manifest), ...layout.parts]);

@@ -14,6 +14,8 @@ import {
   objectBytes,
   type Piece,
   pieceKey,
+  readCompactedList,
+  readCompactedQueue,
   readManifest,
   readTable,
 } from '../format/index.ts';
@@ -84,6 +86,7 @@ class Verification {
     for (const table of manifest.tables) await this.#attempt(() => readTable(this.#bucket, table));
     await inParallel(this.#wholeLog(), quick ? 1 : READS_AT_ONCE, (piece) => this.#checkPiece(piece));
     if (!quick) {
+      await this.#checkCompacted();
       const names = manifestNames(this.#bucket, manifestKey(manifest));
       await inParallel(names, READS_AT_ONCE, ({ key }) => this.#checkOlderManifest(key));
     }
@@ -135,6 +138,20 @@ class Verification {
     }
     this.#checkedBytes += piece.end - piece.start;
     this.#options.progress?.(this.#checkedBytes, end - start);
+  }
+
+  async #checkCompacted(): Promise<void> {
+    const copy = this.#manifest.compacted;
+    if (copy === undefined) return;
+    try {
+      for (const queue of await readCompactedList(this.#bucket, copy)) {
+        for await (const _checked of readCompactedQueue(this.#bucket, copy, queue));
+      }
+    } catch (error) {
+      if (!(error instanceof BucketDamage)) throw error;
+      await this.#log.refresh();
+      if (this.#log.manifest.compacted?.folder === copy.folder) this.#note(error);
+    }
   }
 
   async #listedSize(key: string): Promise<number | undefined> {

@@ -44,3 +44,9 @@ export const BUCKET = {
     text: "Lets this master write to gantryBucket although the backup there has messages that its store lacks, as after a restore to an earlier time. The value is the epoch that the broker's refusal names, so it counts only once.",
   },
 } as const;
+
+/** Returns a value for display. The address of a bucket must hold no credentials, but somebody may have put them there. */
+export function withoutLogin(key: string, value: string): string {
+  const isAddress = (key === 'gantryBucket' || key === 'gantryBucketEndpoint') && !value.startsWith('file:');
+  return isAddress ? value.replace(/^(\w+:\/\/)?.*@/s, '$1(hidden)@').replace(/\?.*/s, '?(hidden)') : value;
+}

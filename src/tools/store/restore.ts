@@ -73,7 +73,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
   }
 }
 
-function bucketOf({ from, configFile }: RestoreCommandOptions): Bucket {
+export function bucketOf({ from, configFile }: RestoreCommandOptions): Bucket {
   const settings = brokerSettings({ ...(configFile === undefined ? {} : { configFile }), logLevel: 'warn' }, {});
   const text = (key: string): string | undefined => settings.text(key);
   const url = from ?? text('gantryBucket');

@@ -15,7 +15,12 @@ function fault(name: string, file: string, find: string, replace: string, from =
 export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('upload what is not confirmed', LOG, 'store.watermarks.confirmed);', 'store.watermarks.wrote);'),
   fault('name bytes that are not synced', WRITER, 'store.watermarks.flushed < log.end', 'false'),
-  fault('a piece counts although one before it failed', LOG, 'if (failure === undefined)\n', 'if (own === undefined)\n'),
+  fault(
+    'a piece counts although one before it failed',
+    LOG,
+    'if (failure === undefined)\n',
+    'if (own === undefined)\n',
+  ),
   fault('progress goes ahead of the log', TABLES, 'copy.logEnd <= end', 'true'),
   fault('changed tables alone make no manifest', WRITER, '!this.#tables.isStored(tables)', 'false'),
   fault('a round without a change makes a manifest', WRITER, '!isSame ||', 'true ||'),
@@ -25,7 +30,12 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('a deposed master takes the prefix back', TAKE_OVER, 'term < head.term && !isOwn', 'false'),
   fault('a stranger takes the prefix', TAKE_OVER, '!isProven && !isEmpty', 'false'),
   fault('an old copy forks the log', TAKE_OVER, 'sharedEnd < head.end && term <= head.term', 'false'),
-  fault('logs of equal length count as equal', 'bucket/upload/compare-logs.js', 'crc32(bytes) !== piece.lastCrc', 'false'),
+  fault(
+    'logs of equal length count as equal',
+    'bucket/upload/compare-logs.js',
+    'crc32(bytes) !== piece.lastCrc',
+    'false',
+  ),
   fault('keep the progress of the other history', TAKE_OVER, 'manifest.progressAt > end', 'false'),
   fault('say nothing of a gap', LOG, 'if (this.log.length === 0)', 'if (this.log.length > 0) {} else if (true)'),
   fault('remove a piece that begins below the start', SWEEPER, 'if (end > start)', 'if (end > start + 1000)'),

@@ -1,0 +1,99 @@
+// Copies the compaction logs to the bucket when the log there is about to begin behind the last copy. That happens
+// about once in each period of retention. The copy is made beside the rounds, and expiry waits for it.
+
+import { crc32 } from '../../common/index.ts';
+import {
+  COMPACTED_LIST,
+  type CompactedCopy,
+  type CompactedQueue,
+  compactedFolder,
+  encodeDocument,
+} from '../format/index.ts';
+import { DEFAULT_SIZES, type UploadDependencies } from './source.ts';
+
+export class CompactedCopier {
+  /** The newest whole copy. */
+  copy: CompactedCopy | undefined;
+  readonly #deps: UploadDependencies;
+  readonly #writer: string;
+  readonly #check: () => void;
+  /** A copy that is whole, and waits until the log in the bucket has all its messages. */
+  #made: { copy: CompactedCopy; logEnd: number } | undefined;
+  #isCopying = false;
+  #failure: { error: unknown } | undefined;
+  #attempts = 0;
+  #deletions = 0;
+  /** A topic of the copy has been deleted, whose messages must not come back with a restore. */
+  #isStale = false;
+
+  /** `check` throws once this writer must leave the broker alone. */
+  constructor(deps: UploadDependencies, writer: string, inherited: CompactedCopy | undefined, check: () => void) {
+    this.#deps = deps;
+    this.#writer = writer;
+    this.#check = check;
+    this.copy = inherited;
+  }
+
+  topicDeleted(topic: string): void {
+    this.#deletions++;
+    if (this.#made?.copy.topics.includes(topic)) this.#made = undefined;
+    if (this.copy?.topics.includes(topic)) this.#isStale = true;
+  }
+
+  /**
+   * Returns where the log in the bucket may begin, at most at `wanted`. If that is less, a copy is on its way. `end` is
+   * where that log ends.
+   */
+  allow(wanted: number, end: number): number {
+    if (this.#made !== undefined && this.#made.logEnd <= end) {
+      this.copy = this.#made.copy;
+      this.#made = undefined;
+      this.#isStale = false;
+    }
+    const covered = this.copy?.covers ?? 0;
+    if (wanted <= covered && !this.#isStale) return wanted;
+    if (this.copy === undefined && (this.#deps.compacted?.queues().length ?? 0) === 0) return wanted;
+    if (!this.#isCopying && this.#made === undefined) void this.#start();
+    return Math.min(wanted, covered);
+  }
+
+  /** Returns why the last copy has failed, once. */
+  takeFailure(): { error: unknown } | undefined {
+    const failure = this.#failure;
+    this.#failure = undefined;
+    return failure;
+  }
+
+  async #start(): Promise<void> {
+    const deletions = this.#deletions;
+    this.#isCopying = true;
+    try {
+      const copy = await this.#copyAll();
+      if (deletions === this.#deletions) this.#made = { copy, logEnd: this.#deps.store.watermarks.dispatched };
+    } catch (error) {
+      this.#failure = { error };
+    } finally {
+      this.#isCopying = false;
+    }
+  }
+
+  async #copyAll(): Promise<CompactedCopy> {
+    const { bucket, compacted, sizes = DEFAULT_SIZES, store } = this.#deps;
+    const covers = store.watermarks.dispatched;
+    const folder = compactedFolder(covers, this.#writer, this.#attempts++);
+    const list: CompactedQueue[] = [];
+    let count = 0;
+    for (const { topic, queueId } of compacted?.queues() ?? []) {
+      const parts: Array<CompactedQueue['parts'][number]> = [];
+      for await (const bytes of compacted!.records(topic, queueId, sizes.pieceBytes / 2)) {
+        const name = String(count++);
+        await bucket.put(`${folder}/${name}`, bytes);
+        this.#check();
+        parts.push({ name, crc: crc32(bytes) });
+      }
+      list.push({ topic, queueId, parts });
+    }
+    await bucket.put(`${folder}/${COMPACTED_LIST}`, encodeDocument(list));
+    return { folder, covers, topics: [...new Set(list.map(({ topic }) => topic))] };
+  }
+}

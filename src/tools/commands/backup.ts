@@ -1,0 +1,32 @@
+import type { Command } from 'commander';
+import { clusterCommand } from './cluster-command.ts';
+import { command, helpText } from './frame.ts';
+
+const FROM = ['--from <url>', 's3://NAME/PREFIX or file:///DIRECTORY'] as const;
+const CONFIG = ['-c, --configFile <file>', 'a broker.conf that names the bucket, or says how to reach it'] as const;
+
+export function addBackup(program: Command): void {
+  const backup = command(program, 'backup', 'Show and check the backups in buckets.');
+  clusterCommand(backup, 'status', 'Print how far the backup of each master is behind, or what a bucket holds.', {
+    notes: 'It asks the running brokers. With --from or -c it reads the bucket instead, and needs no broker.',
+    failsIf: 'a master has no backup, or one that fails or is late; or the bucket holds none',
+    examples: ['gantry backup status', 'gantry backup status --from s3://backups/broker-a'],
+  })
+    .option(...FROM)
+    .option(...CONFIG)
+    .action(async (options) => (await import('../store/backup.ts')).backupStatus(options));
+  command(backup, 'verify', 'Read a whole backup, and check that it can be restored.')
+    .option(...FROM)
+    .option(...CONFIG)
+    .option('--quick', 'read the newest tables, and check only that each piece of the log is there in its length')
+    .option('--json', 'print JSON')
+    .addHelpText(
+      'after',
+      helpText({
+        notes: 'The bucket is only read, and its broker may be running. Without --quick, all of the log is downloaded.',
+        failsIf: 'an object is missing, cut or altered, or the bucket holds no backup',
+        examples: ['gantry backup verify --from s3://backups/broker-a', 'gantry backup verify -c broker.conf --quick'],
+      }),
+    )
+    .action(async (options) => (await import('../store/backup.ts')).verifyBackup(options));
+}

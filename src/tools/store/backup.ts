@@ -1,0 +1,134 @@
+// Runs `gantry backup status` and `gantry backup verify`.
+
+import {
+  type Bucket,
+  epochOf,
+  type Manifest,
+  newestManifest,
+  type UploadStatus,
+  verifyBucket,
+  wholeFrom,
+} from '../../bucket/index.ts';
+import { bytesText, countOf, durationText, errorText, timeText } from '../../common/index.ts';
+import { quietLogger } from '../client-side.ts';
+import { Cluster, type ClusterOptions } from '../cluster.ts';
+import { figure, printRows } from '../commands/cluster-command.ts';
+import { CommandFailure } from '../exit.ts';
+import { facts, Progress, print, printJson, safeText } from '../output/index.ts';
+import { bucketOf } from './restore.ts';
+
+interface BucketOptions {
+  from?: string;
+  configFile?: string;
+  quick?: boolean;
+  json?: boolean;
+}
+
+interface StatusRow extends Partial<Omit<UploadStatus, 'state'>> {
+  readonly broker: string;
+  readonly address: string;
+  /** `off` is a broker without gantryBucket, and `unknown` one that has not told. */
+  readonly state: UploadStatus['state'] | 'off' | 'unknown';
+}
+
+export function backupStatus(options: BucketOptions & ClusterOptions): Promise<void> {
+  if (options.from === undefined && options.configFile === undefined) return Cluster.use(options, statusOfBrokers);
+  return withBucket(options, async (bucket) => {
+    const manifest = await newestManifest(bucket, ({ message }) => quietLogger.warn(safeText(message)));
+    if (manifest === undefined) throw noBackup(bucket);
+    if (options.json) printJson(summaryOf(bucket, manifest));
+    else print(factsOf(bucket, manifest));
+  });
+}
+
+export function verifyBackup(options: BucketOptions): Promise<void> {
+  return withBucket(options, async (bucket) => {
+    const bar = new Progress('checking', bytesText);
+    const progress = (done: number, total: number): void => bar.update(done, total);
+    const report = await verifyBucket(bucket, { quick: options.quick, progress }).finally(() => bar.end());
+    if (report === undefined) throw noBackup(bucket);
+    const { manifest, ...found } = report;
+    const { manifests, pieces, problemCount, problems } = found;
+    if (options.json) printJson({ ...summaryOf(bucket, manifest), ...found, requests: bucket.counts });
+    else {
+      print(factsOf(bucket, manifest));
+      for (const { text, range } of problems) {
+        print(safeText(`damaged: ${text}${range === undefined ? '' : ` (the log from ${range[0]} to ${range[1]})`}`));
+      }
+      const checked = `${countOf(pieces, 'piece')} and ${countOf(manifests, 'manifest')}`;
+      if (problemCount === 0) print(options.quick ? `All is there: ${checked}.` : `All is sound: ${checked}.`);
+    }
+    if (problemCount === 0) return;
+    const advice = 'while the broker has its log, a new prefix in gantryBucket gives it a sound backup';
+    throw new CommandFailure(`the backup has ${countOf(problemCount, 'fault')}; ${advice}`);
+  });
+}
+
+async function statusOfBrokers(cluster: Cluster): Promise<void> {
+  const rows = await Promise.all((await cluster.addresses()).map((address) => rowOf(cluster, address)));
+  const ifKnown = (row: StatusRow, value: number | undefined) => (row.state === 'standby' ? undefined : value);
+  printRows(cluster, rows, 'There is no master.', [
+    { title: 'BROKER', text: (row) => row.broker },
+    { title: 'BUCKET', text: (row) => row.url ?? '' },
+    { title: 'STATE', text: (row) => row.state, style: (row) => (troubleOf(row) === undefined ? undefined : 'yellow') },
+    figure('BEHIND', (row) => ifKnown(row, row.behindMs), durationText),
+    figure('WAITING', (row) => ifKnown(row, row.behindBytes), bytesText),
+    figure('LOG', (row) => ifKnown(row, row.bytes), bytesText),
+    figure('PUTS', (row) => row.counts?.puts),
+  ]);
+  const troubles = rows.flatMap((row) => (troubleOf(row) === undefined ? [] : `${row.broker}: ${troubleOf(row)}`));
+  if (troubles.length > 0) throw new CommandFailure(troubles.join('; '));
+}
+
+async function rowOf(cluster: Cluster, address: string): Promise<StatusRow> {
+  const unknown = (problem: string): StatusRow => ({ broker: address, address, state: 'unknown', problem });
+  return cluster.report(address).then(
+    ({ report }) =>
+      report === undefined
+        ? unknown('it is no Gantry broker')
+        : { broker: report.broker.name, address, state: 'off', ...report.broker.bucket },
+    (error: unknown) => unknown(errorText(error)),
+  );
+}
+
+function troubleOf({ state, problem, behindMs = 0, maxLagMs = 0 }: StatusRow): string | undefined {
+  if (state === 'off') return 'gantryBucket is not set';
+  if (state === 'refused') return `it does not write to the bucket, because ${problem}`;
+  return problem ?? (behindMs > maxLagMs ? `the backup is ${durationText(behindMs)} behind` : undefined);
+}
+
+async function withBucket(options: BucketOptions, act: (bucket: Bucket) => Promise<void>): Promise<void> {
+  const bucket = bucketOf(options);
+  // The clock's timers let a process end, so a pause before a request is repeated would.
+  const stayAlive = setInterval(() => {}, 60_000);
+  try {
+    await act(bucket);
+  } finally {
+    clearInterval(stayAlive);
+    bucket.close();
+  }
+}
+
+function noBackup({ url }: Bucket): CommandFailure {
+  return new CommandFailure(`${url} holds no backup: it has no manifest`);
+}
+
+function summaryOf({ url }: Bucket, manifest: Manifest): object {
+  const { storeId, cluster, brokerName, term, timeMs, completeMs, start, end, gaps, forks } = manifest;
+  const epoch = epochOf(manifest.writer);
+  return { url, storeId, cluster, brokerName, epoch, term, timeMs, completeMs, start, end, gaps, forks };
+}
+
+function factsOf({ url }: Bucket, manifest: Manifest): string {
+  const { brokerName, cluster, completeMs, start, end, gaps, forks, timeMs, writer } = manifest;
+  const gapText = gaps.map(([from, to]) => `${from} to ${to}`).join(', ');
+  return facts([
+    ['bucket', url],
+    ['backup of', `${brokerName} in ${cluster}, epoch ${epochOf(writer)}`],
+    ['last change', timeText(timeMs)],
+    ['complete up to', completeMs === 0 ? 'the first upload has not caught up yet' : timeText(completeMs)],
+    ['log', `${bytesText(end - start)}, from ${start} to ${end}`],
+    ['gaps', gaps.length === 0 ? undefined : `${gapText}; a restore begins at ${wholeFrom(manifest)}`],
+    ['cut', forks.length === 0 ? undefined : forks.map(({ at, epoch }) => `at ${at} in epoch ${epoch}`).join(', ')],
+  ]);
+}
