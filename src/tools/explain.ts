@@ -1,6 +1,6 @@
 // `gantry config explain KEY` says what a setting means, what its value is, and where that value comes from.
 
-import { allowedValues, nearestName, parseValue, type Setting } from '../common/config/index.ts';
+import { allowedValues, nearestName, parseValue, type Setting, shownValue } from '../common/config/index.ts';
 import { Cluster } from './cluster.ts';
 import { CommandFailure, failureLine } from './exit.ts';
 import { safeText } from './output/index.ts';
@@ -63,7 +63,7 @@ export async function explain(key: string, options: ExplainOptions): Promise<str
   const setting = settings.setting(key);
   const facts = {
     key,
-    value: setting.secret && settings.value(key) ? '(hidden)' : settings.value(key),
+    value: setting.secret && settings.value(key) ? '(hidden)' : shownValue(key, settings.value(key)),
     source: settings.origin(key),
     ...(asksBrokers(options) && !setting.secret && (await runningValue(setting, options))),
     default: setting.default,

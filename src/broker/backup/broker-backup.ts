@@ -101,14 +101,20 @@ export class BrokerBackup {
     const late = new Promise<string>((resolve) => {
       timer = peerClock.after(LAST_UPLOAD_MS, () => resolve(`it took more than ${LAST_UPLOAD_MS} ms`));
     });
-    const failure = await Promise.race([late, this.uploader.uploadNow().then(() => undefined, errorText)]);
+    const failure = await Promise.race([late, this.#catchUp().then(() => undefined, errorText)]);
     timer?.cancel();
+    if (failure === undefined) return;
     const { behindBytes } = this.uploader.status;
-    if (failure === undefined && behindBytes === 0) return;
     logger.warn(
       `${this.bucket.url} lacks the last ${behindBytes} bytes of the log and the newest tables until a master runs ` +
-        `again: ${failure ?? 'the upload had not caught up'}`,
+        `again: ${failure}`,
     );
+  }
+
+  /** One round may end before it has everything. A stop of the uploader ends this too. */
+  async #catchUp(): Promise<void> {
+    do await this.uploader.uploadNow();
+    while (this.uploader.status.behindBytes > 0);
   }
 
   close(): void {

@@ -1,6 +1,7 @@
 // Lists what a broker has beside its log that the log can't restore (docs/formats/bucket.md, "Tables").
 
 import { encodeRow, QUEUE_ENDS, ROWS, type TableSource } from '../../bucket/index.ts';
+import { toJsonBytes } from '../../common/index.ts';
 import { readWhole } from '../../io/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -44,7 +45,10 @@ export class BrokerTables {
    */
   *list(): Generator<TableSource> {
     const { filters, groups, mappings, offsets, orders, pop, requestModes, schedule, store, topics } = this.#deps;
-    for (const table of [offsets, offsets.starts, orders, schedule.offsets]) yield this.#managed(table, true);
+    for (const table of [offsets, offsets.starts, orders]) yield this.#managed(table, true);
+    // The file has only the offsets whose deliveries are synced, and lags by seconds.
+    const delays = () => toJsonBytes({ dataVersion: schedule.offsets.dataVersion.fields(), offsetTable: new Map(schedule.offsets.entries()) });
+    yield { name: `config/${schedule.offsets.fileName}`, isProgress: true, read: delays };
     if (pop.rows !== undefined)
       yield { name: `${ROWS}kvStore/popState`, isProgress: true, read: () => this.#popRows() };
     yield this.#timer();

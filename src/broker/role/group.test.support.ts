@@ -3,6 +3,7 @@
 
 import type { TestContext } from 'node:test';
 import { innerCredentials, tlsOf } from '../../auth/index.ts';
+import { MemoryBucket } from '../../bucket/index.ts';
 import type { Settings } from '../../common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
@@ -53,6 +54,8 @@ export class Group {
   readonly logger: CollectingLogger = new CollectingLogger();
   /** Ms that the brokers' time of day is ahead. */
   aheadMs = 0;
+  /** The brokers that have gantryBucket share this bucket, each through a client of its own. */
+  readonly bucket: MemoryBucket = new MemoryBucket();
   readonly #clock: Clock = {
     now: () => systemClock.now() + this.aheadMs,
     monotonic: () => systemClock.monotonic(),
@@ -90,8 +93,9 @@ export class Group {
   async start(
     config: Partial<BrokerConfig> = {},
     store: Partial<MessageStoreConfig> = {},
-    before?: Broker,
+    before?: { readonly context: Pick<Broker['context'], 'fs'> },
   ): Promise<Broker> {
+    const bucket = new MemoryBucket(this.bucket.objects);
     const fs = before?.context.fs ?? new MemoryFileSystem({ clock: systemClock });
     const broker = await Broker.start({
       config: { ...QUICK, ...config },
@@ -100,7 +104,7 @@ export class Group {
       namesrvAddrs: (await this.#nameServer).address,
       host: '127.0.0.1',
       haPort: 0,
-      deps: { fs, clock: this.#clock, peerClock: systemClock, logger: this.logger },
+      deps: { fs, bucket, clock: this.#clock, peerClock: systemClock, logger: this.logger },
     });
     this.#brokers.push(broker);
     return broker;

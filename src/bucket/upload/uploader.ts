@@ -159,11 +159,19 @@ export class Uploader {
   }
 
   #wakeIn(tenure: Tenure, delayMs: number): void {
+    const { clock } = this.#deps;
     tenure.timer?.cancel();
-    tenure.timer = this.#deps.clock.after(delayMs, () => {
-      tenure.timer = undefined;
-      void this.#step(tenure);
-    });
+    tenure.timer = clock.after(delayMs, () => this.#wake(tenure));
+    // Unlike a timer, `soon` keeps a process alive that has nothing else to wait for.
+    if (tenure.waiting.length > 0) clock.soon(() => this.#wake(tenure));
+  }
+
+  /** Does nothing while a step is under way. */
+  #wake(tenure: Tenure): void {
+    if (tenure.timer === undefined || this.#tenure !== tenure) return;
+    tenure.timer.cancel();
+    tenure.timer = undefined;
+    void this.#step(tenure);
   }
 
   async #step(tenure: Tenure): Promise<void> {
@@ -179,7 +187,7 @@ export class Uploader {
       if (this.#tenure !== tenure || reportBroken(logger, error)) return;
       pauseMs = this.#failed(tenure, error);
     }
-    if (this.#tenure === tenure) this.#wakeIn(tenure, tenure.waiting.length > 0 ? 0 : Math.max(0, pauseMs));
+    if (this.#tenure === tenure) this.#wakeIn(tenure, Math.max(0, pauseMs));
   }
 
   async #work(tenure: Tenure, isAsked: boolean): Promise<void> {

@@ -1,5 +1,7 @@
 // Settings of the broker: the bucket to which a master uploads its log and tables.
 
+import type { SettingValue } from './setting.ts';
+
 export const BUCKET = {
   // Backup to a bucket.
   gantryBucket: {
@@ -46,7 +48,8 @@ export const BUCKET = {
 } as const;
 
 /** Returns a value for display. The address of a bucket must hold no credentials, but somebody may have put them there. */
-export function withoutLogin(key: string, value: string): string {
+export function shownValue(key: string, value: SettingValue): SettingValue {
+  if (typeof value !== 'string') return value;
   const isAddress = (key === 'gantryBucket' || key === 'gantryBucketEndpoint') && !value.startsWith('file:');
   return isAddress ? value.replace(/^(\w+:\/\/)?.*@/s, '$1(hidden)@').replace(/\?.*/s, '?(hidden)') : value;
 }

@@ -1,6 +1,7 @@
 // The tables of settings, and the reading of configuration files. This entry point is separate from that of `common`,
 // so that a client doesn't load the tables.
 
+export { shownValue } from './bucket-settings.ts';
 export { nearestName } from '../index.ts';
 export type { LITE_TOPICS } from './broker-lite-settings.ts';
 export { BROKER_SETTINGS } from './broker-settings.ts';

@@ -2,7 +2,7 @@
 // the file. All values are checked here, before anything is opened.
 
 import { GantryError, nearestName } from '../index.ts';
-import { withoutLogin } from './bucket-settings.ts';
+import { shownValue } from './bucket-settings.ts';
 import { type Change, type ChangePlan, dangerOf, NAMES_A_PATH, remarkOn } from './change.ts';
 import { FileNotes, OUTDATED } from './file-notes.ts';
 import { isJsonSettings, parseJsonSettings } from './json-settings.ts';
@@ -173,7 +173,7 @@ export class Settings {
         if (seen.has(key) || (which === 'important' && important !== true)) continue;
         seen.add(key);
         const value = this.value(key);
-        if (value !== null && (!secret || value === initial)) result.push([key, withoutLogin(key, String(value))]);
+        if (value !== null && (!secret || value === initial)) result.push([key, String(shownValue(key, value))]);
       }
     }
     return result;

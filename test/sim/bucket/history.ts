@@ -182,6 +182,7 @@ class History {
   }
 
   async #pass(ms: number): Promise<void> {
+    this.#clock.runSoon();
     this.#clock.advance(ms);
     await turn();
     if (this.#broken !== undefined) throw this.#broken;

@@ -41,10 +41,10 @@ export class Replica {
   #cuts = 0;
   readonly #world: Surroundings;
 
-  constructor(world: Surroundings, root: string, hasEntries: boolean) {
+  constructor(world: Surroundings, root: string, hasEntries: boolean, fileBytes: number = FILE_BYTES) {
     this.#world = world;
     this.hasEntries = hasEntries;
-    this.config = smallConfig({ storePathRootDir: root, mappedFileSizeCommitLog: FILE_BYTES });
+    this.config = smallConfig({ storePathRootDir: root, mappedFileSizeCommitLog: fileBytes });
   }
 
   get end(): number {
@@ -59,7 +59,7 @@ export class Replica {
   append(id: number, queueId: number, bodyBytes: number): void {
     const head = this.hasEntries ? ENTRY_HEAD_BYTES : 0;
     const size = 92 + bodyBytes;
-    const left = FILE_BYTES - (this.end % FILE_BYTES);
+    const left = this.#fileEnd(this.end) - this.end;
     if (head + size + 8 > left) {
       const filler = Buffer.alloc(left);
       writeFiller(viewOf(filler), 0, left, this.hasEntries);
@@ -100,7 +100,7 @@ export class Replica {
 
   readRaw(offset: number, target: Uint8Array, done: RawRead): number {
     const cuts = this.#cuts;
-    const end = Math.min(offset + target.length, this.end, offset - (offset % FILE_BYTES) + FILE_BYTES);
+    const end = Math.min(offset + target.length, this.end, this.#fileEnd(offset));
     if (end <= offset) return 0;
     this.#world.later(() => {
       if (offset < this.minimum || cuts !== this.#cuts) return done(new GantryError('REMOVED', 'it is gone'), 0);
@@ -133,6 +133,11 @@ export class Replica {
     yield { name: 'queue-ends', isProgress: true, read: slowly(() => ({ T: { ...countsOf(this.frames) } })) };
     const topics = () => ({ topicConfigTable: { T: { topicName: 'T' } }, version: this.topicsVersion });
     yield { name: 'config/topics.json', isProgress: false, version: this.topicsVersion, read: slowly(topics) };
+  }
+
+  #fileEnd(offset: number): number {
+    const fileBytes = this.config.mappedFileSizeCommitLog;
+    return offset - (offset % fileBytes) + fileBytes;
   }
 
   #add(bytes: Buffer, message?: Frame['message']): void {
