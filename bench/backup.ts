@@ -31,7 +31,11 @@ const TOPIC = 'BackedUp';
 const QUEUES = 8;
 const LARGE_BYTES = 16_384;
 const base = mkdtempSync(join(values.dir, 'gantry-backup-'));
-const bucket = new DirectoryBucket(join(base, 'bucket'), { fs: nodeFileSystem, clock: systemClock, random: systemRandom });
+const bucket = new DirectoryBucket(join(base, 'bucket'), {
+  fs: nodeFileSystem,
+  clock: systemClock,
+  random: systemRandom,
+});
 const world = new World();
 
 async function start(system: GantrySystem, name: string, conf: Record<string, string>): Promise<RunningBroker> {

@@ -18,7 +18,8 @@ const ON = { gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS }
 
 const uploaderOf = (broker: Broker) => broker.context.backup!.uploader;
 const clientOf = (broker: Broker) => broker.context.backup!.bucket as MemoryBucket;
-const findingsOf = (broker: Broker) => broker.context.logger.findings!.list().filter(({ id }) => id.startsWith('backup'));
+const findingsOf = (broker: Broker) =>
+  broker.context.logger.findings!.list().filter(({ id }) => id.startsWith('backup'));
 
 async function restored(group: Group): Promise<{ context: { fs: MemoryFileSystem } }> {
   const fs = new MemoryFileSystem({ clock: systemClock, directories: ['/store'] });
@@ -33,7 +34,13 @@ for (const [name, config, store] of [
   test(`a restored broker delivers what was waiting or popped, and nothing twice: ${name}`, async (t) => {
     const group = new Group(t);
     const first = await group.start({ ...ON, ...config }, store);
-    for (const properties of [{}, { DELAY: '1' }, { DELAY: '2' }, { TIMER_DELAY_SEC: '3600' }, { TIMER_DELAY_SEC: '7200' }]) {
+    for (const properties of [
+      {},
+      { DELAY: '1' },
+      { DELAY: '2' },
+      { TIMER_DELAY_SEC: '3600' },
+      { TIMER_DELAY_SEC: '7200' },
+    ]) {
       assert.equal(await group.send(first, properties), ResponseCode.SUCCESS);
     }
     group.aheadMs = HOUR_MS + 60_000;
@@ -129,7 +136,9 @@ test('the same in a DLedger group', async (t) => {
   const brokers: Broker[] = [];
   for (const [i, holder] of holders.entries()) {
     await holder.close(0);
-    brokers.push(await group.start(ON, { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` }));
+    brokers.push(
+      await group.start(ON, { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` }),
+    );
   }
   await checkFailover(group, brokers);
 });
@@ -142,7 +151,9 @@ async function checkFailover(group: Group, all: readonly Broker[]): Promise<void
     await group.until(async () => {
       const broker = master();
       if ((await group.send(broker)) !== ResponseCode.SUCCESS) return false;
-      await uploaderOf(broker).uploadNow().catch(() => {});
+      await uploaderOf(broker)
+        .uploadNow()
+        .catch(() => {});
       return uploaderOf(broker).manifest?.end === broker.context.store.watermarks.wrote;
     });
     return (await newestManifest(group.bucket))!;
@@ -177,7 +188,10 @@ test('a compacted topic keeps its keys in a restore, although their messages hav
   const { store } = (await group.start({}, {}, await restored(group))).context;
   assert.equal(store.watermarks.minimum, 65_536);
   const messages = await messagesOf(store, await selectLater(store, 'Keys', 0, 0, 32, 1 << 20));
-  assert.deepEqual(messages.map(({ properties }) => properties.get('KEYS')), ['a', 'b', 'c']);
+  assert.deepEqual(
+    messages.map(({ properties }) => properties.get('KEYS')),
+    ['a', 'b', 'c'],
+  );
   assert.doesNotMatch(JSON.stringify(group.logger.lines), /keys may be missing/);
 });
 

@@ -113,6 +113,8 @@ export class BrokerBackup {
 
   /** One round may end before it has everything. A stop of the uploader ends this too. */
   async #catchUp(): Promise<void> {
+    // The offsets of pops wait for this sync.
+    await this.#deps.store.flushLog();
     do await this.uploader.uploadNow();
     while (this.uploader.status.behindBytes > 0);
   }

@@ -45,9 +45,14 @@ export class BrokerTables {
    */
   *list(): Generator<TableSource> {
     const { filters, groups, mappings, offsets, orders, pop, requestModes, schedule, store, topics } = this.#deps;
+    offsets.settle();
     for (const table of [offsets, offsets.starts, orders]) yield this.#managed(table, true);
     // The file has only the offsets whose deliveries are synced, and lags by seconds.
-    const delays = () => toJsonBytes({ dataVersion: schedule.offsets.dataVersion.fields(), offsetTable: new Map(schedule.offsets.entries()) });
+    const delays = () =>
+      toJsonBytes({
+        dataVersion: schedule.offsets.dataVersion.fields(),
+        offsetTable: new Map(schedule.offsets.entries()),
+      });
     yield { name: `config/${schedule.offsets.fileName}`, isProgress: true, read: delays };
     if (pop.rows !== undefined)
       yield { name: `${ROWS}kvStore/popState`, isProgress: true, read: () => this.#popRows() };

@@ -1,10 +1,10 @@
 // The tables of settings, and the reading of configuration files. This entry point is separate from that of `common`,
 // so that a client doesn't load the tables.
 
-export { shownValue } from './bucket-settings.ts';
 export { nearestName } from '../index.ts';
 export type { LITE_TOPICS } from './broker-lite-settings.ts';
 export { BROKER_SETTINGS } from './broker-settings.ts';
+export { shownValue } from './bucket-settings.ts';
 export type { Change, ChangePlan } from './change.ts';
 export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
 export { NAMESRV_SETTINGS } from './namesrv-settings.ts';

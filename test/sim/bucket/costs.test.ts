@@ -30,7 +30,15 @@ class Quiet {
   constructor(sizes?: UploadSizes) {
     const { bucket, clock, logger, replica } = this;
     this.uploader = new Uploader({
-      ...{ bucket, clock, logger, sizes, store: replica, fs: new MemoryFileSystem({ clock }), random: new SeededRandom(1) },
+      ...{
+        bucket,
+        clock,
+        logger,
+        sizes,
+        store: replica,
+        fs: new MemoryFileSystem({ clock }),
+        random: new SeededRandom(1),
+      },
       config: { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 },
       term: () => 0,
       tables: () => replica.tables(),
@@ -82,7 +90,10 @@ test('a bucket that is away for an hour is named, is asked seldom, and gets ever
   await q.pass(8000, 500, () => q.send());
   assert.deepEqual(q.findings, []);
   await q.pass(3_600_000, 7000, () => q.send());
-  assert.deepEqual([q.findings, q.uploader.status.state, q.uploader.status.fault], [['backup-failing'], 'failing', 'away']);
+  assert.deepEqual(
+    [q.findings, q.uploader.status.state, q.uploader.status.fault],
+    [['backup-failing'], 'failing', 'away'],
+  );
   assert.ok(q.uploader.status.behindMs > 3_600_000 && q.bucket.counts.failures < 600);
   assert.ok(q.lines.lines.length < 5);
   q.bucket.outage = undefined;
@@ -123,7 +134,12 @@ test('a range is checked block by block, and verify names what is missing, cut o
   for (let n = 0; n < 16; n++) q.send(45_000);
   await q.uploader.uploadNow();
   const log = (await BucketLog.open(q.bucket))!;
-  for (const [from, to] of [[0, 1], [32_767, 32_769], [32_768, 65_536], [100_000, 600_000]] as const) {
+  for (const [from, to] of [
+    [0, 1],
+    [32_767, 32_769],
+    [32_768, 65_536],
+    [100_000, 600_000],
+  ] as const) {
     assert.deepEqual(await log.read(from, to), bytesOf(q.replica.frames, from, to));
   }
   const { objects } = q.bucket;
@@ -134,7 +150,8 @@ test('a range is checked block by block, and verify names what is missing, cut o
   objects.delete(missing);
   await log.read(0, 32_768);
   await assert.rejects(log.read(0, 32_769), BucketDamage);
-  const named = async (quick: boolean) => (await verifyBucket(q.bucket, { quick }))!.problems.map(({ key }) => key).sort();
+  const named = async (quick: boolean) =>
+    (await verifyBucket(q.bucket, { quick }))!.problems.map(({ key }) => key).sort();
   assert.deepEqual(await named(false), [altered, cut, missing, swapped]);
   assert.deepEqual(await named(true), [cut, missing]);
   const newest = objects.get(manifestKey(log.manifest))!;
