@@ -55,10 +55,10 @@ interface Verdict {
 const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
 
-/** Returns the writer with the highest claim, if that is higher than `writer`. */
-export async function laterWriter(bucket: Bucket, writer?: string): Promise<string | undefined> {
+/** Returns the writer with the highest claim. With `writer`, the claims of earlier epochs are not looked at. */
+export async function latestWriter(bucket: Bucket, writer?: string): Promise<string | undefined> {
   let latest: string | undefined;
-  for await (const { key } of listAll(bucket, EPOCHS, writer && `${EPOCHS}${writer}`)) {
+  for await (const { key } of listAll(bucket, EPOCHS, writer && `${EPOCHS}${writer.split('-')[0]}`)) {
     latest = writerOfClaim(key) ?? latest;
   }
   return latest;
@@ -82,7 +82,7 @@ export async function takeOver(
   };
   const first = await look(() => {});
   // The manifest's epoch counts too, in case somebody has removed the claims.
-  const epochs = [await laterWriter(bucket), first?.head.writer].map((id) => (id === undefined ? 0 : epochOf(id)));
+  const epochs = [await latestWriter(bucket), first?.head.writer].map((id) => (id === undefined ? 0 : epochOf(id)));
   const writer = writerId(Math.max(...epochs) + 1, random.fraction());
   check();
   const claim = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };

@@ -11,17 +11,17 @@ import { LogDraft } from './log-draft.ts';
 import type { UploadDependencies } from './source.ts';
 import { Sweeper } from './sweeper.ts';
 import { type PackedTable, TableDraft } from './table-draft.ts';
-import { type Inheritance, laterWriter } from './take-over.ts';
+import { type Inheritance, latestWriter } from './take-over.ts';
 
 const FULL_EVERY_MS = 600_000;
 /** A round waits this often, and each time this long, for the replicas to confirm the log that its tables describe. */
 const CONFIRM_LOOKS = 10;
 const CONFIRM_LOOK_MS = 20;
 
-/** Another master has claimed a later epoch. */
+/** Another master has claimed a later epoch, or this writer's claim is gone. */
 export class Deposed extends GantryError {
-  constructor(successor: string) {
-    super('BUCKET', `the writer ${successor} has taken over`);
+  constructor(reason: string) {
+    super('BUCKET', reason);
   }
 }
 
@@ -142,8 +142,13 @@ export class Writer {
     };
     this.#isInDoubt = true;
     await bucket.put(key, [encodeDocument(manifest), ...layout.parts]);
-    const successor = await laterWriter(bucket, this.id);
-    if (successor !== undefined) throw new Deposed(successor);
+    const latest = (await latestWriter(bucket, this.id)) ?? '';
+    if (latest > this.id) throw new Deposed(`the writer ${latest} has taken over`);
+    if (latest < this.id) {
+      // If the prefix was emptied, this manifest names pieces that are gone, and nobody may go on from it.
+      await bucket.delete(key);
+      throw new Deposed('somebody has removed objects of the backup');
+    }
     this.#check();
     if (this.manifest === undefined) saveStoreNote(fs, store.config.storePathRootDir, manifest);
     this.#isInDoubt = false;

@@ -172,3 +172,14 @@ test('damage on the disk waits a minute for a repair, and then keeps no later me
   assert.equal(q.uploader.manifest?.end, q.replica.end);
   assert.match((await verifyBucket(q.bucket))!.problems[0]!.text, /damaged before its upload, at 192/);
 });
+
+test('a prefix that is emptied under a running master is named, and filled again', async () => {
+  const q = new Quiet();
+  await q.pass(10_000, 1000, () => q.send());
+  q.bucket.objects.clear();
+  q.send();
+  await q.pass(20_000, 1000);
+  assert.match(JSON.stringify(q.lines.lines), /somebody has removed objects of the backup/);
+  const report = await verifyBucket(q.bucket);
+  assert.deepEqual([report?.problems, report?.manifest.start, report?.manifest.end], [[], 0, q.replica.end]);
+});

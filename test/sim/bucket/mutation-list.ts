@@ -25,7 +25,7 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('changed tables alone make no manifest', WRITER, '!this.#tables.isStored(tables)', 'false'),
   fault('a round without a change makes a manifest', WRITER, '!isSame ||', 'true ||'),
   fault('refer to tables of a manifest that has failed', WRITER, 'this.#isInDoubt = true;', 'layout.stored();'),
-  fault('a manifest counts without a look for a successor', WRITER, 'successor !== undefined', 'false'),
+  fault('a manifest counts without a look for a successor', WRITER, 'latest > this.id', 'false'),
   fault('no second look after the claim', TAKE_OVER, 'const found = await', 'const found = first ?? await'),
   fault('a deposed master takes the prefix back', TAKE_OVER, 'term < head.term && !isOwn', 'false'),
   fault('a stranger takes the prefix', TAKE_OVER, '!isProven && !isEmpty', 'false'),
