@@ -27,7 +27,12 @@ test('status asks the broker or the bucket, and verify names a piece that is cut
   const url = pathToFileURL(join(base, 'bucket')).href;
   const broker = await Broker.start({
     config: { listenPort: 0, gantryBucket: url, timerWheelEnable: false },
-    storeConfig: { storePathRootDir: join(base, 'store'), mappedFileSizeCommitLog: 65_536, maxHashSlotNum: 100, maxIndexNum: 400 },
+    storeConfig: {
+      storePathRootDir: join(base, 'store'),
+      mappedFileSizeCommitLog: 65_536,
+      maxHashSlotNum: 100,
+      maxIndexNum: 400,
+    },
     host: '127.0.0.1',
   });
   t.after(async () => {
@@ -35,7 +40,7 @@ test('status asks the broker or the bucket, and verify names a piece that is cut
     rmSync(base, { recursive: true, force: true });
   });
   const { backup: running, store } = broker.context;
-  store.put(putRequest({ topic: 'T' }), new PutResult());
+  store.put(putRequest('T', 'body'), new PutResult());
   await store.whenDispatched(store.watermarks.wrote);
   await running!.uploader.uploadNow();
 
@@ -44,5 +49,8 @@ test('status asks the broker or the bucket, and verify names a piece that is cut
   assert.match(await backup(0, 'verify', '--from', url), /All is sound: 1 piece/);
   const folder = join(base, 'bucket/log', '0'.repeat(20));
   truncateSync(join(folder, readdirSync(folder).find((name) => name.startsWith('0'))!), 10);
-  assert.match(await backup(1, 'verify', '--quick', '--from', url), /damaged: log\/\S+ in \S+ is cut.*\(the log from 0 to/);
+  assert.match(
+    await backup(1, 'verify', '--quick', '--from', url),
+    /damaged: log\/\S+ in \S+ is cut.*\(the log from 0 to/,
+  );
 });

@@ -8,9 +8,8 @@ import { isInternalTopic } from '../../protocol/index.ts';
 import { isLightQueue, MessageStore } from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
-import { queueEndsOf } from './write-tables.ts';
 import { hasAllKeys } from './write-compacted.ts';
-
+import { queueEndsOf } from './write-tables.ts';
 
 interface BuildDependencies {
   readonly fs: FileSystem;
