@@ -90,7 +90,7 @@ try {
     {},
     {
       'sends/s': (run) => run.perSecond,
-      "the broker's CPU for a send, µs": (run) => run.serverCpuMicros,
+      "the broker's CPU for a send, µs": (run) => run.serverCpuMicros / run.messages,
       "the broker's peak memory, MB": (run) => run.anonMb,
     },
   );

@@ -14,7 +14,7 @@ export function addBackup(program: Command): void {
   })
     .option(...FROM)
     .option(...CONFIG)
-    .action(async (options) => (await import('../store/backup.ts')).backupStatus(options));
+    .action(async (options) => (await import('../backup.ts')).backupStatus(options));
   command(backup, 'verify', 'Read a whole backup, and check that it can be restored.')
     .option(...FROM)
     .option(...CONFIG)
@@ -28,5 +28,5 @@ export function addBackup(program: Command): void {
         examples: ['gantry backup verify --from s3://backups/broker-a', 'gantry backup verify -c broker.conf --quick'],
       }),
     )
-    .action(async (options) => (await import('../store/backup.ts')).verifyBackup(options));
+    .action(async (options) => (await import('../backup.ts')).verifyBackup(options));
 }

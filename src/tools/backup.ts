@@ -8,14 +8,14 @@ import {
   type UploadStatus,
   verifyBucket,
   wholeFrom,
-} from '../../bucket/index.ts';
-import { bytesText, countOf, durationText, errorText, timeText } from '../../common/index.ts';
-import { quietLogger } from '../client-side.ts';
-import { Cluster, type ClusterOptions } from '../cluster.ts';
-import { figure, printRows } from '../commands/cluster-command.ts';
-import { CommandFailure } from '../exit.ts';
-import { facts, Progress, print, printJson, safeText } from '../output/index.ts';
-import { bucketOf } from './restore.ts';
+} from '../bucket/index.ts';
+import { bytesText, countOf, durationText, errorText, timeText } from '../common/index.ts';
+import { quietLogger } from './client-side.ts';
+import { Cluster, type ClusterOptions } from './cluster.ts';
+import { figure, printRows } from './commands/cluster-command.ts';
+import { CommandFailure } from './exit.ts';
+import { facts, Progress, print, printJson, safeText } from './output/index.ts';
+import { bucketOf } from './store/restore.ts';
 
 interface BucketOptions {
   from?: string;
