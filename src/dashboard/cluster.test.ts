@@ -2,16 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { authConfigOf, innerCredentials } from '../auth/index.ts';
 import type { Broker } from '../broker/index.ts';
 import { Group } from '../broker/role/group.test.support.ts';
-import { readBrokerSettings, type Settings } from '../common/config/index.ts';
+import { readBrokerSettings } from '../common/config/index.ts';
 import { FakeClock, GantryError, silentLogger, systemClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
-import { RemotingClient, RequestCode, ResponseCode, Tls } from '../remoting/index.ts';
+import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { startCluster } from '../testing/index.ts';
 import type { Joined, MessageList, Sample } from './api.ts';
-import { type ApiClient, PASSWORD, position, serve } from './dashboard.test.support.ts';
+import { PASSWORD, position, serve, serveInFront } from './dashboard.test.support.ts';
 import { serveParts } from './index.ts';
 import { impatient } from './server/impatient.ts';
 import { sumSamples } from './server/overview.ts';
@@ -26,18 +25,11 @@ function withParts(t: TestContext, brokers: readonly Broker[]): void {
   for (const broker of brokers) t.after(serveParts(broker, new FakeClock()));
 }
 
-function inFront(t: TestContext, namesrvAddr: string, settings?: Settings): Promise<ApiClient> {
-  const deps = { clock: systemClock, logger: silentLogger };
-  const access = { auth: authConfigOf(settings), credentials: innerCredentials(settings), tls: new Tls({}, deps) };
-  const reach = { clusterName: 'DefaultCluster', nameServers: () => [namesrvAddr], clock: systemClock };
-  return serve(t, { cluster: { ...reach, ...access } });
-}
-
 /** broker-a and broker-b have two queues of "orders" each. */
 async function twoBrokers(t: TestContext) {
   const cluster = await startCluster({ brokers: 2, topics: { orders: { readQueueNums: 2, writeQueueNums: 2 } } });
   const [a, b] = cluster.members.map(({ broker }) => broker) as [Broker, Broker];
-  const api = await inFront(t, cluster.namesrvAddress);
+  const api = await serveInFront(t, cluster.namesrvAddress);
   t.after(() => cluster.stop());
   await api.logIn();
   return { cluster, a, b, api };
@@ -86,7 +78,10 @@ test('a search asks all brokers, and its pages neither skip nor repeat', async (
     const broker = i % 3 === 0 ? 'broker-a' : 'broker-b';
     sent.push(await api.post('send', { broker, topic, body, keys: `key${i % 20}`, queue: i % 2 }));
   }
-  for (const one of [api, await serve(t, { broker: a })]) {
+  position(b, group, topic, 1);
+  const beside = await serve(t, { broker: a });
+  for (const [one, isLikeJava] of [[api, false], [beside, false], [api, true]] as const) {
+    if (isLikeJava) b.server.register(RequestCode.GANTRY_DASHBOARD_PART, (request) => request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED));
     const find = async (query: object): Promise<unknown[]> => {
       const page = await one.get('messages', { topic, ...query });
       return [...bodies(page), ...(page.next === undefined ? [] : await find({ ...query, cursor: page.next }))];
@@ -99,9 +94,11 @@ test('a search asks all brokers, and its pages neither skip nor repeat', async (
     assert.deepEqual(await find({ by: 'offset', broker: 'broker-a', queue: 0, offset: 3 }), ['body 18', 'body 24']);
     // Beside a broker, a queue number alone means a queue of that broker.
     assert.equal((await find({ queue: 0 })).length, one === api ? 15 : 5);
-    const newest = await one.get('messages');
+    const newest = await one.get('messages', isLikeJava ? { topic } : {});
     assert.deepEqual(bodies(newest), all.toReversed().slice(0, 25));
-    assert.equal((await one.get('message', newest.rows[0]!.place)).body.text, 'body 29');
+    const { body, groups } = await one.get('message', newest.rows[0]!.place);
+    assert.deepEqual([body.text, groups], ['body 29', [{ name: group, passed: false }]]);
+    assert.equal((await one.get('topic', { name: topic })).topic.messages, 30);
   }
 });
 
@@ -137,7 +134,7 @@ test('the roles move in a failover, and a copy that is cut off falls behind', as
     t,
     cluster.members.map(({ broker }) => broker),
   );
-  const api = await inFront(t, cluster.namesrvAddress);
+  const api = await serveInFront(t, cluster.namesrvAddress);
   t.after(() => cluster.stop());
   const copies = async () => (await api.get('cluster')).groups[0]!.copies;
   await cluster.publish(topic, 'kept');
@@ -191,7 +188,7 @@ test('under ACL each broker decides what the visitor gets of it', async (t) => {
     await servers.ask(broker, RequestCode.AUTH_CREATE_ACL, header, JSON.stringify({ policies: [{ entries }] }));
   };
   await addReader(a);
-  const api = await inFront(t, a.context.reach.nameServers()[0]!, settings);
+  const api = await serveInFront(t, a.context.reach.nameServers()[0]!, settings);
   await assert.rejects(api.get('cluster'), /401/);
   await assert.rejects(api.logIn('wrong', 'root'), /401/);
   await api.logIn(PASSWORD, 'root');

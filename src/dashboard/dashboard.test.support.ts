@@ -2,11 +2,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type IncomingMessage, type RequestOptions, request } from 'node:http';
 import { text } from 'node:stream/consumers';
+import { authConfigOf, innerCredentials } from '../auth/index.ts';
 import { Broker } from '../broker/index.ts';
-import { readBrokerSettings } from '../common/config/index.ts';
+import { readBrokerSettings, type Settings } from '../common/config/index.ts';
 import { FakeClock, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import { MemoryFileSystem } from '../io/index.ts';
-import { RemotingClient, RequestCode } from '../remoting/index.ts';
+import { RemotingClient, RequestCode, Tls } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../testing/index.ts';
 import type { Reads, Writes } from './api.ts';
 import { type ClusterReach, Dashboard, type PortOptions } from './index.ts';
@@ -66,6 +67,14 @@ export async function serve(
   });
   t.after(() => dashboard.close());
   return new ApiClient(dashboard.url);
+}
+
+/** A dashboard without a broker of its own. */
+export function serveInFront(t: Ends, namesrvAddr: string, settings?: Settings): Promise<ApiClient> {
+  const deps = { clock: systemClock, logger: silentLogger };
+  const access = { auth: authConfigOf(settings), credentials: innerCredentials(settings), tls: new Tls({}, deps) };
+  const reach = { clusterName: 'DefaultCluster', nameServers: () => [namesrvAddr], clock: systemClock };
+  return serve(t, { cluster: { ...reach, ...access } });
 }
 
 /** A broker with the topic "orders" of two queues, and its dashboard. */

@@ -3,10 +3,11 @@
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { ANSWER_MS, TIMEOUT_MS } from '../../survey/index.ts';
+import { AdminRequests, ANSWER_MS, TIMEOUT_MS } from '../../survey/index.ts';
 import type { BrokerGroup, Copy, Missing } from '../api.ts';
 import type { SiteCall } from './call.ts';
 import { type Input, Refusal } from './input.ts';
+import { javaPart } from './java-parts.ts';
 import type { Part, PartName, Parts } from './parts.ts';
 import type { Roll } from './roster.ts';
 import { MAX_ANSWER_BYTES, type Seat } from './seat.ts';
@@ -18,7 +19,7 @@ const MAX_CLIENTS = 32;
 const QUICK: ReadonlySet<PartName> = new Set(['log', 'pulse']);
 /** A slave has these as its master does, so the broker in this process gives them whatever its role. */
 const IN_EVERY_COPY: ReadonlySet<PartName> = new Set(['topic', 'messages', 'message', 'body']);
-const NO_PARTS = 'it is RocketMQ or an older Gantry, which tell the dashboard only of their roles and their consumers';
+const NO_PARTS = 'it is RocketMQ or an older Gantry, of which the dashboard can only show a single topic or group';
 
 export interface Answer<Value> {
   readonly name: string;
@@ -78,9 +79,7 @@ export class Brokers {
     const missing = only === undefined ? unknownBrokers(roll) : [];
     const refusals: Refusal[] = [];
     const results = await Promise.allSettled(
-      groups.map(async (group) =>
-        this.at(this.#addressIn(group, part), part, inputFor?.(group.name) ?? input, visitor),
-      ),
+      groups.map(async (group) => this.#ask(group, part, inputFor?.(group.name) ?? input, visitor)),
     );
     for (const [at, result] of results.entries()) {
       const { name } = groups[at]!;
@@ -105,17 +104,10 @@ export class Brokers {
   async at<Name extends PartName>(address: string, part: Name, input: Input, visitor: Visitor): Promise<Part<Name>> {
     if (this.#isOwn(address)) return (await this.#own!.run(part, input, visitor)) as Part<Name>;
     const body = Buffer.from(JSON.stringify(input));
+    const header = { part, visitorIp: visitor.ip };
     const response = await this.#clientOf(visitor)
-      .invoke(
-        address,
-        RequestCode.GANTRY_DASHBOARD_PART,
-        { part, visitorIp: visitor.ip },
-        body,
-        QUICK.has(part) ? ANSWER_MS : TIMEOUT_MS,
-      )
-      .catch((error: unknown) => {
-        throw error instanceof GantryError ? new NoAnswer(errorText(error)) : error;
-      });
+      .invoke(address, RequestCode.GANTRY_DASHBOARD_PART, header, body, QUICK.has(part) ? ANSWER_MS : TIMEOUT_MS)
+      .catch(asRefusal);
     const { code, ext, remark = `it has answered with code ${code}` } = response;
     if (code === ResponseCode.SUCCESS) return JSON.parse(Buffer.from(response.body).toString());
     if (code === ResponseCode.NO_PERMISSION) throw new Refusal(403, remark);
@@ -131,12 +123,23 @@ export class Brokers {
     return address === this.#seat.broker?.address;
   }
 
-  #addressIn(group: BrokerGroup, part: PartName): string {
-    const able = answering(group).filter(({ gantry }) => gantry);
+  async #ask<Name extends PartName>(group: BrokerGroup, part: Name, input: Input, visitor: Visitor): Promise<Part<Name>> {
+    const all = answering(group);
+    const able = all.filter(({ gantry }) => gantry);
     const own = group.copies.find(({ address }) => this.#isOwn(address));
-    const chosen = (IN_EVERY_COPY.has(part) || able[0]?.role !== 'master' ? own : undefined) ?? able[0];
-    if (chosen !== undefined) return chosen.address;
-    throw new NoAnswer(whySilent(group) ?? NO_PARTS);
+    const chosen = (IN_EVERY_COPY.has(part) || able[0]?.role !== 'master' ? own : undefined) ?? able[0] ?? all[0];
+    if (chosen === undefined) throw new NoAnswer(whySilent(group)!);
+    const { address } = chosen;
+    try {
+      if (chosen.gantry !== false) return await this.at(address, part, input, visitor);
+    } catch (error) {
+      if (!(error instanceof NoAnswer && error.message === NO_PARTS)) throw error;
+    }
+    const requests = new AdminRequests((...request) => this.#clientOf(visitor).invoke(...request));
+    const copies = group.copies.map((copy) => copy.address);
+    const value = await javaPart({ requests, address, copies }, part, input, visitor).catch(asRefusal);
+    if (value === undefined) throw new NoAnswer(NO_PARTS);
+    return value as Part<Name>;
   }
 
   #clientOf({ credentials }: Visitor): RemotingClient {
@@ -161,6 +164,10 @@ export class NoAnswer extends Refusal {
   constructor(reason: string) {
     super(503, reason);
   }
+}
+
+function asRefusal(error: unknown): never {
+  throw error instanceof GantryError ? new NoAnswer(errorText(error)) : error;
 }
 
 /** Returns the copies of a group that answer: the master first, and then by the length of their logs. */

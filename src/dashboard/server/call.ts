@@ -5,13 +5,12 @@ import type { Input } from './input.ts';
 import type { RateHistory } from './rate-history.ts';
 import type { Roll } from './roster.ts';
 import type { Seat } from './seat.ts';
+import type { ShelfCall } from './shelf.ts';
 import type { Snapshots } from './snapshots.ts';
 import type { Visitor } from './visitor.ts';
 
 /** A function that works on one broker gets this as its argument. It runs in that broker's process. */
-export interface Call {
-  readonly input: Input;
-  readonly visitor: Visitor;
+export interface Call extends ShelfCall {
   readonly broker: Pick<Broker, 'connectLoopback' | 'context' | 'server'>;
   readonly context: BrokerContext;
   readonly snapshots: Snapshots;

@@ -1,6 +1,6 @@
 import { describeRecord, SysFlag } from '../../message/index.ts';
 import type { MessageDetail } from '../api.ts';
-import type { Call } from './call.ts';
+import type { ShelfCall } from './shelf.ts';
 import { deadLetterOrigin } from './dead-letters.ts';
 import { messageRow, requested, textOf, unpacked } from './records.ts';
 
@@ -8,10 +8,13 @@ const MAX_UNPACKED_BYTES = 16 * 1024 * 1024;
 const SHOWN_BODY_BYTES = 64 * 1024;
 const SHOWN_FIELD_BYTES = 256;
 
-export async function message(call: Call): Promise<MessageDetail> {
+export async function message(call: ShelfCall): Promise<MessageDetail> {
   const { record, message: stored } = await requested(call);
   const { topic, queueId, queueOffset } = stored;
-  const { offsets } = call.context;
+  const readers = (await call.shelf.groupsOf(topic)).filter((name) => call.visitor.sees('Group', name));
+  const groups = await Promise.all(
+    readers.map(async (name) => ({ name, passed: (await call.shelf.offsetOf(name, topic, queueId)) > queueOffset })),
+  );
   const { bytes, fault } = unpacked(stored, MAX_UNPACKED_BYTES);
   const text = textOf(bytes, SHOWN_BODY_BYTES);
   const compressed = (stored.sysFlag & SysFlag.COMPRESSED) !== 0;
@@ -26,15 +29,12 @@ export async function message(call: Call): Promise<MessageDetail> {
       const shown = record.subarray(field.start, field.start + Math.min(field.length, SHOWN_FIELD_BYTES));
       return { ...field, value: field.value.slice(0, SHOWN_FIELD_BYTES), hex: Buffer.from(shown).toString('hex') };
     }),
-    groups: offsets
-      .groupsOf(topic)
-      .filter((name) => call.visitor.sees('Group', name))
-      .map((name) => ({ name, passed: offsets.query(name, topic, queueId) > queueOffset })),
+    groups,
     deadLetter: deadLetterOrigin(stored),
   };
 }
 
-export async function body(call: Call): Promise<{ base64: string }> {
+export async function body(call: ShelfCall): Promise<{ base64: string }> {
   const { bytes } = unpacked((await requested(call)).message, MAX_UNPACKED_BYTES);
   return { base64: Buffer.from(bytes).toString('base64') };
 }

@@ -1,11 +1,11 @@
 // Finds messages on one broker. cluster-messages.ts joins the results of all.
 
 import { decodeMessages, decodeOffsetMessageId, type StoredMessage } from '../../message/index.ts';
-import type { MessageStore } from '../../store/index.ts';
 import type { MessageRow, Place } from '../api.ts';
 import type { Call } from './call.ts';
 import { missing, Refusal } from './input.ts';
-import { messageRow, placeOf, readBefore, readFrom } from './records.ts';
+import { messageRow, placeOf, readBefore } from './records.ts';
+import type { Shelf, ShelfCall } from './shelf.ts';
 
 export const PAGE_MESSAGES = 25;
 export const MAX_MATCHES = 64;
@@ -24,22 +24,27 @@ export interface MessagePart {
   readonly someTopics?: boolean;
 }
 
-export async function messages(call: Call): Promise<MessagePart> {
-  const { context, input, visitor } = call;
+export function messages(call: Call): Promise<MessagePart> {
+  const { input } = call;
+  const isOfAll = (input.text('by') ?? 'newest') === 'newest' && (input.text('topic') ?? input.text('queue')) === undefined;
+  return isOfAll ? newestOfAll(call) : search(call);
+}
+
+export async function search(call: ShelfCall): Promise<MessagePart> {
+  const { input, shelf, visitor } = call;
   const by = input.oneOf('by', ['newest', 'time', 'offset', 'key', 'id']);
   if (by === 'id') {
-    const message = await byOffsetId(context.store, input.required('id').trim().toUpperCase());
+    const message = await byOffsetId(shelf, input.required('id').trim().toUpperCase());
     if (message !== undefined && visitor.reads(message)) return { rows: [messageRow(message)], hasMore: false };
     if (input.text('topic') === undefined)
       throw new Refusal(404, 'No message has this offset id. For the id that a producer gave, name the topic too.');
   }
-  if (by === 'newest' && input.text('topic') === undefined) return newestOfAll(call);
   const topic = input.required('topic').trim();
   visitor.requireMessages(topic);
-  const config = context.topics.select(topic);
-  if (config === undefined || !context.topics.has(topic)) throw new Refusal(404, 'There is no such topic.');
+  const ends = await shelf.endsOf(topic);
+  if (ends === undefined) throw new Refusal(404, 'There is no such topic.');
   if (by === 'id' || by === 'key') return byIndex(call, topic, by);
-  const starts = await startsOf(call, topic, Math.max(config.readQueueNums, config.writeQueueNums), by);
+  const starts = await startsOf(call, topic, ends, by);
   return merged(call, starts, by === 'newest');
 }
 
@@ -62,44 +67,33 @@ async function newestOfAll(call: Call): Promise<MessagePart> {
   return { rows, hasMore: false, someTopics: places.length > MAX_MERGED_QUEUES };
 }
 
-async function byOffsetId(store: MessageStore, id: string): Promise<StoredMessage | undefined> {
-  let offset: number;
+async function byOffsetId(shelf: Shelf, id: string): Promise<StoredMessage | undefined> {
+  let place: { address: string; offset: number };
   try {
-    offset = decodeOffsetMessageId(id).offset;
+    place = decodeOffsetMessageId(id);
   } catch {
     return undefined;
   }
-  const [candidate] = decodeMessages((await store.recordAt(offset)) ?? new Uint8Array());
+  const [candidate] = decodeMessages((await shelf.recordAt(place)) ?? new Uint8Array());
   // A body can look like a record, and the log still has messages of deleted topics. The queue knows the real ones.
-  const found = candidate && (await readFrom(store, placeOf(candidate)));
+  const found = candidate && (await shelf.readFrom(placeOf(candidate)));
   return found?.message.offsetMessageId === id ? found.message : undefined;
 }
 
-async function byIndex({ context, input, visitor }: Call, topic: string, by: 'id' | 'key'): Promise<MessagePart> {
-  const key = input.required(by).trim();
-  const { records } = await context.store.queryMessage(
-    topic,
-    key,
-    MAX_MATCHES,
-    0,
-    Number.MAX_SAFE_INTEGER,
-    by === 'id' ? 'U' : 'K',
-  );
-  const rows = records.flatMap((record) =>
-    decodeMessages(record)
-      .filter((message) => visitor.reads(message))
-      .map(messageRow),
-  );
-  return { rows: rows.reverse(), hasMore: records.length >= MAX_MATCHES };
+async function byIndex({ input, shelf, visitor }: ShelfCall, topic: string, by: 'id' | 'key'): Promise<MessagePart> {
+  const found = await shelf.indexed(topic, by, input.required(by).trim(), MAX_MATCHES);
+  const rows = found.filter((message) => visitor.reads(message)).map(messageRow);
+  return { rows: rows.reverse(), hasMore: found.length >= MAX_MATCHES };
 }
 
 /** Returns the offset at which reading starts in each queue. A cursor is these offsets, with dots between them. */
 async function startsOf(
-  { context: { store }, input }: Call,
+  { input, shelf }: ShelfCall,
   topic: string,
-  queueCount: number,
+  ends: readonly number[],
   by: 'newest' | 'time' | 'offset',
 ): Promise<Place[]> {
+  const queueCount = ends.length;
   const only = input.whole('queue', queueCount - 1);
   if (only === undefined && queueCount > MAX_MERGED_QUEUES)
     throw new Refusal(400, `This topic has more than ${MAX_MERGED_QUEUES} queues. Choose one.`);
@@ -110,9 +104,9 @@ async function startsOf(
   }
   const offsetIn = (queue: number, i: number): number | Promise<number> => {
     if (cursor !== undefined) return Number(cursor[i]);
-    if (by === 'newest') return store.maxOffsetInQueue(topic, queue);
+    if (by === 'newest') return ends[queue]!;
     const value = input.whole(by) ?? missing(by);
-    return by === 'offset' ? value : store.offsetInQueueByTime(topic, queue, value, 'LOWER');
+    return by === 'offset' ? value : shelf.offsetAt(topic, queue, value);
   };
   return Promise.all(queues.map(async (queue, i) => ({ topic, queue, offset: await offsetIn(queue, i) })));
 }
@@ -127,14 +121,13 @@ interface Head {
 
 /** Reads one page from several queues, in the order of the log, and advances `places`. */
 async function merged(
-  { context: { clock, store }, visitor }: Call,
+  { shelf, visitor }: ShelfCall,
   places: Place[],
   backwards: boolean,
 ): Promise<MessagePart> {
   const heads: Head[] = [];
   const readHead = async (place: Place): Promise<void> => {
-    await new Promise<void>((resolve) => clock.soon(resolve));
-    const found = await (backwards ? readBefore : readFrom)(store, place);
+    const found = await (backwards ? readBefore(shelf, place) : shelf.readFrom(place));
     if (found === undefined) return;
     const { message } = found;
     const row = visitor.reads(message) ? messageRow(message) : undefined;

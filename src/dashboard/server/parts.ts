@@ -11,6 +11,7 @@ import { type Input, Refusal } from './input.ts';
 import { body, message } from './message-detail.ts';
 import { messages } from './message-search.ts';
 import type { RateHistory } from './rate-history.ts';
+import { shelfOf } from './shelf.ts';
 import { Snapshots } from './snapshots.ts';
 import type { Visitor } from './visitor.ts';
 import { waiting } from './waiting.ts';
@@ -56,6 +57,7 @@ export class Parts {
       visitor,
       broker: this.#broker,
       context: this.#broker.context,
+      shelf: shelfOf(this.#broker.context),
       snapshots,
       history: this.#history,
     };

@@ -6,7 +6,7 @@ import { errorText } from '../../common/index.ts';
 import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { GetMessageStatus, type MessageStore } from '../../store/index.ts';
 import type { MessageRow, Place } from '../api.ts';
-import type { Call } from './call.ts';
+import type { Shelf, ShelfCall } from './shelf.ts';
 import { Refusal } from './input.ts';
 
 const PREVIEW_LENGTH = 200;
@@ -28,15 +28,21 @@ export async function readFrom(store: MessageStore, { topic, queue, offset }: Pl
     if (selected.status === GetMessageStatus.FOUND) {
       const record = new Uint8Array(selected.totalBytes);
       await copyLater(store, selected, record);
-      const [message] = decodeMessages(record.subarray(0, selected.totalBytes));
-      const member = message && memberAt(message, offset);
-      if (member !== undefined) return { record, message: member, next: member.queueOffset + 1 };
-      if (message !== undefined) return { record, message, next: selected.nextBeginOffset };
+      const found = foundIn(record, offset, selected.nextBeginOffset);
+      if (found !== undefined) return found;
     }
     if (selected.nextBeginOffset <= offset) break;
     offset = selected.nextBeginOffset;
   }
   return undefined;
+}
+
+/** Returns the message of a record that was read at `offset`. `next` is the queue offset behind the record. */
+export function foundIn(record: Uint8Array, offset: number, next: number): Found | undefined {
+  const [message] = decodeMessages(record);
+  const member = message && memberAt(message, offset);
+  if (member !== undefined) return { record, message: member, next: member.queueOffset + 1 };
+  return message && { record, message, next };
 }
 
 /**
@@ -53,12 +59,12 @@ function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefin
 }
 
 /** Reads the last message before a place. That is usually at the previous offset, but a gap needs a binary search. */
-export async function readBefore(store: MessageStore, place: Place): Promise<Found | undefined> {
+export async function readBefore(shelf: Shelf, place: Place): Promise<Found | undefined> {
   let best: Found | undefined;
   let low = 0;
   let high = place.offset - 1;
   for (let offset = high; low <= high; offset = Math.floor((low + high) / 2)) {
-    const found = await readFrom(store, { ...place, offset });
+    const found = await shelf.readFrom({ ...place, offset });
     if (found === undefined || found.message.queueOffset >= place.offset) high = offset - 1;
     else [best, low] = [found, Math.max(offset + 1, found.next)];
   }
@@ -66,9 +72,9 @@ export async function readBefore(store: MessageStore, place: Place): Promise<Fou
 }
 
 /** Reads the message at the place that a request names, if the visitor may read it. */
-export async function requested({ context, input, visitor }: Call): Promise<Found> {
+export async function requested({ input, shelf, visitor }: ShelfCall): Promise<Found> {
   const place = input.place();
-  const found = await readFrom(context.store, place);
+  const found = await shelf.readFrom(place);
   if (found !== undefined && found.message.queueOffset <= place.offset && visitor.reads(found.message)) return found;
   visitor.requireMessages(place.topic);
   throw new Refusal(404, 'There is no such message. It may have expired.');

@@ -8,13 +8,13 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
-import { Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
+import { AdminClient, Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
-import { guardedWorld, PASSWORD, position, world } from '../../../src/dashboard/dashboard.test.support.ts';
+import { guardedWorld, PASSWORD, position, serveInFront, world } from '../../../src/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
 import { launchBrowser } from '../browser.ts';
 import { Child } from '../child.ts';
-import type { Scenario, Suite } from '../runner.ts';
+import type { Env, Scenario, Suite } from '../runner.ts';
 import { ROOT } from '../toolchain.ts';
 import { until } from '../wait.ts';
 
@@ -114,10 +114,10 @@ async function everyPage(visit: Visit): Promise<void> {
   position(mq.broker, 'billing', topic, 0);
   for (const [look, options] of Object.entries(LOOKS)) {
     const page = await visit.open(api.url, options);
-    for (const route of PAGES) {
+    for (const route of ['cluster', 'messages', ...PAGES]) {
       await page.goto(`${api.url}/#/${route}`);
       await page.reload();
-      await page.locator('.scroll td').first().waitFor();
+      await page.locator('.scroll td:visible').first().waitFor();
       if (route.startsWith('message?')) await see(page, '"order": 9007199254740993,');
       await checkLayout(page, `${look}-${route.split('?')[0]}`);
     }
@@ -160,8 +160,10 @@ async function packedByKeyboard({ dir, open, after }: Visit): Promise<void> {
   await page.keyboard.press('Escape');
   await page.locator('dialog').waitFor({ state: 'detached' });
   await type('.primary', '/');
+  await see(page, 'hello 123');
   await type('[name=topic]', 'greetings', 'Tab', 'ArrowDown', 'Tab');
   await type('[name=key]', 'first', 'Enter');
+  await see(page, 'Results');
   await page.getByRole('link', { name: 'hello 123' }).press('Enter');
   await see(page, '68 65 6c 6c 6f');
   await type('main', '2');
@@ -339,7 +341,7 @@ async function failover({ dir, open, after }: Visit): Promise<void> {
       for (const route of routes) {
         await other.goto(`${url}/#/${route}`);
         await other.reload();
-        await other.locator('.scroll td').first().waitFor();
+        await other.locator('.scroll td:visible').first().waitFor();
         await checkLayout(other, `${name}-${look}-${route.split('?')[0]}`);
       }
       await other.close();
@@ -383,6 +385,39 @@ async function failover({ dir, open, after }: Visit): Promise<void> {
   await see(page, 'The record, byte by byte');
 }
 
+async function withJavaMember(env: Env): Promise<void> {
+  const { addr: namesrvAddr } = await env.startNamesrv('java');
+  const admin = new AdminClient({ namesrvAddr, logger: silentLogger });
+  const producer = new Producer({ namesrvAddr, group: 'checkout', logger: silentLogger });
+  const ends: Array<() => unknown> = [() => admin.close(), () => producer.close()];
+  try {
+    await Promise.all([admin.start(), producer.start()]);
+    for (const kind of ['java', 'gantry'] as const) {
+      const { brokerAddr } = await env.startBroker(kind, { namesrvAddr, brokerName: kind, smallFiles: true });
+      await admin.createTopic(topic, { brokerAddr, readQueueNums: 1, writeQueueNums: 1 });
+    }
+    await until('the route names both brokers', async () => (await admin.topicRoute(topic))?.brokerDatas.length === 2);
+    const sent = [];
+    for (const body of 'abcd') sent.push(await producer.send({ topic, body, keys: 'all' }));
+    const api = await serveInFront({ after: (end) => ends.push(end) }, namesrvAddr);
+    const found = async (query: object) => (await api.get('messages', { topic, ...query })).rows;
+    await until('both brokers have indexed', async () => (await found({ by: 'key', key: 'all' })).length === 4);
+    for (const query of [{}, { by: 'time', time: 0 }]) assert.equal((await found(query)).length, 4);
+    const { msgId, offsetMsgId } = sent.find(({ queue }) => queue.brokerName === 'java')!;
+    for (const query of [{ id: msgId }, { id: offsetMsgId, topic: '' }]) {
+      const [row] = await found({ by: 'id', ...query });
+      assert.deepEqual([row?.place.broker, (await api.get('message', row!.place)).id], ['java', msgId]);
+    }
+    assert.equal((await api.get('topic', { name: topic })).topic.messages, 4);
+    const { cluster, missing } = await api.get('overview');
+    const roles = cluster?.groups.map(({ name, copies: [one] }) => [name, one!.role, one!.logEnd! > 0]);
+    assert.deepEqual(roles, [['gantry', 'master', true], ['java', 'master', true]]);
+    assert.equal(missing?.[0]?.broker, 'java');
+  } finally {
+    for (const end of ends) await end();
+  }
+}
+
 export const dashboard: Suite = {
   name: 'dashboard',
   needs: ['chromium'],
@@ -400,8 +435,8 @@ export const dashboard: Suite = {
 
 export const dashboardOfCluster: Suite = {
   name: 'dashboard of a cluster',
-  needs: ['chromium'],
+  needs: ['chromium', 'java'],
   shared: 'none',
   long: true,
-  scenarios: [inBrowser('the page follows a failover, and names the brokers that are away', failover)],
+  scenarios: [inBrowser('the page follows a failover, and names the brokers that are away', failover), { name: 'a search finds the messages of a Java member', run: withJavaMember }],
 };

@@ -1,0 +1,105 @@
+// Works out the parts that RocketMQ's own requests allow, for a broker that does not know the dashboard's request: the
+// queues of one topic, and its messages. It reads them as mqadmin does, and moves no group's offset.
+
+import { decodeMessages, PropertyName } from '../../message/index.ts';
+import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../protocol/index.ts';
+import { ResponseCode } from '../../remoting/index.ts';
+import type { AdminRequests, QueueRange } from '../../survey/index.ts';
+import { type Input, Refusal } from './input.ts';
+import { body, message } from './message-detail.ts';
+import { search } from './message-search.ts';
+import type { Part, PartName } from './parts.ts';
+import { foundIn } from './records.ts';
+import type { Shelf } from './shelf.ts';
+import type { Visitor } from './visitor.ts';
+
+/** The flag 4 says that the subscription comes with the pull. */
+const PULL = {
+  consumerGroup: TOOLS_GROUP,
+  maxMsgNums: 1,
+  sysFlag: 4,
+  commitOffset: 0,
+  suspendTimeoutMillis: 0,
+  subscription: '*',
+  subVersion: 0,
+  expressionType: 'TAG',
+};
+const NO_MESSAGE = [ResponseCode.PULL_NOT_FOUND, ResponseCode.PULL_RETRY_IMMEDIATELY, ResponseCode.PULL_OFFSET_MOVED];
+
+export interface JavaBroker {
+  /** These are signed with the visitor's key. */
+  readonly requests: AdminRequests;
+  readonly address: string;
+  /** The addresses of all brokers of its group, any of which an offset id may name. */
+  readonly copies: readonly string[];
+}
+
+/** Returns undefined for a part that such a broker can't give. @throws Refusal, GantryError */
+export async function javaPart(broker: JavaBroker, part: PartName, input: Input, visitor: Visitor): Promise<unknown> {
+  const call = { input, visitor, shelf: shelfAt(broker) };
+  if (part === 'message') return message(call);
+  if (part === 'body') return body(call);
+  if (part === 'messages') return (input.text('topic') ?? input.text('id')) === undefined ? undefined : search(call);
+  return part === 'topic' ? topic(broker, input.required('name'), visitor) : undefined;
+}
+
+async function topic({ address, requests }: JavaBroker, name: string, visitor: Visitor): Promise<Part<'topic'>> {
+  visitor.requireSight('Topic', name);
+  const queues = await requests.queuesAt(address, name);
+  if (queues.length === 0) throw new Refusal(404, 'There is no such topic.');
+  const config = await requests.json<{ attributes?: Record<string, string> }>(address, 'GET_TOPIC_CONFIG', { topic: name });
+  const rows = queues.map(({ queueId: queue, minOffset: min, maxOffset: max, lastMs: lastAt }) => ({ queue, min, max, lastAt }));
+  const messages = rows.reduce((sum, { min, max }) => sum + max - min, 0);
+  const type = config?.attributes?.['message.type'] ?? 'NORMAL';
+  const system = isRetryTopic(name) || isDeadLetterTopic(name);
+  // The page of a topic takes its rate from the ends of the queues.
+  return { rows, topic: { name, system, type, queues: rows.length, messages, rate: 0 } };
+}
+
+/** A shelf serves one request of the page, and asks only once for the queues of a topic. */
+function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
+  const ranges = new Map<string, Promise<QueueRange[]>>();
+  const queuesOf = (topic: string): Promise<QueueRange[]> => {
+    if (!ranges.has(topic)) ranges.set(topic, requests.queuesAt(address, topic));
+    return ranges.get(topic)!;
+  };
+  return {
+    async endsOf(topic) {
+      const queues = await queuesOf(topic);
+      return queues.length === 0 ? undefined : queues.map(({ maxOffset }) => maxOffset);
+    },
+    async readFrom({ topic, queue: queueId, offset }) {
+      // Java logs a pull outside the queue as a consumer's fault.
+      const range = (await queuesOf(topic))[queueId];
+      const queueOffset = Math.max(offset, range?.minOffset ?? 0);
+      if (range === undefined || queueOffset >= range.maxOffset) return undefined;
+      const answer = await requests.ask(address, 'PULL_MESSAGE', { ...PULL, topic, queueId, queueOffset }, { allowed: NO_MESSAGE });
+      return foundIn(answer.body, queueOffset, Number(answer.ext['nextBeginOffset']));
+    },
+    async offsetAt(topic, queueId, timestamp) {
+      const { ext } = await requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp });
+      return Number(ext['offset']);
+    },
+    async indexed(topic, by, key, maxNum) {
+      const times = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
+      const kind = { indexType: by === 'id' ? 'U' : 'K', _UNIQUE_KEY_QUERY: by === 'id' };
+      const found = await requests.find(address, 'QUERY_MESSAGE', { topic, key, maxNum, ...times, ...kind });
+      // Java's index compares only hashes.
+      const name = by === 'id' ? PropertyName.UNIQ_KEY : PropertyName.KEYS;
+      return decodeMessages(found ?? new Uint8Array())
+        .filter((one) => one.topic === topic && one.properties.get(name)?.split(' ').includes(key))
+        .sort((a, b) => a.physicalOffset - b.physicalOffset);
+    },
+    async recordAt({ address: named, offset }) {
+      if (!copies.includes(named)) return undefined;
+      const answer = await requests.ask(address, 'VIEW_MESSAGE_BY_ID', { offset }, { allowed: [ResponseCode.SYSTEM_ERROR] });
+      return answer.code === ResponseCode.SUCCESS ? answer.body : undefined;
+    },
+    groupsOf: async (topic) => (await requests.json<{ groupList?: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }))?.groupList ?? [],
+    async offsetOf(consumerGroup, topic, queueId) {
+      const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false };
+      const { ext } = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', fields, { allowed: [ResponseCode.QUERY_NOT_FOUND] });
+      return Number(ext['offset'] ?? -1);
+    },
+  };
+}
