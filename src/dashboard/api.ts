@@ -106,6 +106,21 @@ export interface ClusterPage extends ClusterMap, Joined {
   examinedAt?: Maybe<number>;
 }
 
+/** How the copy of a log in a bucket stands. */
+export interface BucketView {
+  url: string;
+  state: 'standby' | 'starting' | 'uploading' | 'failing' | 'refused';
+  problem?: Maybe<string>;
+  /** The bucket has the log up to this offset. */
+  end: number;
+  bytes: number;
+  behindBytes: number;
+  behindMs: number;
+  /** Both count from the broker's start. */
+  requests: number;
+  failures: number;
+}
+
 /** The log of one broker. */
 export interface LogView {
   now: number;
@@ -115,6 +130,8 @@ export interface LogView {
   marks: Record<Mark, number>;
   fileBytes: number;
   keptHours: number;
+  /** Absent without a backup. */
+  bucket?: Maybe<BucketView>;
   /** The used fraction of the disk, from 0 to 1. */
   diskUsed?: Maybe<number>;
   problems: Problem[];

@@ -80,8 +80,15 @@ test('a search asks all brokers, and its pages neither skip nor repeat', async (
   }
   position(b, group, topic, 1);
   const beside = await serve(t, { broker: a });
-  for (const [one, isLikeJava] of [[api, false], [beside, false], [api, true]] as const) {
-    if (isLikeJava) b.server.register(RequestCode.GANTRY_DASHBOARD_PART, (request) => request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED));
+  for (const [one, isLikeJava] of [
+    [api, false],
+    [beside, false],
+    [api, true],
+  ] as const) {
+    if (isLikeJava)
+      b.server.register(RequestCode.GANTRY_DASHBOARD_PART, (request) =>
+        request.respond(ResponseCode.REQUEST_CODE_NOT_SUPPORTED),
+      );
     const find = async (query: object): Promise<unknown[]> => {
       const page = await one.get('messages', { topic, ...query });
       return [...bodies(page), ...(page.next === undefined ? [] : await find({ ...query, cursor: page.next }))];

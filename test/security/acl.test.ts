@@ -45,6 +45,8 @@ test('no request is served without a signature, and few without a permission', a
     'CHECK_CLIENT_CONFIG',
     'GET_ALL_SUBSCRIPTIONGROUP_CONFIG',
     'GET_SYSTEM_TOPIC_LIST_FROM_BROKER',
+    // Its handler checks each topic, group and message itself, as src/dashboard/cluster.test.ts shows.
+    'GANTRY_DASHBOARD_PART',
     // Every client asks a former master this. The answer is only true or false.
     'GANTRY_IS_RELAYING',
   ]);

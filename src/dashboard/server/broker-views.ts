@@ -1,7 +1,7 @@
 // Cuts one broker's snapshot down to what a page shows and its visitor may see.
 
-import { brokerSnapshot, diagnose, topicSnapshots } from '../../broker/index.ts';
-import type { LogView, Sample, TopicDetail, TopicRow } from '../api.ts';
+import { type BrokerSnapshot, brokerSnapshot, diagnose, topicSnapshots } from '../../broker/index.ts';
+import type { BucketView, LogView, Sample, TopicDetail, TopicRow } from '../api.ts';
 import type { Call } from './call.ts';
 import { PAGE_ROWS, Refusal } from './input.ts';
 import { topicRow } from './snapshots.ts';
@@ -22,9 +22,16 @@ export async function log({ context, snapshots, visitor }: Call): Promise<LogVie
     marks: broker.log.watermarks,
     fileBytes: broker.log.fileBytes,
     keptHours: broker.retention.hours,
+    bucket: broker.bucket && bucketView(broker.bucket),
     diskUsed: broker.disk?.used,
     problems: problems.filter((problem) => seesSubjects(visitor, problem)),
   };
+}
+
+function bucketView(status: NonNullable<BrokerSnapshot['bucket']>): BucketView {
+  const { url, state, problem, end, bytes, behindBytes, behindMs, counts } = status;
+  const requests = counts.gets + counts.puts + counts.lists + counts.deletes;
+  return { url, state, problem, end, bytes, behindBytes, behindMs, requests, failures: counts.failures };
 }
 
 /** Returns the traffic after `since`, and the busiest topics. `isCut` says that there are more topics. */

@@ -123,7 +123,12 @@ export class Brokers {
     return address === this.#seat.broker?.address;
   }
 
-  async #ask<Name extends PartName>(group: BrokerGroup, part: Name, input: Input, visitor: Visitor): Promise<Part<Name>> {
+  async #ask<Name extends PartName>(
+    group: BrokerGroup,
+    part: Name,
+    input: Input,
+    visitor: Visitor,
+  ): Promise<Part<Name>> {
     const all = answering(group);
     const able = all.filter(({ gantry }) => gantry);
     const own = group.copies.find(({ address }) => this.#isOwn(address));

@@ -47,8 +47,15 @@ async function topic({ address, requests }: JavaBroker, name: string, visitor: V
   visitor.requireSight('Topic', name);
   const queues = await requests.queuesAt(address, name);
   if (queues.length === 0) throw new Refusal(404, 'There is no such topic.');
-  const config = await requests.json<{ attributes?: Record<string, string> }>(address, 'GET_TOPIC_CONFIG', { topic: name });
-  const rows = queues.map(({ queueId: queue, minOffset: min, maxOffset: max, lastMs: lastAt }) => ({ queue, min, max, lastAt }));
+  const config = await requests.json<{ attributes?: Record<string, string> }>(address, 'GET_TOPIC_CONFIG', {
+    topic: name,
+  });
+  const rows = queues.map(({ queueId: queue, minOffset: min, maxOffset: max, lastMs: lastAt }) => ({
+    queue,
+    min,
+    max,
+    lastAt,
+  }));
   const messages = rows.reduce((sum, { min, max }) => sum + max - min, 0);
   const type = config?.attributes?.['message.type'] ?? 'NORMAL';
   const system = isRetryTopic(name) || isDeadLetterTopic(name);
@@ -73,7 +80,12 @@ function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
       const range = (await queuesOf(topic))[queueId];
       const queueOffset = Math.max(offset, range?.minOffset ?? 0);
       if (range === undefined || queueOffset >= range.maxOffset) return undefined;
-      const answer = await requests.ask(address, 'PULL_MESSAGE', { ...PULL, topic, queueId, queueOffset }, { allowed: NO_MESSAGE });
+      const answer = await requests.ask(
+        address,
+        'PULL_MESSAGE',
+        { ...PULL, topic, queueId, queueOffset },
+        { allowed: NO_MESSAGE },
+      );
       return foundIn(answer.body, queueOffset, Number(answer.ext['nextBeginOffset']));
     },
     async offsetAt(topic, queueId, timestamp) {
@@ -92,13 +104,22 @@ function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
     },
     async recordAt({ address: named, offset }) {
       if (!copies.includes(named)) return undefined;
-      const answer = await requests.ask(address, 'VIEW_MESSAGE_BY_ID', { offset }, { allowed: [ResponseCode.SYSTEM_ERROR] });
+      const answer = await requests.ask(
+        address,
+        'VIEW_MESSAGE_BY_ID',
+        { offset },
+        { allowed: [ResponseCode.SYSTEM_ERROR] },
+      );
       return answer.code === ResponseCode.SUCCESS ? answer.body : undefined;
     },
-    groupsOf: async (topic) => (await requests.json<{ groupList?: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }))?.groupList ?? [],
+    groupsOf: async (topic) =>
+      (await requests.json<{ groupList?: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }))?.groupList ??
+      [],
     async offsetOf(consumerGroup, topic, queueId) {
       const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false };
-      const { ext } = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', fields, { allowed: [ResponseCode.QUERY_NOT_FOUND] });
+      const { ext } = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', fields, {
+        allowed: [ResponseCode.QUERY_NOT_FOUND],
+      });
       return Number(ext['offset'] ?? -1);
     },
   };

@@ -1,8 +1,8 @@
 import { describeRecord, SysFlag } from '../../message/index.ts';
 import type { MessageDetail } from '../api.ts';
-import type { ShelfCall } from './shelf.ts';
 import { deadLetterOrigin } from './dead-letters.ts';
 import { messageRow, requested, textOf, unpacked } from './records.ts';
+import type { ShelfCall } from './shelf.ts';
 
 const MAX_UNPACKED_BYTES = 16 * 1024 * 1024;
 const SHOWN_BODY_BYTES = 64 * 1024;

@@ -26,7 +26,8 @@ export interface MessagePart {
 
 export function messages(call: Call): Promise<MessagePart> {
   const { input } = call;
-  const isOfAll = (input.text('by') ?? 'newest') === 'newest' && (input.text('topic') ?? input.text('queue')) === undefined;
+  const isOfAll =
+    (input.text('by') ?? 'newest') === 'newest' && (input.text('topic') ?? input.text('queue')) === undefined;
   return isOfAll ? newestOfAll(call) : search(call);
 }
 
@@ -120,11 +121,7 @@ interface Head {
 }
 
 /** Reads one page from several queues, in the order of the log, and advances `places`. */
-async function merged(
-  { shelf, visitor }: ShelfCall,
-  places: Place[],
-  backwards: boolean,
-): Promise<MessagePart> {
+async function merged({ shelf, visitor }: ShelfCall, places: Place[], backwards: boolean): Promise<MessagePart> {
   const heads: Head[] = [];
   const readHead = async (place: Place): Promise<void> => {
     const found = await (backwards ? readBefore(shelf, place) : shelf.readFrom(place));

@@ -6,8 +6,8 @@ import { errorText } from '../../common/index.ts';
 import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { GetMessageStatus, type MessageStore } from '../../store/index.ts';
 import type { MessageRow, Place } from '../api.ts';
-import type { Shelf, ShelfCall } from './shelf.ts';
 import { Refusal } from './input.ts';
+import type { Shelf, ShelfCall } from './shelf.ts';
 
 const PREVIEW_LENGTH = 200;
 /** A compressed body that grows beyond this has no preview. */

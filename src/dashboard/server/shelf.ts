@@ -44,7 +44,14 @@ export function shelfOf({ clock, offsets, store, topics }: BrokerContext): Shelf
     },
     offsetAt: async (topic, queue, time) => store.offsetInQueueByTime(topic, queue, time, 'LOWER'),
     async indexed(topic, by, key, count) {
-      const { records } = await store.queryMessage(topic, key, count, 0, Number.MAX_SAFE_INTEGER, by === 'id' ? 'U' : 'K');
+      const { records } = await store.queryMessage(
+        topic,
+        key,
+        count,
+        0,
+        Number.MAX_SAFE_INTEGER,
+        by === 'id' ? 'U' : 'K',
+      );
       return records.flatMap((record) => decodeMessages(record));
     },
     recordAt: ({ offset }) => store.recordAt(offset),

@@ -3,14 +3,21 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, symlinkSync } from 'node:fs';
+import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import type { BrowserContextOptions, Locator, Page } from 'playwright-core';
 import { AdminClient, Producer, PushConsumer, TransactionProducer } from '../../../src/client/index.ts';
 import { silentLogger, systemClock } from '../../../src/common/index.ts';
-import { guardedWorld, PASSWORD, position, serveInFront, world } from '../../../src/dashboard/dashboard.test.support.ts';
+import {
+  guardedWorld,
+  PASSWORD,
+  position,
+  serveInFront,
+  world,
+} from '../../../src/dashboard/dashboard.test.support.ts';
 import type { TestBroker } from '../../../src/testing/index.ts';
 import { launchBrowser } from '../browser.ts';
 import { Child } from '../child.ts';
@@ -308,7 +315,11 @@ async function underAcl(visit: Visit): Promise<void> {
 
 /** The brokers are real processes under the supervisor, which starts a dead one again. */
 async function failover({ dir, open, after }: Visit): Promise<void> {
-  const words = 'start --brokers 2 --replicas 3 --port 0 --namesrv-port 0 --proxy-port 0 --json'.split(' ');
+  writeFileSync(join(dir, 'broker.conf'), `brokerName=broker-a\ngantryBucket=${pathToFileURL(join(dir, 'bucket'))}\n`);
+  const words =
+    'start -c broker.conf --host 127.0.0.1 --brokers 2 --replicas 3 --port 0 --namesrv-port 0 --proxy-port 0 --json'.split(
+      ' ',
+    );
   const gantry = Child.client('Gantry', process.execPath, [join(ROOT, 'dist/lib/gantry.js'), ...words], {
     cwd: dir,
     env: {},
@@ -348,6 +359,13 @@ async function failover({ dir, open, after }: Visit): Promise<void> {
     }
   };
   await whole();
+  await see(page, 'leader');
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await page
+    .locator('[data-mark=bucket]')
+    .getByText(/KiB stored/)
+    .waitFor();
+  await page.getByRole('link', { name: 'Show the cluster' }).click();
   await see(page, 'leader');
   await pictures('whole', 'overview', 'messages', 'topic?name=orders');
 
@@ -411,7 +429,10 @@ async function withJavaMember(env: Env): Promise<void> {
     assert.equal((await api.get('topic', { name: topic })).topic.messages, 4);
     const { cluster, missing } = await api.get('overview');
     const roles = cluster?.groups.map(({ name, copies: [one] }) => [name, one!.role, one!.logEnd! > 0]);
-    assert.deepEqual(roles, [['gantry', 'master', true], ['java', 'master', true]]);
+    assert.deepEqual(roles, [
+      ['gantry', 'master', true],
+      ['java', 'master', true],
+    ]);
     assert.equal(missing?.[0]?.broker, 'java');
   } finally {
     for (const end of ends) await end();
@@ -438,5 +459,8 @@ export const dashboardOfCluster: Suite = {
   needs: ['chromium', 'java'],
   shared: 'none',
   long: true,
-  scenarios: [inBrowser('the page follows a failover, and names the brokers that are away', failover), { name: 'a search finds the messages of a Java member', run: withJavaMember }],
+  scenarios: [
+    inBrowser('the page follows a failover, and names the brokers that are away', failover),
+    { name: 'a search finds the messages of a Java member', run: withJavaMember },
+  ],
 };

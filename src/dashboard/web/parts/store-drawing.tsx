@@ -1,8 +1,8 @@
 // Draws the CommitLog twice: all of its files as blocks, and its end enlarged, with a lane for each watermark.
 
 import { useRef } from 'preact/hooks';
-import type { Mark, Overview } from '../../api.ts';
-import { bytes, count, type Phrase, t, visible } from '../text.ts';
+import type { BucketView, Mark, Overview } from '../../api.ts';
+import { bytes, count, duration, type Phrase, t, visible } from '../text.ts';
 import { Card } from './basics.tsx';
 import { wordsOf } from './problems.tsx';
 
@@ -58,8 +58,50 @@ export function StoreDrawing({ overview, whose }: { overview: Overview; whose: s
             </div>
           );
         })}
+        {overview.bucket && <BucketLane overview={overview} bucket={overview.bucket} from={from} to={to} />}
       </div>
     </Card>
+  );
+}
+
+/** The bucket is always some seconds behind, so it does not count when the enlarged range is chosen. */
+function BucketLane({
+  overview,
+  bucket,
+  from,
+  to,
+}: {
+  overview: Overview;
+  bucket: BucketView;
+  from: number;
+  to: number;
+}) {
+  const { behindBytes, behindMs, end, failures, requests, state, url } = bucket;
+  const late = overview.problems.find(
+    ({ id, place }) => id === 'backup-behind' && (place?.endsWith(overview.drawn.address) ?? true),
+  );
+  const why = bucket.problem ?? (late && wordsOf(late)[0]);
+  const distance = behindBytes > 0 ? t('{0} behind', bytes(behindBytes)) : t('up to date');
+  const facts = [
+    url,
+    state === 'standby' ? t('only the master uploads') : t('{0} stored', bytes(bucket.bytes)),
+    behindMs > 0 && t('a restore would lack at most {0}', duration(behindMs)),
+    t('requests: {0}, failed: {1}', count(requests), count(failures)),
+  ];
+  return (
+    <div class={`lane ${why ? 'warn' : ''}`} data-mark="bucket">
+      <span>
+        <b>{t('bucket')}</b> <span class="muted">{t('safe in the backup')}</span>
+      </span>
+      <span class="track">
+        <i key={from} style={{ width: percent(end, from, to) }} />
+      </span>
+      <span class="number" title={count(end)}>
+        {state === 'standby' || state === 'starting' ? '–' : distance}
+      </span>
+      <p class="name">{visible(facts.filter(Boolean).join(' · '))}</p>
+      {why && <p class="name">{visible(why)}</p>}
+    </div>
   );
 }
 
