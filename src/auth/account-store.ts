@@ -48,7 +48,10 @@ export class AccountStore implements Accounts {
     return [...this.#accounts.keys()].sort().map((username) => this.#accounts.get(username)!);
   }
 
-  /** Adds or replaces accounts. ACLs are saved first: after a crash, no new user has the ACL of a deleted one. */
+  /**
+   * Adds or replaces accounts. ACLs are saved first. Otherwise a crash could leave a new user with the ACL of a deleted
+   * one of the same name.
+   */
   put(...accounts: Account[]): void {
     saveChanged(
       this.#acls,

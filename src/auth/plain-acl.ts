@@ -36,7 +36,8 @@ export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountSt
       const known = added.get(username) ?? store.get(username);
       const wanted = withTraces(account);
       if (known !== undefined && isSame(known, wanted)) continue;
-      // RocketMQ and earlier versions of Gantry have migrated the account as the file has it, without traces.
+      // RocketMQ and earlier versions of Gantry have migrated the account as the file has it, without the right to
+      // store traces.
       if (known === undefined || isSame(known, account)) added.set(username, wanted);
       else {
         logger.warn(`${path}: ${username} exists already with other settings, which stay; see "gantry users"`);

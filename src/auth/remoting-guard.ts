@@ -197,7 +197,7 @@ export class RemotingGuard implements RequestGuard {
 
 function bodyOf({ bodyEnd, bodyStart, buffer, code }: Request): Fields {
   if (bodyEnd - bodyStart > BODY_LIMIT) refuse(`the body has ${bodyEnd - bodyStart} bytes, the limit is ${BODY_LIMIT}`);
-  // The guard must see what the handler will see, and the one for batches doesn't follow `$ref`.
+  // The guard must read the body as its handler will, and the handler for batches doesn't follow `$ref`.
   return parseObject(buffer.subarray(bodyStart, bodyEnd), code !== RequestCode.BATCH_ACK_MESSAGE);
 }
 

@@ -41,7 +41,8 @@ export class ReplicaAccess implements RequestGuard {
     const encrypts = settings?.value('gantryHaTlsEnable') ?? serverTls.mode === 'enforcing';
     const trust = new ReplicaTrust(settings, serverTls);
     const { credentials } = trust;
-    // Whoever has set up both mutual TLS and users does not expect an application's certificate to open the log.
+    // An operator who has set up both mutual TLS and users does not expect that an application's certificate is enough
+    // to copy the log.
     const isExpected =
       encrypts && serverTls.config.clientAuth === 'require' && authConfigOf(settings).authentication.enabled;
     const needsLogin = settings?.value(LOGIN_REQUIRED) ?? (isExpected && credentials !== undefined);

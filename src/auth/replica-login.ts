@@ -19,7 +19,7 @@ import type { Credentials } from '../remoting/index.ts';
 const MARK = Buffer.from('\xffgantry1\x00\x01\x00\x00', 'latin1');
 const CHALLENGE_BYTES = MARK.length + 20;
 const PROOF_BYTES = 32;
-/** A slave sends far less before it has heard from its master. */
+/** The master holds back at most this many bytes. A real slave sends far less before it has heard from its master. */
 const MAX_HELD_BYTES = 4096;
 
 /**

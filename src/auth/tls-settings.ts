@@ -24,7 +24,7 @@ export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dep
   };
   if (settings === undefined) return new Tls({}, { clock, logger, read });
   const path = settings.text('tls.config.file');
-  // A server that runs without a file of its own doesn't pick up the machine's.
+  // A server that runs without a configuration file doesn't read the machine's default tls.properties.
   const hasFile = path !== undefined && (settings.isGiven('tls.config.file') || (settings.file && fs.stat(path)));
   const overrides = TLS_SETTINGS.settings
     .filter(({ key }) => settings.isGiven(key))

@@ -110,8 +110,8 @@ export class SlicedSave {
 }
 
 /**
- * Does the same as SlicedSave for a table in RocksDB. What a cancelled one has found is written by the save that
- * overtakes it.
+ * Does the same as SlicedSave for a table in RocksDB. If it is cancelled, the save that overtakes it writes the changes
+ * that it has found.
  */
 export class SlicedRowSave {
   readonly #clock: Clock;

@@ -1,5 +1,5 @@
 // This file has the assertions, and decides what happens when one fails. They are on in production. Bytes from a disk
-// or a peer never reach one.
+// or a peer never trip an assertion.
 //
 // A broken invariant means that Gantry's own state is wrong, so going on could damage the files. Each server, and each
 // broker, store or client inside a host program, has one FailStop. It travels with the logger, which every part has.
@@ -8,8 +8,9 @@
 //                                     ▲                                                 │
 //                                     └──── reported again, and dropped ◄─── guarded callback of the event loop
 //
-// The owner has failed before anything is thrown, so a catch block on the way can hide nothing. The throw only ends the
-// work at hand. An assertion in code without a logger counts when its error reaches `reportBroken` or `guarded`.
+// The FailStop's owner is marked as failed before anything is thrown, so no catch block can hide the failure. The throw
+// only ends the work at hand. An assertion in code without a logger counts when its error reaches `reportBroken` or
+// `guarded`.
 
 import type { Clock } from './clock.ts';
 import { GantryError } from './errors.ts';

@@ -45,8 +45,8 @@ export function withWallTime(timers: Clock, wall: Clock): Clock {
 }
 
 // A test runner's fake timers replace the global functions, and would stop a broker or client in that process. So the
-// real ones are taken from Node's modules, once. If Date is faked already, which shows by its `clock`, a new realm has
-// a real one.
+// real ones are taken from Node's modules, once. A faked Date has a property `clock`. In that case, a real Date is
+// taken from a new realm.
 const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = nodeTimers;
 const realDate: DateConstructor = 'clock' in Date ? runInNewContext('Date') : Date;
 const dateNow = realDate.now;

@@ -38,7 +38,9 @@ export class CollectingLogger implements Logger {
   }
 }
 
-/** Returns a logger that writes to `logger`, carries what that carries, and has the fields of `extra` as well. */
+/**
+ * Returns a logger that writes to `logger`, shares its findings and FailStop, and has the fields of `extra` as well.
+ */
 export function extendLogger<T extends Partial<Logger>>(logger: Logger, extra: T): Logger & T {
   return { ...loggerOf((level, ...line) => logger[level](...line), logger), ...extra };
 }

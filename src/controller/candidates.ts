@@ -1,9 +1,9 @@
 // Decides who may become the master of a replica set.
 //
-// The sync state set names the brokers that have every acknowledged message. That is only known of a broker that has
-// run since: one that has restarted may be on a restored disk. Its heartbeats say so until it has caught up with a
-// master, and it is elected only in comparison with others. This is unlike RocketMQ, which elects the first member that
-// returns.
+// The sync state set names the brokers that have every acknowledged message. That holds only while a broker keeps
+// running, since a restarted one may be on a restored disk. Its heartbeats show the restart until it has caught up with
+// a master. Until then, it is elected only after its log was compared with the others'. This is unlike RocketMQ, which
+// elects the first member that returns.
 
 import type { Liveness } from './liveness.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
@@ -60,7 +60,10 @@ export class Candidates {
     return needed.filter((id) => !isReplaced(set, id) && !this.#alive.some(({ brokerId }) => brokerId === id));
   }
 
-  /** A single member has nobody in the set to be compared with. Those that left the set have the older messages. */
+  /**
+   * Whether an election compares all replicas. If the sync state set has a single member, only the replicas that left
+   * the set can show whether it has lost older messages.
+   */
   get #asksAll(): boolean {
     return this.#set.syncStateSet.length === 1;
   }

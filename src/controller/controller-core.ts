@@ -49,7 +49,9 @@ export interface ElectionRules {
 const { SUCCESS } = ResponseCode;
 const MAX_BROKER_ID = 2 ** 31 - 1;
 const MAX_REPLICA_SETS = 10_000;
-/** A forgotten replica set is rebuilt after its brokers have been heard so long. By then all that run have called. */
+/**
+ * A forgotten replica set is rebuilt this long after its first heartbeats. By then every running broker has sent one.
+ */
 const RELEARN_MS = 3000;
 
 export class ControllerCore {
@@ -162,8 +164,8 @@ export class ControllerCore {
   }
 
   /**
-   * Returns the change that nobody asks for: what the brokers know better, or an election. Returns undefined if there
-   * is none.
+   * Returns a change that the controller makes by itself: it adopts newer state from the brokers' heartbeats, or elects
+   * a master. Returns undefined if there is none.
    */
   failover(brokerName: string): Change | undefined {
     const set = this.#sets.get(brokerName);
@@ -171,7 +173,7 @@ export class ControllerCore {
     const news = heard.filter(({ heartbeat }) => isAhead(set, heartbeat) || this.#isMissing(set, heartbeat));
     if (news.length > 0) {
       if (!heard.some(({ forMs }) => forMs >= RELEARN_MS)) return undefined;
-      // This change takes the brokers' word, so the rules for the controller's own decisions are not asserted.
+      // This change adopts what the brokers report, so the rules for the controller's own decisions are not asserted.
       const heartbeats = heard.map(({ heartbeat }) => heartbeat);
       return { brokerName, set: relearned(set, heartbeats) };
     }
@@ -206,7 +208,8 @@ export class ControllerCore {
     }
     if (!ids.includes(masterBrokerId)) return failed('the sync state set must contain the master');
     for (const id of ids) if (!set.syncStateSet.includes(id)) this.liveness.caughtUp(brokerName, id);
-    // The id of an emptied store never calls again. It is dropped, so that nobody takes it for a missing replica.
+    // A broker whose store was emptied never uses its old id again. That id is dropped, so that nobody takes it for a
+    // missing replica.
     const replicas = set.replicas.filter(({ id }) => !isReplaced(set, id) || !this.liveness.isDead(brokerName, id));
     const next = withSyncStateSet({ ...set, replicas }, ids);
     const header = { newSyncStateSetEpoch: next.syncStateSetEpoch };

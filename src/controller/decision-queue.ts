@@ -45,7 +45,7 @@ export class DecisionQueue {
     return decided;
   }
 
-  /** Begins the elections that are due, and takes over what the brokers know better. */
+  /** Begins the elections that are due, and adopts state from heartbeats that is newer than the controller's. */
   decideOverdue(): void {
     if (!this.#member.isLeader) return;
     for (const name of this.#core.names) {

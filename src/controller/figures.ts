@@ -4,7 +4,7 @@
 export type ElectionResult = 'new_master_elected' | 'keep_current_master' | 'no_master_elected';
 
 export interface ControllerEvents {
-  /** As in RocketMQ, a request that is refused in good order has succeeded. */
+  /** As in RocketMQ, a request counts as a success even if it is answered with a refusal. */
   requestHandled(code: number, succeeded: boolean, ms: number): void;
   /** A decision was given to the log. It has succeeded if a majority has it on disk. */
   appended(succeeded: boolean, ms: number): void;

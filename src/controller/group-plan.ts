@@ -29,7 +29,10 @@ export function folderOf(storePath: string, { selfId }: GroupPlan): string {
   return `${storePath}/gantry-${encodeURIComponent(selfId)}`;
 }
 
-/** The log says who the members are. Refuses settings whose newcomers could elect a leader among themselves. */
+/**
+ * The log says who the members are. Refuses settings that add so many new members that these could elect a leader among
+ * themselves.
+ */
 export function checkMembers({ peers }: GroupPlan, members: Members, logger: Logger): void {
   const differing = differingMembers(peers, members);
   if (differing.length === 0) return;

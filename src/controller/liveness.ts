@@ -84,7 +84,7 @@ export class Liveness {
     }
   }
 
-  /** Returns the time in which this process did not run does not count against any broker. */
+  /** Notes a pause of this process. The time in which it did not run does not count against any broker. */
   paused(ms: number): void {
     const pausedAt = this.#clock.monotonic() - ms;
     if (this.#patientUntil > pausedAt) this.#patientUntil += ms;

@@ -8,7 +8,7 @@ export const CONTROLLER_RAFT_MESSAGE = 32_100;
 
 type Check = (value: unknown) => boolean;
 
-/** A count leaves room for adding to it, so that terms and epochs can still rise. */
+/** A count must stay below 2^52, so that terms and epochs can still rise without losing precision. */
 const count: Check = (value) => Number.isInteger(value) && (value as number) >= 0 && (value as number) < 2 ** 52;
 const text: Check = (value) => typeof value === 'string';
 const flag: Check = (value) => typeof value === 'boolean';

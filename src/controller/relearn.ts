@@ -22,7 +22,9 @@ export function isAhead(set: ReplicaSet | undefined, heartbeat: BrokerHeartbeat)
   return gantrySyncStateSet !== undefined && (set.isRelearned || gantrySyncStateSetEpoch > set.syncStateSetEpoch);
 }
 
-/** Adds a replica that has its id from the controller's lost past. Returns undefined if there is no room for it. */
+/**
+ * Adds a replica that got its id before the controller lost its state. Returns undefined if there is no room for it.
+ */
 export function withForgotten(set: ReplicaSet, id: number, address: string): ReplicaSet | undefined {
   if (set.replicas.length >= MAX_REPLICAS) return undefined;
   const nextBrokerId = id < set.nextBrokerId ? set.nextBrokerId : id + 1 + ID_GAP;
@@ -56,7 +58,7 @@ export function relearned(before: ReplicaSet | undefined, heard: readonly Broker
 }
 
 /**
- * Returns the set from which the first election after the loss counts on. Both epochs lie above all that brokers may
+ * Returns the replica set on which the first election after the loss builds. Both epochs lie above all that brokers may
  * know.
  */
 export function beyondForgotten(set: ReplicaSet): ReplicaSet {

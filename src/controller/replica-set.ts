@@ -63,7 +63,10 @@ export function withSyncStateSet(set: ReplicaSet, syncStateSet: readonly number[
   return { ...set, syncStateSet, syncStateSetEpoch: set.syncStateSetEpoch + 1 };
 }
 
-/** A new master is the only replica in sync. Without a master the set stays: it says who may become the next. */
+/**
+ * A new master is the only replica in sync. Without a master, the sync state set stays, because it says who may become
+ * the next master.
+ */
 export function withMaster(set: ReplicaSet, masterBrokerId: number | undefined): ReplicaSet {
   const next = { ...set, masterBrokerId, masterEpoch: set.masterEpoch + 1 };
   return masterBrokerId === undefined ? next : withSyncStateSet(next, [masterBrokerId]);

@@ -120,7 +120,10 @@ export class Follower {
     this.work = undefined;
   }
 
-  /** Returns the index and term are not enough: a Java leader can lose entries and lead again in the same term. */
+  /**
+   * Tells whether this log has the entry. Equal index and term are not enough: a Java leader can lose entries and lead
+   * again in the same term.
+   */
   async #has(entry: Buffer, { index }: EntryHead): Promise<boolean> {
     await this.#store.replication.settle();
     if (index < this.#ledger.beginIndex || index > this.#ledger.endIndex) return false;
@@ -139,7 +142,7 @@ export class Follower {
     );
   }
 
-  /** Makes `entry` the last one. If it is not here, it is the oldest that the leader has. */
+  /** Cuts the log so that `entry` is its last one. If this log lacks the entry, that is the leader's oldest. */
   async #truncate(entry: Buffer, head: EntryHead, session: Session): Promise<boolean> {
     const ledger = this.#ledger;
     const isHere = await this.#has(entry, head);

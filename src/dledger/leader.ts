@@ -81,7 +81,10 @@ export class Leader {
     else if (--this.#transfer.ticksLeft <= 0) this.#endTransfer(LedgerCode.TAKE_LEADERSHIP_FAILED);
   }
 
-  /** Thesis §3.10: takes no more messages, waits until `to` has all, and tells it to begin an election. */
+  /**
+   * Hands the lead over, as in §3.10 of the Raft thesis. The leader takes no more messages, waits until `to` has all,
+   * and tells it to begin an election.
+   */
   transfer(to: string, reply: Reply): void {
     const pusher = this.#pushers.get(to);
     if (pusher === undefined) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
@@ -97,8 +100,8 @@ export class Leader {
   }
 
   /**
-   * Gives up the lead because this disk takes nothing, if the others are a majority that can go on. Otherwise this
-   * member keeps it, so that consumers are still served.
+   * Gives up the lead because this member's disk is full or has failed, but only if the others are a majority that can
+   * go on. Otherwise this member keeps the lead, so that consumers are still served.
    */
   resign(): void {
     const fit = [...this.#pushers].filter(([, pusher]) => pusher.isFit);
@@ -125,8 +128,8 @@ export class Leader {
     const reached = [ledger.safeIndex];
     for (const pusher of this.#pushers.values()) reached.push(pusher.matched);
     const index = majorityValue(reached);
-    // Copies commit only an entry of the leader's own term (§5.4.2). This is unlike RocketMQ, which also commits
-    // entries of earlier terms by their copies, and a later leader can undo that.
+    // A majority of copies commits only an entry of the leader's own term (§5.4.2). This is unlike RocketMQ, which
+    // commits entries of earlier terms in the same way, although a later leader can still replace them.
     if (index < this.#firstIndex) return;
     assert(index <= ledger.endIndex, 'the DLedger commit index never passes the end of the log', this.#options.logger);
     const wasEstablished = this.isEstablished;

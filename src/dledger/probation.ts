@@ -1,7 +1,7 @@
 // After its start, a member is on probation until it has found out that it may take a full part in the group. Raft
-// assumes that a member remembers its terms and entries, and one on an empty or restored disk does not. Whatever it
-// helped to decide, a majority decided. So it asks so many others that each majority has one of them: in a group of
-// three, both.
+// assumes that a member remembers its terms and entries, and one on an empty or restored disk does not. But everything
+// that it has forgotten is known to a majority. So it asks enough other members to be sure that one of them belongs to
+// that majority. In a group of three, it asks both others.
 //
 //   it acknowledges entries   once it has heard their terms, so that it helps no leader that was deposed
 //   it votes for a candidate  if none of them has a newer log than the candidate
@@ -62,12 +62,18 @@ export class Probation {
     for (const id of others) if (!this.#notAhead.has(id)) this.#survey(id);
   }
 
-  /** A member has sent a request, so it runs, and need not wait for the next round of questions. */
+  /**
+   * Notes that another member has sent a request, and so is running. It is asked now, without waiting for the next
+   * round of questions.
+   */
   met(id: string): void {
     if (!this.isOver && !this.#heard.has(id)) this.#survey(id);
   }
 
-  /** This log is a prefix of the leader's. It has all committed entries if it reaches the leader's term and commit. */
+  /**
+   * Notes that this log is a prefix of the leader's. It has all committed entries if it reaches the leader's term and
+   * commit index.
+   */
   followed(term: number, commitIndex: number): void {
     const { ledger, standing } = this.#host;
     if (standing.trust !== 'current' && ledger.endTerm === term && ledger.safeIndex >= commitIndex) {

@@ -127,7 +127,10 @@ export class AutoSwitchHAService extends HAService {
     this.store.replication.standing.watchDisk();
   }
 
-  /** Without allAckInSyncStateSet a master confirms what it alone has, so every failover may take that back. */
+  /**
+   * Without allAckInSyncStateSet, a master confirms messages that no slave has yet. So any failover may cut confirmed
+   * messages.
+   */
   protected override async objectToCut(offset: number): Promise<Objection | undefined> {
     const { confirmed } = this.store.watermarks;
     if (!this.store.config.allAckInSyncStateSet || offset >= confirmed) return undefined;
@@ -169,7 +172,7 @@ export class AutoSwitchHAService extends HAService {
     }
     const { acked } = state;
     this.#confirm(acked);
-    // For the store, the whole set is one replica. A set that has become too small acknowledges nothing.
+    // The store sees the whole sync state set as one replica. A set that has become too small acknowledges nothing.
     replication.needed = 1;
     this.store.replicated([isShort ? 0 : acked]);
   }

@@ -1,9 +1,9 @@
 // Replicates without elections: `brokerRole` says who is the master.
 //
-// Here no master confirms anything, so a slave has to take every byte of its log for acknowledged. Still, a master can
-// lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group must go on then. So
-// a master remembers these places, its forks, and a slave cuts its log only at one of them. A master on an empty or
-// restored store has none.
+// Here no master confirms anything, so a slave must assume that every byte of its log was acknowledged to a producer.
+// Still, a master can lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group
+// must go on then. So a master remembers the offsets at which it went on after such a loss, which are called forks. A
+// slave cuts its log only at a fork. A master on an empty or restored store has none.
 
 import type { Clock } from '../common/index.ts';
 import type { BrokerRole } from '../store/index.ts';

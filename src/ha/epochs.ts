@@ -1,4 +1,4 @@
-// An epoch is the time of one elected master. The epoch file says where each begins in the log
+// An epoch is the term of office of one elected master. The epoch file says where each begins in the log
 // (docs/formats/replication.md). RocketMQ calls this EpochFileCache.
 
 import { dirname } from 'node:path';

@@ -84,7 +84,7 @@ export class Follower {
     return this.#ended;
   }
 
-  /** Reports what is safe here, and lets the master wait while the store lags. */
+  /** Reports to the master how far this log is safe, and stops reading from the master while the store lags. */
   progressed(): void {
     if (!this.#isAppending) return;
     const { flushed, committed } = this.#store.watermarks;
@@ -182,8 +182,8 @@ export class Follower {
 
   async #beginEmpty(link: MasterLink): Promise<never> {
     const piece = await this.#askForAnyFile(link);
-    // This is needed even if the place stays the same: the queues may still end where those of a log that was cut
-    // began.
+    // This is needed even if the log stays at the same offset. After a cut, the queues may still end at the offsets
+    // where they began in the old log.
     if (piece.offset > 0 || this.#store.watermarks.wrote > 0) await this.#store.replication.beginAt(piece.offset);
     if (piece.offset > 0) {
       this.#options.logger.warn(

@@ -136,7 +136,7 @@ export class SlaveFeed implements HAReceiver {
       return this.#refuse(offset, `it is too far behind: it asks for ${offset}, and this log begins at ${minimum}`);
     }
     const lastFile = committed - (committed % config.mappedFileSizeCommitLog);
-    // A slave serves only a master that copies the log back, and that one needs all of it.
+    // A slave sends its log only to a master that copies it back, and such a master needs the whole log.
     const first = (this.hello?.syncFromLastFile ?? config.brokerRole !== 'SLAVE') ? lastFile : minimum;
     this.next = offset === 0 ? first : offset;
     this.reported = offset;
@@ -150,7 +150,9 @@ export class SlaveFeed implements HAReceiver {
     this.tick();
   }
 
-  /** The stream has no refusal. A heartbeat in place of bytes tells the slave that there are none. */
+  /**
+   * The protocol has no frame for a refusal. A heartbeat tells the slave that the bytes it has asked for are not here.
+   */
   #refuse(offset: number, reason: string): void {
     this.#heartbeat(offset, () => this.closed(reason, true));
   }
@@ -217,7 +219,7 @@ export class SlaveFeed implements HAReceiver {
     const { store, epochs } = this.#options;
     const bytes = new Uint8Array(headerBytes(this.#elected));
     const confirmOffset = store.watermarks.confirmed;
-    // It names the epoch of the last byte: a Java slave that knows an empty epoch would ignore the next one.
+    // The heartbeat names the epoch of the last byte: a Java slave that knows an empty epoch would ignore the next one.
     writeHeader(viewOf(bytes), 0, { offset, size: 0, epoch: epochs?.at(Math.max(0, offset - 1)), confirmOffset });
     this.#write(bytes, confirmOffset, done);
   }

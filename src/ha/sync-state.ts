@@ -47,9 +47,9 @@ export interface SyncStateOptions {
 class Replica {
   acked = 0;
   isConnected = false;
-  /** It has everything that the log had at this time. */
+  /** The slave has everything that the master's log had at this time. */
   caughtUpAt = Number.NEGATIVE_INFINITY;
-  /** An end of the log that it has not reached yet, and when the log ended there. */
+  /** An earlier end of the log that the slave has not reached yet, and when the log ended there. */
   goal = 0;
   goalAt = Number.NEGATIVE_INFINITY;
   /** While the slave joins, this is where the log ended when the master began to wait for it. */
@@ -97,7 +97,8 @@ export class SyncState {
     const isNewer = set.epoch > this.#set.epoch;
     const now = clock.monotonic();
     for (const replica of this.#replicas.values()) {
-      // The controller refuses proposals for an older set. One that has not arrived for so long counts as lost.
+      // The controller refuses proposals for an older set. A proposal that has not arrived there within
+      // haMaxTimeSlaveNotCatchup counts as lost.
       const isLost = now - (replica.doubtfulSince ?? now) > store.config.haMaxTimeSlaveNotCatchup;
       if (isNewer || isLost) replica.doubtfulSince = undefined;
     }

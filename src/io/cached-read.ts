@@ -25,7 +25,7 @@ class CachedReader {
   readonly #vectorAddress = this.#addressOf(this.#vector);
 
   read(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
-    // Nobody else would notice that the system writes outside of the array.
+    // The bounds must be checked here, since the system would write outside of the array unnoticed.
     assert(at >= 0 && length >= 0 && at + length <= target.length, 'a read runs over its target');
     const address = (this.#addresses.get(target) ?? this.#addressOf(target)) + at;
     if (address > Number.MAX_SAFE_INTEGER) return 0;

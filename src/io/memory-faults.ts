@@ -19,9 +19,9 @@ export interface FaultRule {
   operation: Operation;
   /** The path must contain this text or match this pattern. Without it, every path matches. */
   path?: string | RegExp;
-  /** Lets so many matching operations pass first. The default is 0. */
+  /** Lets this many matching operations pass first. The default is 0. */
   skip?: number;
-  /** So many operations fail. The default is 1, and `Infinity` lasts until the rule is cleared. */
+  /** This many operations fail. The default is 1, and `Infinity` lasts until the rule is cleared. */
   times?: number;
   /** The default is IO. */
   code?: 'IO' | 'DISK_FULL';

@@ -1,4 +1,5 @@
-// The two kinds of message id (docs/formats/commit-log.md): where a record lies, and what a client called it.
+// There are two kinds of message id (docs/formats/commit-log.md). One says where a record lies, and the other is chosen
+// by the client.
 
 import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewOf } from '../common/index.ts';
 

@@ -26,8 +26,8 @@ import type { CallReader, GrpcCall } from './transport/grpc-call.ts';
 import { endWithoutRequest } from './transport/standard-calls.ts';
 
 /**
- * This limits requests other than sends and acks. Every two bytes can become an object, so the limit for bodies would
- * be too wide.
+ * This limits requests other than sends and acks. Every two bytes of such a request can become an object, so the limit
+ * for message bodies would allow too much memory.
  */
 const MAX_REQUEST_BYTES = 4 * 1024 * 1024;
 

@@ -40,7 +40,7 @@ export class CallLimit {
     this.#waiting.add(waiter);
   }
 
-  /** A request on a closed connection ends at once and comes back here. The flag keeps that from nesting. */
+  /** A request on a closed connection ends at once, which calls this method again. The flag prevents that recursion. */
   #admit(): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;

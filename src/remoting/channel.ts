@@ -76,7 +76,7 @@ export class SocketChannel implements ServedChannel {
   #reading = true;
   readonly #backlog: InputBacklog;
   #inputQueued = false;
-  /** For how many ms back-pressure that still lasts has held the socket's input. The next read sets it to 0. */
+  /** How many ms the socket's input was held by back-pressure, if that still lasts. The next read sets it to 0. */
   #waitedMs = 0;
   /** True while a handler has paused the input after its request. */
   #held = false;
@@ -447,7 +447,8 @@ export class SocketChannel implements ServedChannel {
         if (this.#output.isBackedUp) this.#throttle();
       }
     } catch (error) {
-      // An early answer is written from a socket's callback, and other connections wait for their turn behind this one.
+      // A broken invariant ends only this connection. It must not be thrown on: an early answer is written from a
+      // socket's callback, and other connections wait for their turn behind this one.
       if (!reportBroken(this.#hub.logger, error)) throw error;
       this.destroy();
     }

@@ -12,7 +12,7 @@ export type FrameSink = (buffer: Buffer, start: number, end: number) => boolean;
 /** The length field, and the header word that every frame has. */
 const LENGTH_BYTES = 4;
 
-/** Frames beyond this need a claim, and are read into buffers of the pool. */
+/** Longer frames need a claim on the memory budget (memory-budget.ts), and are read into buffers of the pool. */
 const LONG_BYTES = 64 * 1024;
 
 export class FrameReader {
@@ -109,7 +109,8 @@ export class FrameReader {
     this.#lent = frame;
     this.#claim?.arrived();
     const goesOn = sink(frame, LENGTH_BYTES, total);
-    // The buffer goes back first, so that the frame that gets the claim's room can use it.
+    // The buffer returns to the pool before the claim is released, so that the next frame that is granted room can
+    // reuse it.
     if (this.takeSlab(frame) !== undefined) this.#slabs?.give(frame);
     this.takeClaim()?.release();
     return goesOn;

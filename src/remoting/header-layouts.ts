@@ -28,8 +28,8 @@ import { TextMask } from './text-mask.ts';
 const SLOTS = 128;
 const MAX_HEADER_BYTES = 2048;
 /**
- * After this many misses in a slot, only one miss in this many updates it. Clients whose headers never match then cost
- * little.
+ * After MAX_MISSES misses in a slot, the slot is updated only at every MAX_MISSES-th miss. Clients whose headers never
+ * match then cost little.
  */
 const MAX_MISSES = 64;
 

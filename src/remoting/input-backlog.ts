@@ -19,7 +19,7 @@ export class InputBacklog {
     return buffer.buffer === this.#hub.chunk.buffer || buffer.buffer === this.#slab?.buffer;
   }
 
-  /** Keeps `buffer[start, end)`. They are copied only if they lie in the buffer that all sockets read to. */
+  /** Keeps the bytes `buffer[start, end)`. They are copied only if they lie in the buffer that all sockets read to. */
   keep(buffer: Buffer, start: number, end: number): void {
     if (buffer.buffer !== this.#hub.chunk.buffer) {
       this.bytes = buffer;

@@ -19,7 +19,10 @@ const MAX_BUDGET_BYTES = 48 * MIB;
 /** A single connection may add this many bytes to a sum that is over its limit. */
 const MAX_TIGHT_BYTES = 256 * 1024;
 
-/** Granted claims are checked this often while others wait. We count checks, so a busy event loop blames no peer. */
+/**
+ * Granted claims are checked this often while others wait. Time is counted in checks, so that no peer is dropped
+ * because our own event loop was busy.
+ */
 const CHECK_MS = 1_000;
 const MAX_SILENT_CHECKS = 3;
 const MAX_CHECKS = 60;

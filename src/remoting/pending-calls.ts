@@ -4,7 +4,10 @@ import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { HeaderView } from './header-view.ts';
 import type { RemotingResponse, ResponseCallback } from './types.ts';
 
-/** Our opaques start far from those of clients, because some clients tell responses from requests by `opaque` alone. */
+/**
+ * Our request numbers (`opaque`) start far from those of clients, because some clients tell responses from requests by
+ * `opaque` alone.
+ */
 const FIRST_OPAQUE = 0x4000_0000;
 
 interface PendingCall {

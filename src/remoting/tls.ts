@@ -78,7 +78,7 @@ export class Tls implements TlsDialer {
     if (this.#clientFiles === undefined) return undefined;
     const { authServer = false, client } = this.config;
     const options = { secureContext: this.#clientFiles.current().context, rejectUnauthorized: authServer };
-    // RocketMQ never compares the name in a certificate. That is safe only with an authority of one's own.
+    // RocketMQ never compares the name in a certificate. That is safe only with a private certificate authority.
     return client?.trustCertPath === undefined ? options : { ...options, checkServerIdentity: () => undefined };
   }
 

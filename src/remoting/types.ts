@@ -119,7 +119,10 @@ export interface Channel {
   /** Only the connection of a socket can have a meter. */
   readonly meter?: ChannelMeter | undefined;
   measure?(meter: ChannelMeter): void;
-  /** Only a connection within this process has it. It answers taken-over requests as `send` does, without frames. */
+  /**
+   * Only a connection within this process has this writer. It answers taken-over requests as `send` does, without
+   * frames.
+   */
   readonly local?: AnswerWriter;
   readonly id: number;
   /** The `ip:port` of the peer. */
@@ -139,7 +142,7 @@ export interface Channel {
   readonly unsentBytes: number;
   /** Whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
   readonly isBackedUp?: boolean;
-  /** Counts the buffer of an answer that waits for the disk. The same number with a minus takes it back. */
+  /** Counts the buffer of an answer that waits for the disk. Call it with the negative number to undo that. */
   reserveOutput?(bytes: number): void;
   /** Sends a one-way request. */
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void;

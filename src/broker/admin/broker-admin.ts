@@ -55,7 +55,7 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
       await forEachInTurns(clock, store.queues(), ({ topic }) => {
         if (!topics.has(topic) && !topics.systemTopics.isSystem(topic)) unused.add(topic);
       });
-      // Topics that were created meanwhile count as used.
+      // A topic that was created during the search above must keep its queues.
       for (const topic of unused) if (topics.has(topic)) unused.delete(topic);
       for (const topic of unused) {
         context.logger.warn(`topic ${topic} is not known any more: its queues are removed`);

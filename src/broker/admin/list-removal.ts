@@ -66,7 +66,8 @@ function removeAll(
       }
       if (done > 0) await new Promise<void>((resolve) => clock.soon(resolve));
       try {
-        // Unlike RocketMQ, we end with the connection. A stop closes it, so nothing is deleted after a stop.
+        // Unlike RocketMQ, we stop deleting when the connection closes. A stop of the broker closes it, so nothing is
+        // deleted after a stop.
         if (done > 0 && !channel.isOpen) throw new GantryError('REMOTING_CLOSED', 'the connection has closed');
         const remark = await remove(name);
         if (remark !== undefined) remarks.push(remark);

@@ -35,7 +35,7 @@ export type GroupRemovalContext = TopicRemovalContext &
   Pick<BrokerContext, 'broadcasts' | 'coldData' | 'filters' | 'locks' | 'pop' | 'reach' | 'requestModes' | 'unordered'>;
 
 const MAX_ASK_MS = 1000;
-/** The deletion of a retry topic belongs to that of its group if it comes within this time. */
+/** A retry topic that is deleted within this time after its group counts as part of the same deletion. */
 const MAX_FOLLOW_MS = 60_000;
 
 /**
@@ -73,8 +73,8 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
 }
 
 /**
- * Resolves when the deletion is on disk, with a sentence about what was kept, if anything was. Unlike RocketMQ, which
- * keeps the retry topics, request modes and locks of a deleted group. @throws GantryError IO or DISK_FULL.
+ * Resolves when the deletion is on disk, with a sentence about what was kept, if anything was. Unlike RocketMQ, this
+ * also deletes the group's retry topics, request modes and locks. @throws GantryError IO or DISK_FULL.
  */
 export async function removeGroup(
   context: GroupRemovalContext,
@@ -88,7 +88,8 @@ export async function removeGroup(
   const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
   groups.delete(group);
   if (unread > 0) logger.warn(`up to ${unread} messages that group ${group} was to retry are dropped with it`);
-  // The check points of its pops lie in the log. The time of the deletion keeps them from the next group of this name.
+  // The check points of the group's pops stay in the log. The time of the deletion is noted, so that a later group of
+  // this name does not get their messages.
   if (hasRead || retries.length > 0) offsets.starts.groupDeleted(group);
   if (forgetsOffsets) offsets.starts.forgetStarts(group);
   context.pop.queues.forgetGroup(group);
@@ -128,12 +129,14 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
     offsets.topicDeleted(name, consumers.groupsOfTopic(name));
   }
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
-  // A group that comes back with its old offsets, or as a new group, would skip what is sent to the topic from now on.
+  // The deletion must be on disk. Otherwise a group could come back after a crash with its old offsets, or count as
+  // new, and would skip what is sent to the topic from now on.
   for (const table of [topics, offsets.starts, offsets]) await table.saved();
 }
 
 /**
- * A name such as `%RETRY%pay_order` may be that of another group, so the group must have read the topic or its origin.
+ * Tells whether a retry topic is the group's. A name such as `%RETRY%pay_order` is ambiguous, so the group must also
+ * have read this topic, or the one whose retries it holds.
  */
 function isRetryOf(context: TopicRemovalContext, topic: string, group: string): boolean {
   if (topic === retryTopic(group) || topic.startsWith(popRetryTopicV2('', group))) return true;

@@ -34,7 +34,8 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
   registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, request));
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
-    // The group stays deleted. Unlike Gantry, RocketMQ creates it again by a look-up unless cleanOffset is set.
+    // The group stays deleted. Unlike Gantry, RocketMQ looks the group up afterwards, which creates it again, unless
+    // cleanOffset is set.
     const group = request.header.required('groupName');
     const cleanOffset = request.header.bool('cleanOffset', false);
     answerLater(request, async (responder) => {

@@ -1,4 +1,4 @@
-// Findings that come with heartbeats. Each stands for a while, and the next heartbeat renews it.
+// Reports the findings that heartbeats give rise to. Each is shown for a while, and the next heartbeat renews it.
 
 import { type Logger, raiseFinding } from '../../common/index.ts';
 import type { Request } from '../../remoting/index.ts';
@@ -14,7 +14,10 @@ export function takeHeartbeatFindings(logger: Logger, { channel, header }: Reque
   if (list !== undefined) takeProxyFindings(logger, list, channel.remoteAddress);
 }
 
-/** Clients with `namespaceV2` leave it to the server to keep namespaces apart. As RocketMQ, the broker does not. */
+/**
+ * Clients with `namespaceV2` leave it to the server to keep namespaces apart. As in RocketMQ, the broker does not keep
+ * them apart.
+ */
 function reportNamespace(logger: Logger, namespace: string): void {
   raiseFinding(logger, {
     id: 'namespace-ignored',
@@ -27,9 +30,9 @@ function reportNamespace(logger: Logger, namespace: string): void {
 }
 
 /**
- * A proxy in a process of its own has no report, so it sends its standing findings as a JSON `list`. Any client may do
- * that, so all get one id, which limits their number, and they name their sender. What is not a finding is ignored,
- * because the heartbeat itself is still good.
+ * A proxy in a process of its own has no report, so it sends its current findings as a JSON `list`. Any client could
+ * send such a list. So these findings share one id, which limits their number, and each names its sender. What is not a
+ * finding is ignored, because the heartbeat itself is still good.
  */
 function takeProxyFindings(logger: Logger, list: string, remoteAddress: string): void {
   const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));

@@ -19,9 +19,9 @@ export interface Remainder {
   readonly count: number;
   /** Says what it waits for. */
   readonly text: string;
-  /** True if waiting will not end it, as far as the broker can tell. */
+  /** True if these messages will not go away with time, as far as the broker can tell. */
   readonly isStuck: boolean;
-  /** It lasts at least until this time, in ms since 1970. */
+  /** The messages remain at least until this time, in ms since 1970. */
   readonly untilMs?: number;
 }
 
@@ -65,7 +65,7 @@ function ofGroup({ clients, consumeEnable, group, topics }: GroupSnapshot): Rema
   return { kind: 'group', name: group, count, text, isStuck: why !== undefined };
 }
 
-/** Broadcasting consumers keep their own offsets, so their topics are among these. */
+/** Broadcasting consumers keep their own offsets, so their topics count as unread too. */
 async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnapshot[]): Promise<Remainder[]> {
   const read = new Set(groups.flatMap(({ topics }) => topics.map(({ topic }) => topic)));
   const unread = (await topicSnapshots(source)).filter(
@@ -76,12 +76,15 @@ async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnaps
     name: topic,
     count: messages,
     text: UNREAD[kind],
-    // A consumer finds a new retry topic only with its next routes.
+    // A new retry topic is not stuck: its consumer finds it when it next fetches routes.
     isStuck: kind !== 'retry',
   }));
 }
 
-/** A group's own count of messages in flight starts anew at a restart. The check points of the pops do not. */
+/**
+ * The check points of pops are counted, because they survive a restart and a group's count of messages in flight does
+ * not.
+ */
 async function ofPops({ pop, revive, timer }: RemainsSource): Promise<Remainder> {
   let count = await pop.openInRows(MAX_POP_ROWS);
   for (const { behind } of revive.progress()) count += behind;
@@ -127,7 +130,7 @@ async function latestTimer({ store }: RemainsSource, topics: ReadonlySet<string>
   );
   const messages = await selectLater(store, TIMER_TOPIC, 0, from, MAX_TIMED_READ, MAX_TIMED_BYTES)
     .then((selected) => messagesOf(store, selected))
-    // The time is only a hint, and the count stands without it.
+    // The time is only a hint. The count is right without it.
     .catch(() => []);
   const times = messages
     .filter(({ properties }) => topics.has(properties.get(PropertyName.REAL_TOPIC) ?? ''))

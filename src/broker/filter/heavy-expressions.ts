@@ -13,8 +13,8 @@ const LIGHT_CHARS = 4096;
 const CHARS_PER_MS = 2000;
 
 /**
- * Delays the next requests of a connection for as long as others had to wait while `chars` characters were compiled for
- * it.
+ * Compiling `chars` characters for one connection has made the others wait. This delays that connection's next requests
+ * for equally long.
  */
 export function restAfter(channel: Channel, clock: Clock, chars: number): void {
   if (chars <= LIGHT_CHARS) return;

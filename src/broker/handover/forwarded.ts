@@ -19,7 +19,10 @@ import { RELAYED } from './relay.ts';
 const MAX_CLIENTS = 100_000;
 
 export class Forwarded {
-  /** The number of requests that wait for an answer both on a broker's connection and on its client's. */
+  /**
+   * The number of forwarded requests that wait for an answer. The server counts each twice: on the broker's connection,
+   * and on the one made for its client.
+   */
   open = 0;
   readonly #server: RemotingServer;
   /** For each connection of another broker, this holds its clients by the ids that they have there. */
@@ -54,7 +57,7 @@ export class Forwarded {
     const fields = header.toObject();
     const body = request.bodyCopy();
     answerLater(request, async (responder) => {
-      // A handler must return before the server gets its next request.
+      // Handlers must not nest, so the inner request is made only after this handler has returned.
       await Promise.resolve();
       if (isOneway) responder.respond(ResponseCode.SUCCESS);
       else this.open++;

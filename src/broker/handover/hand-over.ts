@@ -115,7 +115,9 @@ export class HandOver {
     }
   }
 
-  /** Resolves when nothing is stored any more, and the progress of groups and services covers all that was. */
+  /**
+   * Resolves when nothing is stored any more, and the progress of groups and services covers all that has been stored.
+   */
   async #comeToRest(leftMs: () => number): Promise<void> {
     const { lite, offsets, peerClock, pop, role, store } = this.#deps;
     const { forwarded, hold, relay, server } = this.#parts;
@@ -124,7 +126,8 @@ export class HandOver {
       for (const waiting of [hold, pop.waiting, pop.notifications, lite.hold]) waiting.answerAll();
       return server.inFlight - forwarded.open <= relay.awaited;
     };
-    // What takes longer than this, such as a search, does not need the master. If it stores, the log shows that below.
+    // A request that takes longer than this, such as a search, does not need the master. If it does store something,
+    // the wait below covers that too.
     await reached(this.#deps, leftMs() / 3, isAnswered);
     await role.rest();
     await within(peerClock, Math.max(0, leftMs()), store.flushLog());

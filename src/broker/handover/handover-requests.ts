@@ -15,7 +15,7 @@ type Dependencies = HandOverDependencies & PlanDependencies & Pick<BrokerContext
 /** This is room for about 100,000 locks. */
 const MAX_LOCKS_BYTES = 15 * 1024 * 1024;
 
-/** For a broker whose settings fix its role. It only says so. */
+/** Registers the answers of a broker whose settings fix its role. They only say that the role is fixed. */
 export function registerFixedRole(server: HandOverParts['server'], deps: Dependencies): void {
   server.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
     request.respond(ResponseCode.SUCCESS, null, null, bytesOf(stateOf(deps))),

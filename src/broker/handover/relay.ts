@@ -49,7 +49,10 @@ export const RELAYED: ReadonlySet<number> = new Set([
   RequestCode.UNLOCK_BATCH_MQ,
 ]);
 
-/** A former master forwards for four times the age of a client's route. Then it is a slave like any other. */
+/**
+ * A former master forwards for this long, which is four times as long as a client keeps a route. Then it is a slave
+ * like any other.
+ */
 const FORWARD_MS = 120_000;
 /** An answer may take this much longer than the request wants to wait for messages. */
 const ANSWER_MS = 30_000;
@@ -238,7 +241,10 @@ export class Relay {
   }
 }
 
-/** Only a request that has certainly not arrived gets the code after which a proxy sends it elsewhere. */
+/**
+ * One of these codes makes a proxy send the request to another broker. It is used only if the request has certainly not
+ * arrived.
+ */
 function refuse(responder: Responder, master: string, error: unknown): void {
   const isUnsent = error instanceof GantryError && error.code === 'REMOTING_CONNECT';
   responder.respond(

@@ -1,7 +1,9 @@
 import type { BrokerContext } from '../broker-context.ts';
 import { pause } from '../role/rounds.ts';
 
-/** Clients wait during most of these waits, so they are looked after often. */
+/**
+ * The condition is checked this often. That is frequent, because clients' requests are held during most of these waits.
+ */
 const LOOK_MS = 5;
 
 /** Returns true as soon as `isMet` does, and false after `limitMs` or when the broker stops. */

@@ -18,7 +18,7 @@ export interface PollingRequest extends WaitingRequest {
 export interface PollingLimits {
   /** The limit for the requests in one room. */
   readonly maxPopPollingSize: number;
-  /** The limit for the requests that stand before a new one in its line. */
+  /** Limits how many requests may stand in a line before a new one. */
   readonly popPollingSize: number;
 }
 

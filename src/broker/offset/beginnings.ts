@@ -1,9 +1,9 @@
 // Decides where a group begins in a queue in which it has no offset. A group is new to a topic once, when it first
-// reads it on any broker. Every message that is stored after that moment is the group's, also in queues that come
-// later.
+// reads it on any broker. The group gets every message that is stored after that moment, also in queues that are
+// created later.
 //
-// Unlike RocketMQ, which applies the client's wish ("new messages only") to each queue when the client first sees it.
-// There, a group skips what was sent to a new queue or broker before its client noticed that.
+// This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
+// sees it. There, a group skips what was sent to a new queue or broker before its client noticed that.
 
 import { type Clock, errorText, type JsonObject, type Logger, SeldomWarning } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';

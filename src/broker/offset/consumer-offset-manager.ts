@@ -364,7 +364,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   adopt(json: JsonObject, store: QueueEnds, what: Adoption): void {
     const loaded = this.#read(json);
     const version = readDataVersion(json);
-    // An older table may lack a reset to an earlier offset.
+    // An older table is ignored: its higher offsets could undo a reset to an earlier offset.
     if (what === 'further' && version !== undefined && this.dataVersion.isNewerThan(version)) return;
     if (what === 'all') {
       const table = new Map(loaded);

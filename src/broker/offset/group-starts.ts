@@ -1,6 +1,7 @@
 // When each consumer group began to read each topic, and which groups were deleted lately
 // (config/gantryGroupStarts.json). In a queue where a group has no offset, it begins with the first message that was
-// stored since then. RocketMQ has no such table and ignores the file: there a group is new once for each queue.
+// stored since then. RocketMQ has no such table and ignores the file: it treats a group as new in every queue where the
+// group has no offset.
 
 import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';

@@ -1,7 +1,7 @@
 // The client of a group that wants new messages only asks for the group's offset (request 14), gets "not found", then
 // asks for the queue's maximum offset (request 30) and starts there. It would skip what has arrived since the group
-// began. So the second request of the same connection gets the end that the queue had then. Unlike RocketMQ, which
-// tells the present end.
+// began. So the second request of the same connection gets the end that the queue had when the group began. This is
+// unlike RocketMQ, which tells the present end.
 
 import type { Clock } from '../../common/index.ts';
 import { MAX_RETRY_TOPIC_LENGTH } from '../../protocol/index.ts';

@@ -49,8 +49,8 @@ const SPARE_BODIES = 8;
 const MAX_SPARE_BYTES = 1024 * 1024;
 const HUNDRED = 100;
 /**
- * A queue gives way to another if it is ahead in the log by at least this many bytes, and at most MAX_LEAD_BYTES.
- * Queues that are further apart share no reads anyway.
+ * If the queue chosen at random is ahead of a second one in the log by between this many bytes and MAX_LEAD_BYTES, a
+ * pop begins at the second. Queues that are further apart share no reads anyway.
  */
 const MIN_LEAD_BYTES = 256 * 1024;
 const MAX_LEAD_BYTES = 64 * 1024 * 1024;

@@ -9,7 +9,8 @@ import type { OwnLog } from '../own-log.ts';
 import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /**
- * As in RocketMQ, an unused queue is removed after the first of these times, and the second lies between two checks.
+ * As in RocketMQ, a queue is removed when it has been unused for this long. The next value is the time between two
+ * checks.
  */
 const UNUSED_MS = 300_000;
 const SWEEP_MS = 30_000;
@@ -150,7 +151,10 @@ export class PopQueues {
     return this.#log.sink !== this.#options.store;
   }
 
-  /** A slave that acts as master never sets a check point aside, so all that it has tried are with other brokers. */
+  /**
+   * A slave that acts as master never keeps a check point for a second try (role/escape.ts). So other brokers have all
+   * those below `committed`.
+   */
   get #safeEnd(): number {
     return this.#isActing ? this.#log.watermarks.committed : this.#log.safeEnd;
   }

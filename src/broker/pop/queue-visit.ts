@@ -54,9 +54,9 @@ export class QueueVisit {
   #result: GetResult | undefined;
   #step: () => boolean;
   #hasMoved = false;
-  /** Whether the visit reads messages of unstored pops whose time is over. */
+  /** Whether the visit reads messages again that were not acknowledged in time, for pops in unstored-pops.ts. */
   #isAgain = false;
-  /** Where a group without an offset begins, unless the queue is young. */
+  /** Where a group without an offset begins, unless the queue's first message is recent. */
   #first = 0;
   /** The `queue.generation` at which the visit started to read. */
   #generation: number | undefined;
@@ -128,7 +128,7 @@ export class QueueVisit {
     return this.#findBeginning();
   }
 
-  /** The group has no offset in this queue. It need not be a new group, because the queue may be the new one. */
+  /** The group has no offset in this queue. That need not mean that the group is new: the queue may be new instead. */
   #findBeginning(): boolean {
     const { beginnings, offsets, store } = this.#deps.context;
     const queue = this.#queue;

@@ -84,8 +84,8 @@ export class RevivePut {
   }
 
   /**
-   * Calls `end`, which acknowledges the old pop, as soon as no crash can keep that acknowledgement and lose the new
-   * check point. If that is not at once, the returned promise resolves when both are durable.
+   * Calls `end`, which acknowledges the old pop. A crash must not keep that acknowledgement and lose the new check
+   * point, so the call may have to wait. If it does, the returned promise resolves when both are durable.
    */
   replace(_old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     end();

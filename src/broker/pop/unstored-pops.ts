@@ -1,7 +1,7 @@
-// The pops of a slave that acts as master while no other master takes their check points. They are kept in memory, and
-// the group's offset moves over a message only when it is acknowledged. A message whose time is over is popped again
-// from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its first
-// unacknowledged message.
+// A slave that acts as master can't store check points. If no other master takes them, its pops are kept here in
+// memory, and the group's offset moves over a message only when it is acknowledged. A message whose time is over is
+// popped again from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its
+// first unacknowledged message.
 //
 // This is unlike RocketMQ, which hands the messages out and loses their check points.
 
@@ -104,7 +104,7 @@ export class UnstoredPops {
     return true;
   }
 
-  /** Forgets all pops. The offsets of their groups have stayed before them. */
+  /** Forgets all pops. Nothing is lost, since the groups' offsets have not moved past the unacknowledged messages. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -232,7 +232,8 @@ export class NameServerPeer {
     this.#whole = 'no';
     this.#owed.clear();
     try {
-      // A request with all topics is built between other work. A list of changed topics is not, so it must be short.
+      // A request with all topics is built in slices, between other work. A list of changed topics is built in one go,
+      // so it must be short.
       if (whole === 'yes' || names.length > MAX_NAMES || (whole === 'if changed' && (await this.#isChanged(channel)))) {
         return await this.#registerAll(channel);
       }
@@ -267,8 +268,8 @@ export class NameServerPeer {
 
   /**
    * A name server with deleteTopicWithBrokerRegistration takes each part for the complete list, and deletes all other
-   * topics. Unlike RocketMQ, we ask for that setting first. If it is not told, enableSingleTopicRegister is the hint,
-   * since such a name server needs it.
+   * topics. Unlike RocketMQ, we ask for that setting first. If the name server does not tell, we go by
+   * enableSingleTopicRegister, since such a name server needs that setting.
    */
   async #takesParts(channel: Channel): Promise<boolean> {
     const { logger, requestTimeoutMs, singleTopics } = this.#options;
@@ -346,7 +347,8 @@ export class NameServerPeer {
     const pause = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(this.#failures, 10));
     this.#failures++;
     this.#options.failed();
-    // A try to connect costs little, and a name server that is back knows no route until it succeeds.
+    // Connecting is tried often, because it costs little, and a restarted name server has no route to this broker until
+    // it succeeds.
     this.#retryAfter(this.#channel === undefined ? FIRST_RETRY_MS : pause);
   }
 

@@ -11,8 +11,8 @@ export class TurnAnswers {
   readonly #pool: ConnectionAnswersPool;
   readonly #flush: boolean;
   /**
-   * The requests of one read follow each other, so a connection nearly always has one entry. If it has more, they are
-   * released in this order.
+   * The requests of one read follow each other, so a connection nearly always has one entry. Several entries of one
+   * connection are released in this order.
    */
   #acks: ConnectionAnswers[] = [];
   #last: ConnectionAnswers | undefined;
@@ -59,7 +59,7 @@ export class TurnAnswers {
     for (const acks of this.#takeAll()) this.#log.park(end, this.#flush, acks);
   }
 
-  /** The answers are refused first. If they stayed, every later turn would end in the same throw. */
+  /** The answers are refused before the assertion throws. If they stayed, every later turn would throw again. */
   #assert(holds: boolean, invariant: string): void {
     if (!holds) this.#refuseAll(`broken invariant: ${invariant}`);
     assert(holds, invariant);

@@ -59,7 +59,7 @@ export class ControllerClient {
 
   heartbeat(header: ExtFields): void {
     for (const address of this.#addresses) {
-      // A controller that is down shows up in the requests that need an answer.
+      // The failure is ignored here. Requests that need an answer report a controller that is down.
       this.#client.invokeOneway(address, RequestCode.BROKER_HEARTBEAT, header, null).catch(() => {});
     }
   }

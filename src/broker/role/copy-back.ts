@@ -137,7 +137,8 @@ export class CopyBack {
   }
 
   /**
-   * Tells how many slaves this master still waits for. Only a copy of a store shows that there has been a group before.
+   * Tells how many slaves this master still waits for. It waits only on a copied store, since only that shows that a
+   * group existed before.
    */
   #absent(slaves: readonly Slave[]): number {
     const { config, store } = this.#deps;

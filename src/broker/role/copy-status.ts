@@ -33,12 +33,12 @@ export class CopyStatus {
     this.#timer = deps.peerClock.every(CHECK_MS, () => this.#check());
   }
 
-  /** Notes that the copy equals the table as it was at a time of the monotonic clock. */
+  /** Notes that the copy equals the master's table as it was at the given time, by the monotonic clock. */
   copied(table: CopiedTable, atMs: number): void {
     Object.assign(this.#tables.get(table)!, { currentAtMs: atMs, failure: undefined });
   }
 
-  /** Tells whether all copies are at least as new as a time of the monotonic clock. */
+  /** Tells whether all copies are at least as new as the given time, by the monotonic clock. */
   isCurrentAt(atMs: number): boolean {
     return atMs > this.#beganMs && [...this.#tables.values()].every(({ currentAtMs }) => currentAtMs >= atMs);
   }

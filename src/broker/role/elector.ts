@@ -5,7 +5,7 @@ export interface Elector {
   readonly kind: 'controller' | 'dledger';
   /** Returns the other brokers of the group. @throws GantryError if they can't be found out */
   replicas(): Promise<Replica[]>;
-  /** So many brokers, the master included, must be in sync for a send to succeed. */
+  /** This many brokers, the master included, must be in sync for a send to succeed. */
   neededReplicas(): number;
   /**
    * Asks for this replica as master. Resolves with the reason of a refusal, after which the master certainly stays.
@@ -19,7 +19,7 @@ export interface Elector {
 export interface Replica {
   /** Its brokerId while it is a slave. */
   readonly id: number;
-  /** Clients reach it here. It is undefined if no name server knows a member of a DLedger group. */
+  /** The replica's address for clients. It is undefined for a member of a DLedger group that no name server knows. */
   readonly address: string | undefined;
   readonly inSync: boolean;
 }

@@ -77,7 +77,7 @@ export class EscapeSender {
       flag,
       properties: propertiesTextInJavaOrder(properties),
       reconsumeTimes,
-      // Moving a message is no reason to make it a dead letter.
+      // The receiving broker must not make the message a dead letter just because it was moved.
       maxReconsumeTimes: reconsumeTimes + 1,
       bname: brokerName,
     };

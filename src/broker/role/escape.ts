@@ -5,7 +5,8 @@
 //      │ some of these are set aside     │ these have not been tried yet  │
 //
 // A message that no master takes is set aside and tried again, and its service goes on. The service saves its progress
-// only up to `flushed`, so the returning master delivers that message. It also repeats those that passed it.
+// only up to `flushed`, so the returning master delivers that message. The master then also repeats the later messages
+// that were sent meanwhile.
 //
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
 // it is dropped with all that follows it, as in a cut of the log.
@@ -148,7 +149,8 @@ export class Escape implements MessageSink {
   #dropUntried(failure: string): void {
     this.popRefusal = failure;
     this.#popsPausedUntil = this.#options.clock.monotonic() + POP_PAUSE_MS;
-    // Revived messages may be among them, and their service may not be waiting yet.
+    // Revived messages may be among the dropped ones, and their service may not be waiting yet. So the position of the
+    // first is noted.
     this.#firstDropped = Math.min(this.#firstDropped, this.#tried);
     this.#untried.removeIf(() => true);
     this.#options.pops?.cut(this.#tried);
@@ -183,7 +185,7 @@ export class Escape implements MessageSink {
   }
 
   async #tryTopicAgain(topic: string): Promise<void> {
-    // One message finds out whether the topic is taken by now.
+    // One message is sent as a trial, to find out whether a master takes the topic by now.
     for (let count = 1; !this.#laterTries.stopped; count = SENT_TOGETHER) {
       const entries = this.#aside.list.filter(({ message }) => message.topic === topic).slice(0, count);
       if (entries.length === 0) return void this.#failures.delete(topic);

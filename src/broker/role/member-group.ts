@@ -94,7 +94,7 @@ export class MemberGroup {
     if (ha instanceof DefaultHAService) ha.aliveReplicas = others.size + 1;
     if (!role.isOnline) return store.config.enableControllerMode ? undefined : this.#goOnline(others);
     if (others.has(MASTER_ID)) this.#expectedUntil = Number.NEGATIVE_INFINITY;
-    // A name server that has just started may know nobody yet, or not the master whose log still arrives.
+    // A name server that has just started may not know the master yet, although this slave still receives its log.
     const isAway = registered.size > 0 && !role.hasMaster;
     const isFirst = [...others.keys()].every((id) => id > config.brokerId);
     await role.act(isAway && isFirst && peerClock.monotonic() >= this.#expectedUntil);

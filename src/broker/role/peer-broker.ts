@@ -114,7 +114,8 @@ export class PeerBroker {
       const page = parseJson(response.body) as JsonObject;
       const version = JSON.stringify(readDataVersion(page));
       const entries = Object.keys(readObject(page, table.maps[0]) ?? {}).length;
-      // Each change sends the pages back to the first, so a table that keeps changing can only be read in one piece.
+      // After each change of the table, paging must begin again at the first page. So a table that keeps changing can
+      // only be read in one piece.
       if (count > 0 && version !== dataVersion) return this.json(table.code, {}, TABLE_TIMEOUT_MS);
       if (entries === 0) throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete`);
       dataVersion = version;

@@ -1,12 +1,13 @@
-// Copies from the master how far consumers, delay levels and the timer have come. What the slave lacks of this at a
-// failover is repeated. So it asks a Gantry master for the changes five times a second. Any other master can only send
-// whole tables, and is asked every gantrySlaveSyncInterval.
+// Copies from the master how far consumers, delay levels and the timer have come. After a failover, messages are
+// delivered again as far as the slave's copy lags. So the slave asks a Gantry master for the changes five times a
+// second. Any other master can only send whole tables, and is asked every gantrySlaveSyncInterval.
 //
 // Progress describes messages, so it must not arrive before them. Each answer says where the master's log ended, and
 // waits here until the slave's log is durable up to there. Otherwise the slave would skip messages after a failover.
 // RocketMQ's SlaveSynchronize takes the progress at once.
 //
-// Nor must it arrive before its group. A new master brings back no popped message of a group that it doesn't know.
+// Progress must not arrive before its consumer group either, because a new master redelivers no popped messages of a
+// group that it doesn't know.
 
 import { GantryError, type JsonObject } from '../../common/index.ts';
 import { groupAt } from '../../tables/index.ts';
@@ -121,10 +122,10 @@ export class ProgressCopy {
 
   async #round(): Promise<void> {
     this.#hasFailed = false;
-    // A master that comes back may have another log, or be another program.
+    // A master that comes back may have another log, or be a Java broker in place of a Gantry one, or the reverse.
     if (!this.#isFollowing()) return this.restart();
     try {
-      // Newer progress would only move the goal, and a slave that always lags would never take any.
+      // Newer progress would wait for a later end of the log, so a slave that always lags would never take any.
       this.#waiting ??= await this.#fetch();
       await this.#take(this.#waiting);
     } catch (error) {
@@ -132,7 +133,7 @@ export class ProgressCopy {
     }
   }
 
-  /** Changes are sent only once, so only a new beginning brings back what was not taken. */
+  /** Each change is sent only once. So after a failure, everything must be copied again. */
   #failed(tables: readonly CopiedTable[], error: unknown): void {
     this.#hasFailed = true;
     this.restart();

@@ -40,7 +40,9 @@ interface Election {
 /** The time in ms between two questions while the broker has no role, or a slave no master. */
 const UNSETTLED_MS = 250;
 const MAX_BODY_BYTES = 64 * 1024;
-/** After these answers the set is certainly unchanged. After any other failure, the change may still be made. */
+/**
+ * After these answers the sync state set is certainly unchanged. After any other failure, the change may still be made.
+ */
 const SET_REFUSALS: readonly number[] = [
   ResponseCode.CONTROLLER_FENCED_MASTER_EPOCH,
   ResponseCode.CONTROLLER_INVALID_MASTER,
@@ -169,7 +171,7 @@ export class ReplicasManager implements Elector {
   }
 
   refresh(): void {
-    // A question that is under way may have been answered before the election.
+    // The answer to a request that is already under way may date from before the election.
     void this.#polls.run().then(() => this.#polls.run());
   }
 

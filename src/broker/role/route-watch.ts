@@ -1,6 +1,6 @@
 // Lets a master notice within a second that a name server doesn't name it. A deposed master can take its place there:
-// Java's name servers know no terms, and any name server that has just started believes the first who calls. By
-// contrast, RocketMQ's clients then find no master until its next periodic registration.
+// Java's name servers know no terms, and any name server that has just started believes the first master that
+// registers. By contrast, RocketMQ's clients then find no master until its next periodic registration.
 
 import { clearFinding, raiseFinding } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -15,7 +15,7 @@ export type RouteWatchDependencies = Pick<
 
 const LOOK_MS = 500;
 const TIMEOUT_MS = 3000;
-/** After so many looks in a row that found another master, this is no passing state any more. */
+/** The conflict counts as lasting once this many checks in a row have found another master. */
 const LASTING_LOOKS = 10;
 const FINDING = 'master-not-routed';
 
@@ -51,8 +51,8 @@ export function watchRoute(
     const server = { invoke: reach.invoke, nameServers: () => [nameServer] };
     const named = (await registeredMembers(server, config, TIMEOUT_MS)).get(MASTER_ID);
     const count = note(nameServer, named);
-    // Another master is displaced only at the second look: by then this broker knows if it is the deposed one itself.
-    // Two masters with fixed roles would take the route from each other for ever.
+    // This broker displaces another master only at the second check, since by then it knows whether it was deposed
+    // itself. Masters with fixed roles never do so, or two of them would take the route from each other for ever.
     if (named === undefined ? count > 0 : isElected && count > 1) await registration.registerAt(nameServer);
   };
 

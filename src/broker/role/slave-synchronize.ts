@@ -132,7 +132,8 @@ export class SlaveSynchronize {
     const table = await this.#master.whole(TOPICS);
     if (this.#fetching.stopped) return;
     topics.replace(table);
-    // Offsets that were taken before were cut down to the end of a queue of the wrong kind.
+    // Offsets that were copied earlier were limited to the end of a queue of the wrong kind, so they must be copied
+    // again.
     const isWrong = (topic: string) => topics.select(topic)?.isBatchQueue && !store.replication.hasBatchQueues(topic);
     if (stored.some(isWrong)) this.#progress.restart();
     store.replication.correctQueueKinds();

@@ -41,12 +41,14 @@ export async function takeBackProgress(deps: Dependencies, registration: NameSer
 
 async function takeFrom({ offsets, orders, schedule, store }: Dependencies, slave: PeerBroker): Promise<void> {
   const theirs = await slave.logTail();
-  // Progress that describes messages which this log has lost would make consumers skip the ones that take their place.
+  // The slave's progress may cover messages that this log has lost. Consumers would then skip the new messages that get
+  // those offsets.
   if (theirs.logEnd > store.watermarks.wrote || !(await logTail(store, theirs.logEnd)).equals(theirs.bytes)) {
     throw new GantryError('RESPONSE', 'its log has messages that this one lacks');
   }
   const { delays, offsets: table, orderedPops = {} } = await slave.progress();
-  // The counter alone says which table is newer. The time of one that was never saved is that of this start.
+  // Only the counters are compared. The time would mislead, because a table that was never saved has the time of this
+  // start.
   const dataVersion = { ...readObject(table, 'dataVersion'), timestamp: offsets.dataVersion.timestamp };
   offsets.adopt({ ...table, dataVersion }, store, 'further');
   schedule.offsets.adopt(delays, 'further');

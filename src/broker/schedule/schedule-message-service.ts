@@ -85,7 +85,10 @@ interface Flight {
   readonly count: number;
   /** Where the last of the deliveries ends in the log. */
   readonly end: number;
-  /** Whether it no longer holds up its level. The offset still waits until the log keeps it. */
+  /**
+   * Whether the run no longer holds up its level. The offset moves past it only when its records can't be cut from the
+   * log any more.
+   */
   done: boolean;
 }
 
@@ -174,7 +177,7 @@ export class ScheduleMessageService implements RetentionFloor {
     }
   }
 
-  /** Tells how many messages a removal would take whose delivery is not on disk yet. */
+  /** Counts the messages that retention wants to remove, although their delivery is not on disk yet. */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
@@ -269,7 +272,7 @@ export class ScheduleMessageService implements RetentionFloor {
     for (const level of this.#levels) {
       this.#settle(level);
       if (level.timer !== undefined && now >= level.wakeMs) {
-        // The clock was set ahead, which the timer doesn't notice.
+        // The wall clock was set ahead. The level's timer measures a duration, and so doesn't notice that.
         level.timer.cancel();
         level.timer = undefined;
       }
@@ -536,7 +539,8 @@ export class ScheduleMessageService implements RetentionFloor {
   #settle({ flights, level }: Level): void {
     const { keptEnd } = this.log;
     while (flights[0]?.done && flights[0].end <= keptEnd) this.offsets.set(level, flights.shift()!.next);
-    // On an acting slave, any number of runs may pass one that no master takes. They become one.
+    // On a slave that acts as master, any number of finished runs may pile up behind one that no master takes. They are
+    // merged into one.
     while (flights[0]?.done && flights[1]?.done && flights[2]?.done) flights.splice(1, 1);
   }
 

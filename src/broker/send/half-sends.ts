@@ -42,9 +42,9 @@ export class HalfSends {
   }
 
   /**
-   * Tells whether a send starts a transaction. Clients before 4.6.1 send a failed message back with its old TRAN_MSG,
-   * which a delay level reveals. Their last attempt, to the dead-letter topic, has no delay level. Unlike Gantry,
-   * RocketMQ makes it a half message for good.
+   * Tells whether a send starts a transaction. Clients before 4.6.1 send a failed message back with its old TRAN_MSG.
+   * Such a retry is recognized by its delay level. Their last attempt, to the dead-letter topic, has no delay level.
+   * Unlike Gantry, RocketMQ makes that attempt a half message for good.
    */
   isHalf(table: PropertyTable, isRetry: boolean, reconsumeTimes: number): boolean {
     const index = table.find(TRAN_MSG);

@@ -90,7 +90,7 @@ export class LongBatchSends {
       else refuse(this.#context, responder, ResponseCode.SYSTEM_ERROR, fault);
       return;
     }
-    // Another connection may have sent the same while this one waited.
+    // Another connection may have sent the same batch while this one waited.
     const firsts = keys && this.#once!.foundBatch(keys);
     if (firsts !== undefined) {
       batch.release();

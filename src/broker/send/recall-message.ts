@@ -29,7 +29,7 @@ const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
 /** At most this many records are read for one key: the message, its rolled copies, and delete orders. */
 const MAX_RECORDS = 32;
-/** The index does not move while replicas confirm nothing. */
+/** The wait for the index has this limit, because the index stands still while replicas confirm nothing. */
 const MAX_INDEX_WAIT_MS = 3000;
 
 export function registerRecallMessage(registry: HandlerRegistry, context: Context): void {
@@ -156,7 +156,7 @@ async function fateOf(
   );
   const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
   const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
-  // A delete order whose key has no topic would take the other topic's message.
+  // A delete order whose key names no topic would delete the other topic's message.
   if (waiting.length === 0) return sameId.length > 0 && !config.appendTopicForTimerDeleteKey ? 'foreign' : 'unknown';
   return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
 }

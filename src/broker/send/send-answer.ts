@@ -58,7 +58,7 @@ export class SendAnswer {
   #opaqueAt = 0;
   #opaqueEnd = 0;
   readonly #storeHost: Uint8Array;
-  /** What the ids within one block of the log share, and the block's number. */
+  /** The beginning that all message ids within one block of the log share. The next field is the block's number. */
   #idStart = '';
   #idBlock = -1;
 

@@ -143,7 +143,8 @@ function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId:
   copy.waitStoreMsgOK = true;
   if (!dead) {
     copy.topic = retryTopic(wish.group);
-    // A producer may have sent on the properties of another group's retry. Then that group would get this copy.
+    // A producer may have copied the properties of another group's retry into its message. If ORIGIN_GROUP stayed, that
+    // group would get this copy.
     const named = properties.get(PropertyName.ORIGIN_GROUP);
     if (named !== undefined && mayBeRetryTopicOf(copy.topic, named))
       properties.set(PropertyName.ORIGIN_GROUP, wish.group);

@@ -9,8 +9,9 @@
 //      ▼
 //   store.put ─► the answer is encoded at once, and leaves when the message is safe
 //
-// The ways part only after the checks, so a check that is added to `#handle` or `#admits` holds for every send. A
-// normal message allocates no objects: the processor reuses its header, properties, request and result.
+// All kinds of sends pass the same checks before their paths divide, so a check that is added to `#handle` or `#admits`
+// holds for every send. A normal message allocates no objects: the processor reuses its header, properties, request and
+// result.
 
 import { bufferOf, viewOf } from '../../common/index.ts';
 import {
@@ -183,7 +184,8 @@ export class SendMessageProcessor {
   #readProperties(request: Request, header: SendHeader): PropertyTable | undefined {
     header.readProperties();
     const sentBytes = header.propertiesEnd - header.propertiesStart;
-    // A send that fits a pattern needs no such check, since its text has the length of one that has passed it.
+    // A send that fits a pattern needs no such check: its properties are as long as those of an earlier send that
+    // passed.
     if (sentBytes > MAX_PROPERTIES_BYTES) {
       const reason = `the properties have ${sentBytes} bytes, the limit is ${MAX_PROPERTIES_BYTES}`;
       refuseStatus(this.#context, request, PutMessageStatus.PROPERTIES_SIZE_EXCEEDED, reason);
@@ -532,7 +534,7 @@ export class SendMessageProcessor {
     put.bodyEnd = request.bodyEnd;
   }
 
-  /** Whether the answer waits for the flush: all but WAIT=false. */
+  /** Whether the answer waits for the flush. It does unless the message has the property WAIT=false. */
   #waits(): boolean {
     const index = this.#table.find(WAIT);
     if (index < 0) return true;

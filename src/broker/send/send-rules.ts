@@ -235,7 +235,8 @@ export class SendRules {
     // Unlike Gantry, RocketMQ takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
     const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
-    // A retry of a pop that an acting slave hands over must not become a dead letter of a group that shares the topic.
+    // A slave that acts as master sends the retries of pops here. They must not become dead letters of another group
+    // that shares the retry topic.
     const named = table.get(ORIGIN_GROUP);
     if (named !== undefined && popsIt(named)) return true;
     const group = groups.findOrCreate(groupName);

@@ -1,4 +1,4 @@
-// Checks of the ways to the broker, and of its replicas.
+// Checks whether clients can reach the broker, and how its replicas are doing.
 
 import { bytesText, countOf } from '../../common/index.ts';
 import { STALL_MS } from './store-checks.ts';
@@ -8,7 +8,7 @@ const LOOPBACK = /^(127\.|localhost\b|::1$|\[::1\])/;
 
 export function* wrongAddress({ address, network: { listenHost } }: BrokerSnapshot): Iterable<Finding> {
   if (listenHost === undefined || LOOPBACK.test(listenHost) === LOOPBACK.test(address)) return;
-  // A container with published ports rightly tells its host to use localhost.
+  // In a container with published ports, localhost is the right address for clients on the host.
   const isUsable = LOOPBACK.test(address);
   const why = isUsable ? 'which other machines cannot reach' : `but the broker listens only on ${listenHost}`;
   yield {
@@ -73,7 +73,7 @@ export function* replicas({ log, replication: { needed, replicas } }: BrokerSnap
 
 export function* noMaster({ replication: { master }, standing }: BrokerSnapshot): Iterable<Finding> {
   if (master === undefined || master.connected) return;
-  // That finding says why this slave copies nothing, and its master may well be running.
+  // The finding `replica-stopped` already says why this slave copies nothing, and its master may well be running.
   if (standing.some(({ id }) => id === 'replica-stopped')) return;
   const { address, error } = master;
   const reason = error ?? (address === undefined ? 'it knows no master' : `it is not connected to ${address}`);

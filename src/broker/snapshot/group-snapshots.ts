@@ -74,7 +74,8 @@ async function topicsByGroup(
     if (committed.size === 0 && consumers.find(group)?.isBroadcasting !== false) return;
     if (consumers.hasLeft(group, topic)) return;
     found.add(topic);
-    // A retry topic of pops has no offset before its first pop. Another group's retry topic may have its name.
+    // The retry topics of pops are added by name, since they have no offset before their first pop. The V1 name is left
+    // out if it is also that of another group's retry topic.
     const retries = [popRetryTopicV2(topic, group)];
     if (!groups.has(`${group}_${topic}`)) retries.push(popRetryTopicV1(topic, group));
     for (const retry of retries) if (topics.has(retry)) found.add(retry);
@@ -202,7 +203,7 @@ async function beginningOf(context: GroupSource, group: string, topic: string, q
   try {
     return await context.store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
   } catch {
-    // A queue that cannot be searched must not cost the whole snapshot.
+    // A queue that cannot be searched must not make the whole snapshot fail.
     return 0;
   }
 }

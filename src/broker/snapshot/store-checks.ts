@@ -4,7 +4,7 @@ import { bytesText, countOf, countText, durationText, percentText } from '../../
 import { isWriteable } from '../topic/topic-config.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
-/** A watermark that has waited this long stands still. */
+/** A watermark counts as stalled when it has lagged this long. */
 export const STALL_MS = 5000;
 /**
  * Syncs count as slow if they take this long on average. The first value holds when senders wait for them, the second

@@ -11,7 +11,7 @@ const MINUTE_SAMPLES = 60;
 const RATE_SAMPLES = 10;
 const MAX_STORE_TIMES = 50_000;
 
-/** Measures how long a position takes to get where its leader once was. */
+/** Measures how long one position takes to reach a value that another position, ahead of it, had earlier. */
 class Pursuit {
   #target = 0;
   #sinceMs = 0;

@@ -3,7 +3,7 @@
 // `pay_order_events`.
 //
 // The names are kept, since clients build them, and since a Java broker reads no other retry topic by default. Instead
-// each group reads only its own records, and passes the others. Unlike RocketMQ, where each group gets them all.
+// each group reads only its own records, and skips the others. This is unlike RocketMQ, where each group gets them all.
 
 import { type Logger, raiseFinding } from '../../common/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';

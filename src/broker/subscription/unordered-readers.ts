@@ -1,6 +1,6 @@
 // Names the groups that read a FIFO topic without keeping its order. The group decides about order and the topic
-// doesn't, so a group that its first consumer has created gets the messages of one message group side by side. RocketMQ
-// says nothing.
+// doesn't, so a group that was created automatically by its first consumer gets the messages of one message group
+// concurrently. RocketMQ gives no warning.
 
 import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
 import { topicTypeOf } from '../../message/index.ts';
@@ -49,7 +49,8 @@ export class UnorderedReaders {
   }
 
   /**
-   * A push consumer keeps the order by locking its queues. Its code has chosen not to, so the finding is only a note.
+   * A push consumer keeps the order by locking its queues. If it doesn't lock them, that is its programmer's choice, so
+   * the finding is only a note.
    */
   pulled(group: string, topic: TopicConfig): void {
     if (!isFifo(topic)) return;

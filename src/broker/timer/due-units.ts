@@ -6,7 +6,7 @@ const FIRST_CAPACITY = 64;
 
 export class DueUnits {
   count = 0;
-  /** So many units at the front stand for rows in RocksDB. */
+  /** This many units at the front stand for rows in RocksDB. */
   rows = 0;
   positions: Float64Array = new Float64Array(FIRST_CAPACITY);
   offsets: Float64Array = new Float64Array(FIRST_CAPACITY);

@@ -1,4 +1,5 @@
-// Delivers the messages of a slot whose time is over, oldest first, except those that delete orders in the slot name.
+// Delivers the messages of a slot whose time is over, oldest first. It leaves out those that are named by a delete
+// order in the same slot.
 
 import { errorText } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
@@ -143,7 +144,10 @@ export class SlotDelivery {
     return end;
   }
 
-  /** Tells whether a row has delivered the open message. After a loss of files, rows and wheel can both have it. */
+  /**
+   * Tells whether the current message was already delivered from its row in RocksDB. After a loss of files, it can be
+   * both in a row and in the wheel.
+   */
   #isRepeat(isRow: boolean): boolean {
     const { properties, realTopic, record } = this.#record;
     const place = `${realTopic.name} ${properties.get(REAL_QID)}`;

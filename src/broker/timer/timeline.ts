@@ -1,5 +1,6 @@
 // The timeline is the second place where timed messages wait: rows in RocksDB. Wheel and timeline share the reader of
-// the queue, the time and the delivery. So each message goes to one of them, whenever the engine is switched.
+// the queue, the time and the delivery. So each message goes to exactly one of them, no matter when the engine is
+// switched.
 //
 // By contrast, RocketMQ's TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs
 // on slaves.
@@ -43,7 +44,7 @@ export class Timeline {
     return timeline;
   }
 
-  /** Sets the reader back to where rows or wheel may lack something. */
+  /** Sets the reader of the timer's queue back to the first message that rows or wheel may lack. */
   private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
     const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
     this.rows = rows;
@@ -132,7 +133,7 @@ export class Timeline {
     slot.recalled = (slot.recalled ?? new Set()).add(id);
     state.figures.deleted++;
     if (!isKnown && !state.follows) state.metrics.add(order.realTopic.name, -1);
-    // A repeated send of the message lies in the wheel: in its slot, or in one on the way.
+    // If the message was sent twice, the second copy lies in the wheel: in its own slot, or in an intermediate one.
     return !this.#wheel.has(state.tick(dueMs)) && dueMs - state.writeMs < this.#wheel.windowMs;
   }
 

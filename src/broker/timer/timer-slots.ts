@@ -45,7 +45,8 @@ export class TimerSlots {
     const { writeMs, precisionMs } = this.#state;
     const onTheWay = rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
     this.#rolls = onTheWay >= 0;
-    // A slave drops each slot that its master has passed. So its own slot must not come before the master's.
+    // A slave drops each slot that its master has passed. So it takes the last slot of the window, which is never
+    // earlier than the intermediate slot that the master has chosen.
     if (this.#rolls && this.#state.follows) return writeMs + this.windowMs;
     // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
     return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MAX_LATE_MS);

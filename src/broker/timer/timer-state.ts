@@ -39,7 +39,10 @@ export class TimerState {
   readonly timeline: Timeline | undefined;
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
-  /** Maps each slot that has got messages of earlier slots to the earliest of those slots. */
+  /**
+   * Messages can be moved to a later slot. For each slot that has got some, this holds the earliest slot that they came
+   * from.
+   */
   readonly #moves = new Map<number, number>();
   readonly #startMs: number;
   /** Where the last delivery ends in `sink`. */
@@ -129,7 +132,8 @@ export class TimerState {
   }
 
   /**
-   * A slave knows only due times, and nothing of moves. So its time must stay before a moved message that still waits.
+   * A slave does not know that a message was moved to a later slot. So the time that it is told must stay before the
+   * original slot of any such message that still waits.
    */
   #beforeMoves(readMs: number): number {
     let timeMs = readMs;
@@ -139,7 +143,8 @@ export class TimerState {
 
   /** All messages that were due before this time are delivered, and the deliveries are on disk. */
   deliveredMs(): number {
-    // An idle timer saves nothing. A Java slave would go through every tick since the last save, or since 1970.
+    // An idle timer saves nothing, so the saved time may be old, or 0. It is advanced here, or a Java slave would go
+    // through every tick since then.
     this.advance();
     const next = this.next(this.checkpoint.lastReadTimeMs || this.#startMs, this.readMs);
     return this.#beforeMoves(next < 0 ? this.readMs : next);

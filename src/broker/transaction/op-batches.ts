@@ -185,8 +185,8 @@ const ZERO = 0x30;
 const MAX_DIGITS = 15;
 
 /**
- * Returns the half offsets in the body of a record. Invalid numbers are left out, or undefined if there is no valid
- * one.
+ * Returns the half offsets in the body of a record. Invalid numbers are left out. Returns undefined if there is no
+ * valid one.
  */
 export function offsetsIn(body: Uint8Array): number[] | undefined {
   const offsets: number[] = [];

@@ -16,7 +16,7 @@ export interface EndedTransactions {
   ending(queueId: number, queueOffset: number): number;
   /** Records an end whose message can no longer be lost. */
   noteEnd(queueId: number, queueOffset: number, newest: number, topic: string): void;
-  /** Takes an end back whose message could not be written. */
+  /** Opens a transaction again, because its committed message could not be written. */
   reopen(queueId: number, newest: number): void;
 }
 

@@ -24,8 +24,8 @@ export class RowTransactions {
   readonly #check: TransactionCheck;
   readonly #ids: UniqueIds;
   /**
-   * Holds the ends that the rows don't know yet. It maps the half message's offset to the end of the log after the
-   * record of its end.
+   * Holds the ended transactions whose rows are not removed yet. The key is the half message's offset, and the value is
+   * where the log ended after the commit or rollback was recorded.
    */
   readonly #ended = new Map<number, number>();
   /** The store has refused the records of these ends. The next round stores them. */

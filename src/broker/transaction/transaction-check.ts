@@ -11,8 +11,8 @@
 // copied to the end only when the scan is far ahead, so that the positions can move on.
 //
 // Rounds come every transactionCheckInterval. Between them, early rounds ask about the half messages that have just
-// reached transactionTimeOut. They leave alone all that were asked about before, and the next regular round leaves
-// alone what they have asked about. So only a first check comes earlier than in RocketMQ.
+// reached transactionTimeOut. An early round skips messages that were asked about before, and the next regular round
+// skips those that an early round has asked about. So only a first check comes earlier than in RocketMQ.
 //
 // Even a round that ends early moves the positions. They are committed when everything before them is on disk. RocketMQ
 // calls this TransactionalMessageServiceImpl#check.

@@ -61,7 +61,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   readonly pending: PendingEnds;
   /** Undefined unless the store keeps rows in RocksDB. */
   readonly rows: RowTransactions | undefined;
-  /** Where the log ended when this broker became master. Half messages before it may have ends that nobody noted. */
+  /**
+   * Where the log ended when this broker became master. Half messages before it may have been committed or rolled back
+   * without a record of that.
+   */
   masterSince: number;
   readonly #configDeps: ConfigDependencies;
   readonly #deps: TransactionDependencies;
@@ -316,7 +319,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.wake();
   }
 
-  /** Tells how many half messages and records of ended transactions a removal would take that are still needed. */
+  /**
+   * Counts the half messages and records of ended transactions that retention wants to remove, but that are still
+   * needed.
+   */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {

@@ -64,7 +64,7 @@ export function isNetworkError(error: unknown): boolean {
   );
 }
 
-/** Returns whether a request failed in a way that another master of its broker would mend. */
+/** Returns whether a failed request could succeed once its broker has another master. */
 export function isMasterAway(error: unknown): boolean {
   return isNetworkError(error) || (error instanceof GantryError && error.code === 'NO_ROUTE');
 }

@@ -1,5 +1,5 @@
-// A started client must keep the process alive also while it has no connection.
-// Timers of the clock do not do that; an open port does.
+// A started client must keep the process alive also while it has no connection. The clock's timers do not do that, but
+// an open message port does.
 
 export class KeepAlive {
   readonly #channel = new MessageChannel();

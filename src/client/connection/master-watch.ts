@@ -109,8 +109,8 @@ export class MasterWatch {
     try {
       const route = await nameServers.topicRoute(topic);
       if (route === undefined) return routes.putLast(topic);
-      // A name server that has just started knows only some of the brokers. A master that answers is not given up for
-      // that.
+      // A name server that has just started knows only some of the brokers. So a master that is missing there is kept
+      // as long as it answers.
       const alive = await Promise.all(routes.mastersLostBy(topic, route).map(answers));
       if (!alive.includes(true) && !this.#stopped) routes.put(topic, route);
     } catch (error) {

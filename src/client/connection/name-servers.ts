@@ -8,7 +8,10 @@ import { BrokerError, isNetworkError } from './client-errors.ts';
 import type { Connections } from './connections.ts';
 import { parseTopicRoute, type TopicRoute } from './route.ts';
 
-/** Stands in for the number of servers before the first look-up. Small numbers divide it, so clients spread evenly. */
+/**
+ * The first turn is drawn below this number, since the number of servers is not known yet. All small numbers divide it,
+ * so clients spread evenly over the servers.
+ */
 const UNKNOWN_COUNT = 840;
 
 export class NameServers {

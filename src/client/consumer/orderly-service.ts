@@ -274,8 +274,8 @@ export class OrderlyService {
   }
 
   /**
-   * A result counts as long as we hold the lock. Unlike in RocketMQ, that is so even if the queue is about to be given
-   * away.
+   * A listener's result counts as long as we hold the lock. Unlike in RocketMQ, it counts even if the queue is about to
+   * be given away.
    */
   #commit(taken: ProcessQueue, offset: number): void {
     if (offset < 0 || (taken.dropped && !taken.locked)) return;

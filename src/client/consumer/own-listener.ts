@@ -17,7 +17,7 @@ export function markListener(caller: object, id: string): () => Promise<boolean>
   const name = `gantryListener${id}`;
   Object.defineProperty(caller, 'name', { value: name });
   return async () => {
-    // This gives the callers time to begin their wait, and leaves only those that do in the stack trace.
+    // This gives the callers time to reach their `await`. The stack trace then lists only the callers that wait for us.
     await new Promise((resolve) => process.nextTick(resolve));
     return String(new Error().stack).includes(name);
   };

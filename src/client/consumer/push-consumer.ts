@@ -224,7 +224,10 @@ function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptio
   return { ...options, orderlyListener: listenerOf(orderlyHandler!, 'SUCCESS', 'SUSPEND_CURRENT_QUEUE_A_MOMENT') };
 }
 
-/** A handler that answers with a listener's status of failure means it, so its message is not acknowledged. */
+/**
+ * If a handler returns a listener's failure status, such as RECONSUME_LATER, that counts as a failure, and the message
+ * is not acknowledged.
+ */
 function listenerOf<C, const S>(handler: MessageHandler<C>, success: S, failure: S) {
   return async ([message]: readonly ReceivedMessage[], context: C): Promise<S> =>
     (await handler(message!, context)) === failure ? failure : success;

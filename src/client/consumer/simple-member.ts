@@ -131,7 +131,8 @@ export class SimpleMember extends Member {
         } catch (error) {
           // The next round asks the new master.
           if (isMasterAway(error) && changes !== this.client.masterChanges) continue;
-          // A refusal is an error of the program. A broker that is away must not keep the others' messages back.
+          // A refusal is the program's mistake, and is thrown. A broker that is away is skipped unless all are, so that
+          // the others' messages still come.
           if (error instanceof BrokerError || ++away === targets.length) throw error;
           const text = `${this.group}: ${errorText(error)}; it receives from the others meanwhile`;
           this.client.repeated.warn(text, text);

@@ -38,7 +38,10 @@ const ANSWER_MS = 10_000;
  * second ago.
  */
 const TOO_LATE = 'timeout too much';
-/** A pop that doesn't wait may claim any time of birth. With one this far ahead, no broker finds it too old. */
+/**
+ * A pop that doesn't wait may give any `bornTime`. With one this far in the future, no broker refuses the pop as too
+ * old.
+ */
 const NEVER_LATE_MS = 365 * 24 * 3_600_000;
 /**
  * A batch has a bit for each offset from the start of the pop. A message that is further away is acknowledged alone.
@@ -46,8 +49,8 @@ const NEVER_LATE_MS = 365 * 24 * 3_600_000;
 const BATCH_SPAN = 0x1_0000;
 
 /**
- * A broker whose clock differs much from ours answers pops at once instead of waiting for messages.
- * An empty answer within this many ms is taken for that, and the next pop comes after a pause.
+ * A broker whose clock differs much from ours answers pops at once instead of waiting for messages. An empty answer
+ * within this many ms counts as such a case, and the next pop comes after a pause.
  */
 export const AT_ONCE_MS = 20;
 export const AT_ONCE_PAUSE_MS = 50;
@@ -100,8 +103,8 @@ export class PopKernel {
     const now = this.#client.clock.now();
     let response = await this.#ask(address, request, now);
     if (response.code === ResponseCode.POLLING_TIMEOUT && response.remark?.includes(TOO_LATE)) {
-      // Taken for an empty queue, this answer would hide the broker's messages for as long as it is slow or its clock
-      // is ahead.
+      // This answer must not count as an empty queue. That would hide the broker's messages for as long as the broker
+      // is slow or its clock is ahead.
       this.#client.warn(`${address} finds pops too old to look at: it is overloaded, or its clock is ahead of ours`);
       response = await this.#ask(address, { ...request, pollMs: 0 }, now + NEVER_LATE_MS);
     }

@@ -126,7 +126,8 @@ export class PullLoop {
     }
     if (!taken.dropped) await this.#pulled(taken, result);
     else if (wasReset(taken, result) && this.#owner.isRunning()) {
-      // The broker tells a reset only once, and here to a pull of a dropped queue. Its new pull loop must know.
+      // The broker reports a reset only once. Here it has gone to the pull of a dropped queue, so it must be passed on
+      // to the queue's new pull loop.
       await this.#owner.resetOffsets(taken.queue.topic, [[taken.queue, result.nextBeginOffset]]);
     }
   }

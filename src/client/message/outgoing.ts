@@ -179,7 +179,7 @@ function jsonText(json: unknown): string {
   let text: string | undefined;
   try {
     text = JSON.stringify(json);
-    // Only an empty object in the text can stand for something that was lost, so most values are not looked at twice.
+    // What JSON.stringify loses shows up as `{}`. So the value is searched only if its text contains that.
     if (text?.includes('{}')) JSON.stringify(json, refuseCollections);
   } catch (error) {
     throw new GantryError('MESSAGE', `json in the message cannot be written as JSON: ${errorText(error)}`, {
@@ -214,7 +214,7 @@ function copyProperties(
   for (const [name, value] of entries) {
     if (typeof name !== 'string' || typeof value !== 'string') {
       const complaint = `the property ${shown(name)} is ${shown(value)}; names and values must be strings`;
-      // Earlier versions sent a message with any Map, so nothing in one is refused.
+      // Earlier versions accepted any Map as properties, so no entry of a Map is refused now.
       if (!isMap) throw new GantryError('MESSAGE', complaint);
       warn(`${complaint}, and this one is ignored`);
     } else if ((isReceived || ofReceived) && DELIVERY_PROPERTIES.has(name)) {

@@ -36,7 +36,7 @@ export function maxOffset(client: ClientInstance, queue: MessageQueue): Promise<
 
 /** Returns the offset of the first message that is still there. @throws as `maxOffset` */
 export async function minOffset(client: ClientInstance, queue: MessageQueue): Promise<number> {
-  // A batch queue that has never had a message answers -1, where nobody can read.
+  // A batch queue that has never had a message answers -1, which is no offset to read from.
   return Math.max(0, await askOffset(client, queue, RequestCode.GET_MIN_OFFSET, {}));
 }
 

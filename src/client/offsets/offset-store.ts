@@ -17,6 +17,6 @@ export interface OffsetStore {
   persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void>;
   /** Removes a queue from memory. */
   remove(queue: MessageQueue): void;
-  /** Returns the offsets in memory, of one topic or of all. */
+  /** x memory, of one topic or of all. */
   entries(topic?: string): Array<[MessageQueue, number]>;
 }

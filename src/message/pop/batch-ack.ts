@@ -59,7 +59,7 @@ export function decodeBatchAcks(json: string): BatchAckBody | string {
     const ack = readAck(fields as Record<string, unknown> | null);
     if (typeof ack === 'string') return `acks[${index}]: ${ack}`;
     messages += ack.bits.length;
-    // Each bit here becomes a number of several digits in the log.
+    // The bits are limited because each becomes a number of several digits in the log.
     if (messages > MAX_BITS) return `acks[${index}]: more than ${MAX_BITS} acknowledged messages`;
     read.push(ack);
   }

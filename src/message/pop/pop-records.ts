@@ -142,7 +142,7 @@ function parseObject(json: string): Record<string, unknown> | undefined {
 const isText = (value: unknown): value is string => typeof value === 'string';
 const optionalText = (value: unknown): string | undefined => (isText(value) ? value : undefined);
 
-/** Returns undefined if the JSON is not a batch of acknowledgements. */
+/** Returns undefined if the JSON is not a check point. */
 export function decodeCheckPoint(json: string): PopCheckPoint | undefined {
   const fields = parseObject(json);
   if (fields === undefined) return undefined;

@@ -23,11 +23,13 @@ export interface ReceiptHandle {
   queueOffset: number | undefined;
 }
 
-/** The number of words that a broker needs, and the number in an ordered pop's handle. */
+/** A broker needs this many words of a handle. For the handle of an ordered pop, it first checks for ORDER_WORDS. */
 const WORDS = 6;
 const ORDER_WORDS = 4;
 
-/** Parses a handle, or returns Unlike RocketMQ, it refuses numbers beyond 2^53. */
+/**
+ * Parses a handle, or returns a text that says what is wrong with it. Unlike RocketMQ, it refuses numbers beyond 2^53.
+ */
 export function parseReceiptHandle(text: string, orderFirst = false): ReceiptHandle | string {
   const parts = text.split(' ');
   // As Java's split does, this drops empty parts at the end, unless the text has no blank at all.

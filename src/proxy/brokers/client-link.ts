@@ -82,7 +82,8 @@ export class ClientLink implements BrokerLink {
     const { clock, cluster, own } = this.#deps;
     const body = heartbeatBody(this.#client.clientId, membership);
     const { consumer } = membership;
-    // Without its subscriptions, a Java proxy would forget those that it has heard from the proxy that knows them.
+    // A consumer whose subscriptions are unknown is not announced. A Java proxy would otherwise forget those that it
+    // has heard from another proxy.
     if (consumer?.subscriptions !== undefined) this.#announcer?.heard(body, settingsJson(consumer));
     const others = cluster && briefly(clock, this.#registerElsewhere(cluster, membership, body));
     if (own !== undefined && this.#isHere(own.name))

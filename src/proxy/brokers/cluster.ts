@@ -59,7 +59,8 @@ export class Cluster {
     this.client = new ClientInstance(
       {
         namesrvAddr,
-        // A key in the operator's shell must not become the key of every client.
+        // Credentials are not taken from the environment: the operator's key must not sign the requests of every
+        // client.
         credentials: credentials ?? null,
         tls,
         clock,

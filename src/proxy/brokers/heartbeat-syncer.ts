@@ -1,8 +1,8 @@
 // Shares consumers with Java's proxies, through the topic heartbeatSyncerTopicName. RocketMQ calls this
 // HeartbeatSyncer.
 //
-// Gantry's proxies need no topic among themselves: they pass heartbeats on to the brokers, which so know all members of
-// a group. A Java proxy keeps its clients to itself, and tells only the topic of them. If the two kinds did not share
+// Gantry's proxies need no topic among themselves: they pass heartbeats on, so the brokers know all members of a group.
+// A Java proxy tells no broker of its clients, and announces them only in this topic. If the two kinds did not share
 // their members, the clients behind each would divide all queues among themselves, and get each message twice.
 //
 // Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it takes part
@@ -17,7 +17,7 @@ import { type SyncerDependencies, SyncerTopic } from './syncer-topic.ts';
 
 /** The topic is looked up, and silent members are removed, at this interval. */
 const REFRESH_MS = 5_000;
-/** Whoever may write to the topic can make up members. */
+/** The members are limited, because whoever may write to the topic can invent any number. */
 const MAX_MEMBERS = 100_000;
 /** A client can name any number of groups in its heartbeats. */
 const MAX_GROUPS_OF_CLIENT = 1_000;

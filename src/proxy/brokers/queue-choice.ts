@@ -41,8 +41,8 @@ export function queueToWrite(
 }
 
 /**
- * Leaves out the brokers that would fail the send or are slow, unless there are no better ones. Neither one failure nor
- * slowness is a reason to move a key.
+ * Leaves out the brokers that would fail the send or are slow, unless there are no better ones. Neither a single
+ * failure nor slowness moves a message with a key to another queue.
  */
 function preferred(
   brokers: Pick<Brokers, 'presenceOf'>,

@@ -26,7 +26,7 @@ const LOOK_MS = 100;
 const MAX_LOOKS = 40;
 const POLL_MS = 15_000;
 const PULL_MESSAGES = 256;
-/** A pull is answered with these when it has moved on, or has waited in vain. */
+/** These codes answer a pull that has got a new offset, or has waited in vain. */
 const PULLED: ReadonlySet<number> = new Set([
   ResponseCode.SUCCESS,
   ResponseCode.PULL_NOT_FOUND,
@@ -64,7 +64,7 @@ export class SyncerTopic {
       }
       await Promise.all(this.#queues().map((queue) => this.#follow(queue)));
     } catch (error) {
-      // A proxy that shares nothing has no reason to complain of name servers that are away.
+      // A proxy that does not use the topic need not warn of name servers that are away.
       if (config.heartbeatSyncerTopicClusterName !== '' || this.#followed.size > 0) this.#warn('looked up', error);
     }
   }
@@ -143,7 +143,10 @@ export class SyncerTopic {
     }
   }
 
-  /** Without a time to wait, it returns the end of the queue when it is there. With one, it reads until the close. */
+  /**
+   * Without a time to wait, this reads up to the end of the queue and returns that offset. With one, it reads until the
+   * proxy closes.
+   */
   async #read({ brokerName, queueId }: Queue, from: number, waitMs: number): Promise<number> {
     const queue = { consumerGroup: `CID_${this.#name}`, topic: this.#name, queueId, bname: brokerName };
     const wants = { maxMsgNums: PULL_MESSAGES, subscription: '*', subVersion: 0, expressionType: 'TAG' };

@@ -126,7 +126,8 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
     throw new ProxyError(Code.UNRECOGNIZED_CLIENT_TYPE, `Client type is not consumer, type: ${typeName(type)}`);
   }
   const group = groupName(subscription.group);
-  // The client keeps what it is told now, so a group that was just changed, or deleted and made again, is looked up.
+  // The client keeps the settings that it gets now. So the group is looked up afresh, in case it was just changed, or
+  // deleted and made again.
   const info = checkGroup(group, await deps.brokers.group(group, true), type, subscription);
   await session.register({ producers: [], consumer: membership(group, type, subscription) }, settings);
   session.settings = settings;

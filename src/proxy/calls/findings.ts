@@ -10,8 +10,8 @@ const UNREADABLE_MS = 600_000;
 const MAX_NAMESPACE_LENGTH = 128;
 
 /**
- * As RocketMQ does, the proxy ignores namespaces. Putting them into names would hide what such clients have stored so
- * far.
+ * As RocketMQ does, the proxy ignores namespaces. Making the namespace part of topic names would hide the messages that
+ * such clients have stored so far.
  */
 export function reportNamespace(brokers: Brokers, namespace: string): void {
   const name = namespace.slice(0, MAX_NAMESPACE_LENGTH);

@@ -55,7 +55,10 @@ export async function syncLiteSubscription(
   return { status: OK };
 }
 
-/** Without this, brokers would hold messages of shared lite topics for a client that has gone. */
+/**
+ * Removes the subscriptions of a client that has gone. Otherwise brokers would keep messages of shared lite topics for
+ * it.
+ */
 export async function dropLiteSubscriptions(deps: ProxyDependencies, session: ClientSession): Promise<void> {
   const { clientId, lite } = session;
   if (lite === undefined) return;

@@ -85,8 +85,8 @@ async function argumentsOf(
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
   // The group decides, because after a restart some clients send no settings for minutes.
   const isLite = Boolean(groupInfo.attributes.get('lite.bind.topic'));
-  // Push consumers of an orderly group are assigned single queues. A simple consumer also names a queue, but any of its
-  // route, and means the whole broker.
+  // Push consumers of an orderly group are assigned single queues. A simple consumer also names a queue, but picks it
+  // freely from its route, and means all queues of that broker.
   const { broker, id = ANY_QUEUE } = request.messageQueue ?? {};
   const isAssigned = request.autoRenew && groupInfo.consumeMessageOrderly && broker?.name === brokerName;
   const queueId = isAssigned ? id : ANY_QUEUE;
@@ -186,7 +186,7 @@ function pollTimeMs(
   if (left >= minMs) return Math.trunc(left - RESERVE_MS);
   const version = String(call.headers['x-mq-client-version'] ?? '');
   const text = 'The deadline time remaining is not enough for polling, please check network condition';
-  // Older clients do not know the other code. As RocketMQ does, we compare the versions as texts.
+  // Older clients do not know the code ILLEGAL_POLLING_TIME. As RocketMQ does, we compare the versions as texts.
   throw new ProxyError(version < '5.0.3' ? Code.BAD_REQUEST : Code.ILLEGAL_POLLING_TIME, text);
 }
 

@@ -42,7 +42,8 @@ export async function changeInvisibleDuration(
 }
 
 /**
- * Unlike RocketMQ, the proxy keeps the group's policy itself, because the Node client returns a failed message at once.
+ * Unlike RocketMQ, the proxy itself enforces the pauses of the group's retry policy, because the Node client returns a
+ * failed message at once.
  */
 async function minPauseMs(deps: ProxyDependencies, group: string, failures: number, suspend: boolean): Promise<number> {
   // A suspended message has not failed.

@@ -1,8 +1,8 @@
 // Extends the invisible time of messages while a connected push consumer works on them. The client keeps using its
 // first receipt handle. RocketMQ calls this DefaultReceiptHandleManager.
 //
-// A renewal reaches one invisible time beyond the client's last call, so the messages of a client that was
-// killed come back within that time. RocketMQ renews for up to an hour at once.
+// A renewal keeps a message invisible for at most one invisible time after the client's last call. So the messages of a
+// client that was killed come back within that time. RocketMQ renews for up to an hour at once.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';

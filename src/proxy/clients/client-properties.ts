@@ -1,5 +1,5 @@
-// Checks the properties with which an application describes its client. They are the client's own word, so they serve
-// only diagnosis. The limits are those of `Settings.client_properties` in rocketmq-apis.
+// Checks the properties with which an application describes its client. Nothing verifies them, so they serve only for
+// diagnosis. The limits are those of `Settings.client_properties` in rocketmq-apis.
 
 import { codecOf } from '../protocol/codec.ts';
 import { Code } from '../protocol/codes.ts';
@@ -23,7 +23,8 @@ function faultOf(clientProperties: Readonly<Record<string, string>>): string | u
   if (entries.length > MAX_PROPERTIES) return `there are ${entries.length}, the limit is ${MAX_PROPERTIES}`;
   for (const [key, value] of entries) {
     if (!KEY.test(key)) return `the key ${JSON.stringify(key.slice(0, 65))} does not match ${KEY.source}`;
-    // A character may take two units of a string, so the first test only keeps a huge value from being split.
+    // A character may take two UTF-16 units, so the characters must be counted. The first test only avoids doing that
+    // for a huge value.
     if (value.length > 2 * MAX_VALUE_LENGTH || [...value].length > MAX_VALUE_LENGTH) {
       return `the value of ${key} has more than ${MAX_VALUE_LENGTH} characters`;
     }

@@ -18,7 +18,7 @@ export interface Held {
   readonly group: string;
   /** The topic that it was received from. */
   readonly topic: string;
-  /** A Text keeps the whole request alive, so what is kept for long has a string. */
+  /** A Text keeps its whole request in memory, so a message that is held for long has its id as a string. */
   readonly messageId: string | Text;
   readonly handle: ProxyHandle;
   readonly liteTopic: string | null;

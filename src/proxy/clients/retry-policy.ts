@@ -36,7 +36,7 @@ export function retryDelayMs(group: GroupInfo, failures: number): number {
 }
 
 /**
- * Returns the policy as it is sent to a client. The proxy keeps the pauses of most messages itself, but an ordered
+ * Returns the policy as it is sent to a client. The proxy itself enforces the pauses of most messages, but an ordered
  * message is tried again inside the client. The client for Node can do that only with an exponential policy.
  */
 export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): RetryPolicy {

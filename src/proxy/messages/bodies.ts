@@ -9,8 +9,8 @@ const ZLIB_FIRST_BYTE = 0x78;
 
 /**
  * Returns whether a gRPC client has labelled the body as GZIP. The record says only that it is compressed, and names no
- * method. Old remoting clients do the same with zlib, so a body that looks like zlib is theirs. As in RocketMQ, any
- * other body counts as GZIP, whatever its bytes are.
+ * method. Old remoting clients name no method either, and use zlib. So a body that looks like zlib is taken for one of
+ * theirs. As in RocketMQ, any other body counts as GZIP, whatever its bytes are.
  */
 export function isGzipped(message: StoredMessage): boolean {
   const { body, sysFlag } = message;

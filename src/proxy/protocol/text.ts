@@ -37,7 +37,10 @@ export const NO_TEXT: Text = new Text(Buffer.alloc(0), 0, 0, true);
 const SLOT_BITS = 10;
 const MAX_KEPT_LENGTH = 128;
 
-/** Remembers what was made of short byte strings that come again and again: names and hosts. Its size is fixed. */
+/**
+ * Caches the decoded form of short byte strings that come again and again, such as names and hosts. The cache has a
+ * fixed size.
+ */
 export class Repeated<T> {
   readonly #make: (bytes: Buffer) => T;
   readonly #slots = new Array<{ bytes: Uint8Array; value: T } | undefined>(1 << SLOT_BITS).fill(undefined);

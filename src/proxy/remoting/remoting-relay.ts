@@ -232,7 +232,8 @@ export class RemotingRelay {
       this.#askAny(client, request),
       this.#deps.syncer?.membersOf(request.ext['consumerGroup'] ?? ''),
     ]);
-    // A member that took the others alone for the whole group would give up all of its queues.
+    // The list must not hold the members behind Java's proxies alone. A client that is missing from the list gives up
+    // all of its queues.
     if (others.length === 0 || answer?.code !== ResponseCode.SUCCESS) return answer;
     const { consumerIdList } = parseJson(answer.body) as { consumerIdList: string[] };
     return { ...answer, body: toJsonBytes({ consumerIdList: [...new Set([...consumerIdList, ...others])] }) };

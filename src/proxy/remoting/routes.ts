@@ -35,8 +35,8 @@ export async function routeThrough(
 ): Promise<object> {
   const listed = cluster?.client.routes.get(topic);
   const hasMaster = (name: string): boolean => own?.isMasterOf(name) || cluster?.masterOf(name) !== undefined;
-  // Producers avoid a broker name that shows only a slave. If all did, they would stop sending until their next poll of
-  // the route, long after the election.
+  // Producers avoid a broker name that shows only a slave. If all names showed only slaves, producers would stop
+  // sending until their next poll of the route, long after the election.
   const isAnyLed = queues.some(({ brokerName }) => hasMaster(brokerName));
   const brokerDatas = queues.map(({ brokerName }) => ({
     brokerAddrs: { [isAnyLed && !hasMaster(brokerName) ? 1 : 0]: address },
@@ -48,8 +48,7 @@ export async function routeThrough(
   }));
   const route = { brokerDatas, filterServerTable: {}, orderTopicConf: listed?.orderTopicConf, queueDatas: queues };
   if (cluster === undefined || !listed?.logicQueues.length) return route;
-  // The client keeps the mapping of a static topic only in a form of its own, so that is passed on from the name
-  // server.
+  // Our client converts the mapping of a static topic to a form of its own. So the name server's original is passed on.
   const ext = { topic, acceptStandardJsonOnly: true };
   const { body } = expectSuccess(
     await cluster.client.nameServers.invoke(RequestCode.GET_ROUTEINFO_BY_TOPIC, ext, null),

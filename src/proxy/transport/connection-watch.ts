@@ -15,7 +15,7 @@ export interface WatchOptions {
 /** `check` is called at this interval. */
 export const SWEEP_MS = 30_000;
 /**
- * A connection without calls waits at most this long for its client to wake up. RocketMQ's own ping comes that late.
+ * A connection without calls waits at most this long for its client to wake up. RocketMQ's own ping comes equally late.
  */
 const MAX_STANDSTILL_MS = 2 * 3_600_000;
 /**

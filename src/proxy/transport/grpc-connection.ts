@@ -188,7 +188,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     this.#readAt = undefined;
     this.windows.noteProgress();
     const isFull = this.#output.unsentBytes > this.#options.budget.unsent.share(MAX_UNSENT_BYTES);
-    // Only a socket that has said it is full will say when it has drained.
+    // Reading resumes at 'drain', which a socket emits only after a write has returned false.
     if (isFull && this.#socket.writableNeedDrain) this.#socket.pause();
   }
 
@@ -317,7 +317,10 @@ export class GrpcConnection implements CallOutput, FrameListener {
     throw new ConnectionFault(Fault.PROTOCOL_ERROR, `${frame} on stream ${id}, which was never opened`);
   }
 
-  /** Resets a call for a mistake of the client. It counts as given up, or mistakes would be a way around that limit. */
+  /**
+   * Resets a call for a mistake of the client. It counts as a cancelled call. Otherwise a client could get around the
+   * limit CANCELS by making mistakes.
+   */
   #fail(call: GrpcCall, code: number): void {
     this.#reset(call.id, code);
     this.#giveUp(call);

@@ -18,8 +18,8 @@ export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions
 }
 
 /**
- * After this much silence the kernel probes whether the peer's machine is still there. Its kernel answers even while
- * the program stands at a breakpoint, which a ping of HTTP/2 would take for a dead peer.
+ * After this much silence the kernel probes whether the peer's machine is still there. The peer's kernel answers even
+ * while its program stands at a breakpoint. An HTTP/2 ping would get no answer then, and the peer would seem dead.
  */
 const KEEP_ALIVE_MS = 30_000;
 /** Mistakes of peers are logged at most this often: the burst, and the number per second. */

@@ -35,7 +35,9 @@ export function huffmanCodes(): string[] {
   return codes;
 }
 
-/** The decoding tree has 256 nodes. This one more stands for an invalid code, and is never left. */
+/**
+ * The decoding tree has 256 nodes. This extra node stands for an invalid code, and every step from it leads back to it.
+ */
 const INVALID = 256;
 /** Each node has entries for bit 0 and bit 1: the next node, or -1 - byte for a leaf. */
 const TREE: Int16Array = buildTree();

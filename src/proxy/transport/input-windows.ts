@@ -56,7 +56,10 @@ export class InputWindows {
     this.#output.windowUpdate(call.id, more);
   }
 
-  /** Called after each read of the socket. A client may send its messages one by one, so all share the progress. */
+  /**
+   * Called after each read of the socket. A client may send its messages one after the other, so progress on one call
+   * counts for all.
+   */
   noteProgress(): void {
     if (!this.#hasProgress) return;
     this.#hasProgress = false;

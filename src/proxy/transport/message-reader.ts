@@ -54,8 +54,8 @@ export class MessageReader {
   }
 
   /**
-   * Returns the message if it is whole now. A long message gets its full buffer only when it goes beyond the first
-   * window, which a client may do only once the memory budget has room for it.
+   * Returns the message if it is whole now. A long message gets its full buffer only when it exceeds the first
+   * flow-control window. The client may send that much only once the memory budget has room for the message.
    */
   #append(part: Buffer): Buffer | undefined {
     const filled = this.carried - HEAD_BYTES;

@@ -86,7 +86,8 @@ export class CommitLog {
   /** The time of the oldest append that is not written yet, or 0 if all are. */
   uncommittedSince = 0;
   /**
-   * The bytes that were written last had waited this many ms since their first append. It is -1 once that was noted.
+   * How many ms the bytes that were written last had waited since their first append. It is -1 once the statistics have
+   * taken the value.
    */
   appendMs = -1;
   /** Whether a client's message is among the bytes to be written. A put sets it. */
@@ -140,8 +141,8 @@ export class CommitLog {
   }
 
   /**
-   * From here on the files hold what this object wrote. After a failed sync nothing does, since the system may drop
-   * unwritten pages.
+   * From this offset on, the files hold bytes that this object has written. After a failed sync it is Infinity, since
+   * the system may drop unwritten pages.
    */
   get ownFrom(): number {
     return this.#sync.failure === undefined ? this.#ownFrom : Number.POSITIVE_INFINITY;
@@ -557,7 +558,8 @@ export class CommitLog {
     this.#asyncUntil = 0;
     const file = segmentAt(this.files, this.committed)!;
     this.#deps.cache.forget(file);
-    // Other files need no zeros: a write can fail only before mapped bytes (see Tail.isInFiles).
+    // Later files need no zeros. Nothing has reached them, since mapped chunks never follow unwritten ones (see
+    // Tail.isInFiles).
     const erased = this.#erase(file, Math.min(this.wrote, file.end) - this.committed);
     if (erased) this.#deps.onWriteFailed(error);
     else this.#sync.failure = error;
@@ -574,7 +576,7 @@ export class CommitLog {
       try {
         zeroBytes(handle, this.committed - file.base, length);
       } catch (error) {
-        // If there is no block for zeros, there is none with old bytes either.
+        // A full disk refuses the zeros only where the file has no block, and the failed write has left nothing there.
         if ((error as GantryError).code !== 'DISK_FULL') throw error;
       }
       handle.syncSync();

@@ -7,7 +7,7 @@ import { assert, type GantryError, guarded } from '../../common/index.ts';
 import { BufferedMemory, type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
 import type { CommitLogDependencies } from './commit-log.ts';
 
-/** Syncs of fewer bytes than SMALL_SYNC_BYTES take blocks ahead of the log, in steps of AHEAD_BYTES. */
+/** While syncs cover at most SMALL_SYNC_BYTES, disk blocks are allocated ahead of the log, in steps of AHEAD_BYTES. */
 const AHEAD_BYTES = 64 * 1024;
 const SMALL_SYNC_BYTES = 16 * 1024;
 
@@ -15,7 +15,7 @@ const SMALL_SYNC_BYTES = 16 * 1024;
 export interface LogWrites {
   readonly files: readonly SegmentFile[];
   readonly committed: number;
-  /** Whether no write is running and none was slow lately, so that one more on the event loop is harmless. */
+  /** Whether no write is running and none was slow lately, so that another write may run on the event loop. */
   readonly mayWrite: boolean;
   /** Called after a write that began at `started`. */
   noteSlow(started: number): void;
@@ -73,7 +73,8 @@ export class LogSync {
 
   #ended(file: SegmentFile, target: number, error: GantryError | undefined): void {
     const { onFlushed, onSyncFailed, logger } = this.#deps;
-    // The system reports a lost page only once. So a failure of another sync counts for this one, too.
+    // The system reports a lost page only once, to whichever sync asks first. So if another sync has failed, this one
+    // counts as failed too.
     const failure = this.failure ?? error;
     if (failure !== undefined) {
       const isNew = this.failure === undefined;
@@ -101,12 +102,12 @@ export class LogSync {
   }
 
   /**
-   * Writes zeros ahead of the log, so that the next small syncs find their blocks. A sync of a new block also waits for
-   * the file system's journal. Failures don't matter here: the next append will meet them.
+   * Writes zeros ahead of the log, so that the next small syncs need no new disk blocks. A sync of a new block also
+   * waits for the file system's journal. Failures don't matter here: the next append will meet them.
    */
   #takeBlocks(file: SegmentFile): void {
     const { memory, clock } = this.#deps;
-    // Mapped memory has its blocks, and may hold appended bytes there.
+    // A mapped file has its blocks already, and zeros could overwrite bytes that were just appended.
     if (memory !== undefined && !(memory instanceof BufferedMemory)) return;
     const log = this.#log;
     const at = log.committed;

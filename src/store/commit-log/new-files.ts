@@ -67,7 +67,10 @@ export class NewFiles {
     return file;
   }
 
-  /** Removes the file that was made ahead, or lets it be removed once it is made. @throws GantryError IO. */
+  /**
+   * Removes the file that was made ahead. If it is still being made, it is removed when it is finished.
+   * @throws GantryError IO.
+   */
   drop(): void {
     const ahead = this.#ahead;
     if (ahead === undefined) return;
@@ -77,8 +80,8 @@ export class NewFiles {
   }
 
   /**
-   * Lets files that a cut has taken out of the log be removed once they are made. If one stayed, the same file could be
-   * made again in another folder.
+   * A cut may take files out of the log that are still being made. This has them removed when they are finished. If one
+   * stayed, the same file could be made again in another folder.
    */
   dropTaken(offset: number): void {
     for (const file of this.#creating) if (file.base >= offset) this.#unwanted.add(file);

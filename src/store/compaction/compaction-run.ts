@@ -266,7 +266,8 @@ export class CompactionRun {
         host.cache.forget(pair.queue);
         pair.close();
       }
-      // Save before the old names are gone: they tell a start that the plan belongs to these files.
+      // The position is saved before the old files go, because a start recognizes by their names that the plan still
+      // applies.
       host.positions.set(log.name, plan.position);
       await host.positions.save();
       await removeOld(fs, logFolder);

@@ -323,7 +323,8 @@ export class CompactionStore implements RetentionFloor {
     syncFailed: (log) => {
       const run = this.#runOf(log);
       if (run === undefined) return;
-      // Messages that the CommitLog no longer has were durable here before they were deleted there.
+      // The cut spares messages that the CommitLog no longer has: retention removed them only after they were durable
+      // here.
       const min = this.#options.source.bounds(log.topic, log.queueId)?.minOffset ?? 0;
       log.cuts++;
       this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
@@ -344,7 +345,7 @@ export class CompactionStore implements RetentionFloor {
     entry.timer = clock.every(period, () => void this.#compact(entry));
   }
 
-  /** Works as `MessageStore.select`, for a topic that it `has`. */
+  /** Works as `MessageStore.select`, for a topic for which `has` is true. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     emptyResult(result);
     const { topic, queueId } = request;

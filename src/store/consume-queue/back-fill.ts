@@ -104,7 +104,7 @@ export class BackFill {
     if (this.#behind.has(queue)) this.#behind.set(queue, undefined);
   }
 
-  /** Flushes the following side. If it had all units before, it is complete then. */
+  /** Flushes the following side. If that side had all units when the flush began, it counts as complete afterwards. */
   flush(done: Done): void {
     const levelAt = this.awaitsFlush ? this.#setbacks : -1;
     this.#following.flush((error) => {
@@ -192,7 +192,8 @@ export class BackFill {
         const time = isMessage && times !== undefined ? times.at(unitOffset(view, at)) : 0;
         if (time === undefined) return unitOffset(view, at);
         const { maxPhysicalEnd, maxOffset } = copy;
-        // No unit may pass for a repeat, even if damage has put it out of order.
+        // `put` skips a unit below `maxPhysicalEnd` as a repeat. Every unit must be copied, even one that damage has
+        // put out of order.
         copy.maxPhysicalEnd = 0;
         if (isMessage)
           this.#following.put(copy, unitOffset(view, at), unitSize(view, at), peekI64(view, at + 12), maxOffset, time);

@@ -341,10 +341,10 @@ export class BatchQueueStore {
 }
 
 /**
- * Binary search for the first index in [first, end) for which `isBefore` is false. It returns undefined for a damaged
- * unit. So that one damaged unit doesn't mislead the search, each step also asks both neighbours, and the majority
- * decides; if only one neighbour can answer, the unit itself decides. The result may be the damaged unit or the one
- * behind it.
+ * Finds the first index in [first, end) for which `isBefore` is false, by binary search. `isBefore` returns undefined
+ * for a damaged unit. So that one damaged unit doesn't mislead the search, each step also asks both neighbours, and the
+ * majority decides; if only one neighbour can answer, the unit itself decides. The result may be the damaged unit or
+ * the one behind it.
  */
 export function vote(first: number, end: number, isBefore: (index: number) => boolean | undefined): number {
   let low = first;

@@ -190,7 +190,10 @@ export class CombinedQueues implements QueueStore {
     this.#shorten(queue, queueOffset, (store, each) => store.dropTail(each, queueOffset, maxPhysicalEnd));
   }
 
-  /** A copy may end before `queueOffset` already, or begin behind it. */
+  /**
+   * Applies a cut to both sides. A copy that ends before `queueOffset` is left alone, and one that begins behind it is
+   * emptied.
+   */
   #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     this.#both(queue, (store, each) => {
       if (each !== queue && queueOffset < each.firstKept) {

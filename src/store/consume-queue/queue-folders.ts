@@ -21,8 +21,8 @@ export interface QueueFoldersOptions {
 }
 
 /**
- * The share of the files that the process may open. The rest is for the other stores, the log, settings and
- * connections.
+ * Queue files take at most this share of the process's limit of open files. The rest is for the other stores, the log,
+ * settings and connections.
  */
 const OPEN_SHARE = 1 / 8;
 

@@ -48,7 +48,7 @@ export class QueueKinds {
   ) {
     this.queues = queues;
     this.files = queues instanceof ConsumeQueueStore ? queues : undefined;
-    // The files exist before their extended units, and must cut and remove them from here on.
+    // The store of queue files is constructed before that of extended units. From now on it cuts and removes both.
     if (this.files !== undefined) this.files.ext = ext;
     this.isBlocked = isBlocked;
     this.batch = batch;
@@ -148,7 +148,7 @@ export class QueueKinds {
     this.queues.syncPages(leastPages, done);
   }
 
-  /** Works as QueueStore.toFlush. The few other queues don't count. */
+  /** Works as QueueStore.toFlush. Batch queues and extended units are few, and don't count. */
   get toFlush(): number {
     return this.queues.toFlush;
   }

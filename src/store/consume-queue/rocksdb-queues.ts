@@ -21,9 +21,9 @@ import { CQ_UNIT_BYTES, unitOffset } from './unit.ts';
 
 const RETRY_MS = 1000;
 const MINUTE_MS = 60_000;
-/** A compaction rewrites all rows. It pays once the deleted ones are this share of the others. */
+/** A compaction rewrites all rows, so it runs only when the deleted rows exceed this fraction of the remaining ones. */
 const COMPACTED_SHARE = 1 / 4;
-/** Flushing a queue costs this share of what its file would. */
+/** Flushing a queue in RocksDB costs about this fraction of flushing a queue file. */
 const FLUSH_SHARE = 1 / 8;
 
 export interface RocksDbQueuesOptions {
@@ -49,8 +49,8 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #writer!: RowWriter;
   #corrected: ConsumeQueue[] = [];
   /**
-   * The queues whose records are dispatched again after a start. The database may hold old units up to this queue
-   * offset.
+   * For each queue whose records are dispatched again after a start, the queue offset up to which the database may
+   * still hold old units.
    */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   /** The number of batches that are durable. */
@@ -65,8 +65,8 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   constructor(options: RocksDbQueuesOptions) {
     const { config } = options;
     const path = queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ);
-    // Pulls stop at the end of a file, and no gap in a light queue may be longer than one. RocksDB has the usual length
-    // for that.
+    // The units of one file limit a pull, and a gap in a light queue. RocksDB has no such files, so their default
+    // length is used.
     super(path, 300_000, false);
     this.path = path;
     this.#options = options;

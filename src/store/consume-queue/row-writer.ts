@@ -39,12 +39,12 @@ export class RowWriter {
   readonly #units: Family;
   readonly #bounds: Family;
   readonly #onWritten: (queue: ConsumeQueue) => void;
-  /** The queues with units to write, oldest first, and the number of those that have left this list. */
+  /** The queues with units to write, oldest first. `#served` counts those that have left this list. */
   readonly #waiting = new Fifo<ConsumeQueue>();
   #served = 0;
   /**
-   * Where the run of the first queue ends, if one batch could not take it. A busy queue must not stay first for
-   * ever.
+   * If the first queue needs several batches, it gives way to the next at this queue offset. Otherwise a busy queue
+   * would stay first for ever.
    */
   #runEnd = Number.POSITIVE_INFINITY;
   /** The next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
@@ -113,7 +113,10 @@ export class RowWriter {
     while (this.batches < batches) await this.step();
   }
 
-  /** Call this before a queue is cut at `queueOffset`. Returns where its rows end, with those under way. */
+  /**
+   * Call this before a queue is cut at `queueOffset`. Returns where its rows end, including those that are being
+   * written.
+   */
   beforeCut(queue: ConsumeQueue, queueOffset: number): number {
     const sentTo = this.#sentTo.get(queue);
     if (sentTo !== undefined && queueOffset > queue.written) this.#sentTo.set(queue, Math.min(sentTo, queueOffset));
@@ -122,7 +125,7 @@ export class RowWriter {
     return sentTo ?? queue.written;
   }
 
-  /** A place that is not known is -1. Its row gets 0, which makes Java search for it. */
+  /** An unknown physical offset is passed as -1 and stored as 0, which makes a Java broker search for it. */
   putBound({ topic, queueId }: ConsumeQueue, bound: 'min' | 'max', physicalOffset: number, queueOffset: number): void {
     this.#next.put(this.#bounds, boundKey(topic, queueId, bound), boundValue(Math.max(0, physicalOffset), queueOffset));
   }

@@ -9,7 +9,8 @@ const WINDOW_BYTES = 16 * 1024 * 1024;
 /** These bytes of a record include its store time. */
 export const STORE_TIME_HEAD_BYTES = 76;
 /**
- * Records so near the log's end were just written. They are read without a wait, or a busy queue would always be ahead.
+ * Records within this distance of the log's end were just written, and are read at once. If the reader waited for them,
+ * it would never catch up with a busy queue.
  */
 const RECENT_BYTES = 2 * WINDOW_BYTES;
 

@@ -1,4 +1,5 @@
-// Records above the confirm offset are in the log and in no queue. They keep their queue offsets.
+// Records above the confirm offset are in the log, but not yet in a queue. Their queue offsets must not go to new
+// messages.
 
 import { Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';

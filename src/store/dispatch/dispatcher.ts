@@ -145,7 +145,7 @@ export class LogDispatcher {
   /** The store time and the start of the newest dispatched record. */
   lastStoreTimestamp = 0;
   lastPhysicalOffset = 0;
-  /** Counts the units that did not follow their queue's end. */
+  /** Counts the units whose queue offset was not the next one of their queue. */
   disorders = 0;
   /** Counts the queue names and offsets in INNER_ properties that made no sense. */
   ignoredProperties = 0;
@@ -432,7 +432,7 @@ export class LogDispatcher {
     this.#observer.onRecovered?.(queue, offset, record.physicalOffset);
     const isRepeat = record.physicalOffset + record.totalSize <= queue.maxPhysicalEnd;
     if (!isRepeat && offset - queue.maxOffset > queue.unitsPerFile && !queue.isFresh) {
-      // Only a client with invented numbers leaves such a gap.
+      // Such a gap comes only from a client that has set the offset property itself.
       this.#ignoreProperty(
         record,
         topic,
@@ -477,8 +477,8 @@ export class LogDispatcher {
   }
 
   /**
-   * Reports that queue offset 0 comes again. That happens in RocketMQ's logs, which don't say that a topic was deleted
-   * and created again.
+   * Reports a second record with queue offset 0 in the same queue. That happens in RocketMQ's logs, which don't say
+   * that a topic was deleted and created again.
    */
   #beginsAgain(queue: AnyQueue, physicalOffset: number): void {
     this.disorders++;
@@ -600,7 +600,8 @@ export class LogDispatcher {
 
   /** Called after topics were deleted or the log was cut. */
   forgetTopics(): void {
-    // Even a topic with an unchanged beginning has new queues if it was deleted again at the same place after a cut.
+    // All topics are forgotten, not only those whose offset of deletion has changed: after a cut, a topic may have been
+    // deleted again at the same offset, and then has new queues.
     this.#topics = new ByteTable();
     this.#topicChanges++;
   }

@@ -23,8 +23,8 @@ const MULTI_DISPATCH_LENGTH = 'INNER_MULTI_DISPATCH'.length;
 const MULTI_QUEUE_OFFSET_LENGTH = 'INNER_MULTI_QUEUE_OFFSET'.length;
 
 /**
- * Holds the ranges in which the values lie. A missing or empty property has an empty range. Of duplicates the last one
- * counts, as in RocketMQ.
+ * Holds the ranges in which the values lie. A missing or empty property has an empty range. As in RocketMQ, the last of
+ * several equal names counts.
  */
 export class RecordProperties {
   tagsStart = 0;
@@ -65,7 +65,8 @@ export class RecordProperties {
     // Reads four bytes at a time. A word matters only if one of its bytes is as low as the separators.
     for (let at = start, last = bytes.length - 4; at < end; at += 4) {
       const four = at <= last ? view.getInt32(at, true) : 0;
-      // Each low byte has one bit here. A byte behind it may have one by mistake.
+      // The mask has one bit for each byte that is as low as a separator. A borrow can set the next byte's bit too, so
+      // each byte is checked.
       for (let low = (four - ABOVE_ENDS) & ~four & HIGH_BITS; low !== 0; low &= low - 1) {
         const i = at + ((31 - Math.clz32(low & -low)) >> 3);
         if (i >= end) break;

@@ -159,7 +159,7 @@ export class AckQueue {
 
   /** Releases the answers whose bytes are written or synced. */
   progress(committed: number, flushed: number): void {
-    // After a cut of the log, what the replicas have behind it is something else.
+    // After a cut, the bytes that replicas have behind it are not those that this log will get there.
     if (committed < this.#committedTo) this.#replicas = this.#replicas.map((offset) => Math.min(offset, committed));
     this.#committedTo = committed;
     this.#flushedTo = flushed;

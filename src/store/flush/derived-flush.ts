@@ -35,8 +35,8 @@ const FLUSH_AHEAD_FILES = 2;
 const MAX_AHEAD_FILES = 7;
 /**
  * A flush also starts when the log is this many bytes ahead of the checkpoint. Each queue that must be synced raises
- * the limit, since its sync takes about as long as a start needs to scan the added bytes. After such a flush, the next
- * one waits REST_FACTOR times as long as it took.
+ * the limit, by as many bytes as a start could scan in the time of that sync. After such a flush, the next one waits
+ * REST_FACTOR times as long as it took.
  */
 const FLUSH_AHEAD_BYTES = 256 * 1024 * 1024;
 const FLUSH_AHEAD_BYTES_PER_QUEUE = 64 * 1024;
@@ -316,7 +316,7 @@ export class DerivedFlush {
     const { kinds, index, checkpoint, dispatcher } = this.#deps;
     this.stop();
     kinds.syncLanes = CLOSE_LANES;
-    // Two flushes at once would each believe that the other has synced its files.
+    // Flushes must not overlap: each would rely on syncs that the other has only begun.
     if (this.#flushing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
     const failure = await new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
     await index?.close();

@@ -13,7 +13,7 @@ import type { AckQueue } from './ack-queue.ts';
 /** A sync waits at most this long. Meanwhile the event loop looks for senders in every turn. */
 const MAX_HOLD_MS = 0.5;
 const MAX_LOOKS = 200;
-/** After a longer sync the next one starts at once: many senders share it anyway. */
+/** After a sync of more bytes than this, the next one starts at once, since many senders share it anyway. */
 const SMALL_SYNC_BYTES = 16 * 1024;
 /** After waits that brought nothing, up to this many syncs start at once. */
 const MAX_SKIPS = 64;

@@ -68,7 +68,8 @@ export class PutGuard {
   }
 
   get #behind(): number {
-    // Bytes that wait for replicas hold no memory, so only an index that lags counts then.
+    // In a replicated log, bytes that wait for replicas are not kept in memory. Only those that wait for the index
+    // count.
     const end = this.#deps.replicas.isShared ? this.#deps.dispatcher.dispatched : this.#deps.log.committed;
     return end - this.#deps.dispatcher.doneOffset;
   }

@@ -43,7 +43,7 @@ export function folderListOf(root: string, settings: FolderSettings, ledgerFolde
   };
   if (ledgerFolder === undefined) return listOf(plain, readOnly, []);
   const entries = orDefault(splitFolders(settings.storePathDLedgerCommitLog), `${ledgerFolder}/data`);
-  // As in RocketMQ, the read-only folders belong to the log that has a list.
+  // As in RocketMQ, the read-only folders belong to the plain log if only that log has several folders.
   if (plain.length > 1 && entries.length === 1) return listOf(entries, [], [...new Set([...plain, ...readOnly])]);
   return listOf(
     entries,

@@ -70,7 +70,7 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
       Math.max(checkpoint.confirmPhyOffset, checkpoint.logicsPhysicalOffset) > end ||
       endsWithFiller(fs, paths.get(end - fileSize)!, fileSize);
     if (goesOn) return refusal(empty, `the log goes on in ${segmentName(end)}, which no folder has`);
-    // A read-only folder is named for nothing but its files, and these are usually the oldest.
+    // A read-only folder is in the settings only because it has files, and these are usually the oldest.
     const readOnly = empty.filter((folder) => list.readOnly.includes(folder));
     if (readOnly.length > 0 && bases[0]! > 0)
       return refusal(readOnly, `no folder has the log below offset ${bases[0]}`);

@@ -60,8 +60,8 @@ export class EntryWriter {
   }
 
   /**
-   * Appends encoded records from `result.queueOffset` on, with `result.storeTimestamp`, and completes the result.
-   * Each finds its place by itself, as it does on a Java follower. So a batch can span two files.
+   * Appends encoded records from `result.queueOffset` on, with `result.storeTimestamp`, and completes the result. Each
+   * record is placed on its own, as on a Java follower. So a batch can span two files.
    */
   appendBatch(
     records: Uint8Array,

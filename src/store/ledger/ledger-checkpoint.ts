@@ -70,7 +70,10 @@ export class LedgerCheckpoint {
     throw new GantryError('STORE_DAMAGED', `${place}: ${reason}; an empty store gets the log from the leader again`);
   }
 
-  /** Calls run in order. No entry up to `endIndex` may be cut before a lower one is saved. @throws GantryError */
+  /**
+   * Saves run in the order of the calls. Before entries up to `endIndex` are cut, a lower `endIndex` must be saved.
+   * @throws GantryError
+   */
   save(endIndex: number, committedIndex: number): Promise<void> {
     const text = `committedIndex=${Math.min(committedIndex, endIndex)}\nendIndex=${endIndex}\n`;
     const saved = this.#saving.then(() => this.#write(text));

@@ -17,9 +17,9 @@ export interface SharedFolder {
 }
 
 /**
- * Returns the folders that one of `topics` may have written to, although they are another topic's. That is so if the
- * topic has no folder of its own. With `afterJava` it is so in any case, because a Java broker does not use escaped
- * names.
+ * Returns the folders that belong to one topic, but may hold files of one of `topics` too. That is possible if the
+ * second topic has no folder of its own. With `afterJava` it is always possible, because a Java broker does not use
+ * escaped names.
  */
 export function sharedFolders(
   fs: FileSystem,

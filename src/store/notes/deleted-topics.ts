@@ -109,8 +109,8 @@ export class DeletedTopics {
   lowerTo(logEnd: number): void {
     const lowered = [...this.#ends].filter(([, end]) => end > logEnd);
     if (lowered.length === 0) return;
-    // Once the end is lower, old queue files of the deleted topic can't be recognized any more. So their removal is
-    // made durable first.
+    // Once the saved offset of a deletion is lowered, old queue files of the deleted topic can't be recognized any
+    // more. So their removal is made durable first.
     for (const kind of QUEUE_FOLDERS) {
       for (const topic of ['', ...lowered.map(([name]) => name)]) this.#syncFolder(`${this.#root}/${kind}/${topic}`);
     }

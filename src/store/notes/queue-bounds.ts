@@ -8,8 +8,8 @@
 // file is ignored. A bound that is too high only costs a scan.
 //
 // Once all messages of a queue have expired, only its files and this one know the offset at which it goes on. So this
-// file is replaced in one step, and what it knows of such queues outlives a cut of the log and a recovery that is
-// interrupted.
+// file is replaced in one step, and keeps the offsets of such queues through a cut of the log or an interrupted
+// recovery.
 
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
@@ -75,7 +75,8 @@ export interface QueueBounds {
    */
   known: boolean;
   /**
-   * Gantry must have saved the file, and it can't be used. Only the whole log can tell then which queues there were.
+   * True if Gantry has saved the file, but it is missing or unusable. Only the whole log can then tell which queues
+   * there were.
    */
   lost: boolean;
   /** Topics that were deleted since are left out. */

@@ -4,7 +4,7 @@
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 import type { QueueSide } from '../consume-queue/index.ts';
 
-/** A side that is neither whole nor filling was left behind, and none of its units counts. */
+/** A side that is listed neither in `whole` nor in `filling` is outdated, and none of its units counts. */
 export interface QueueSides {
   /** These sides have all units, apart from what a crash took. */
   whole: QueueSide[];

@@ -335,7 +335,7 @@ export class MessageAppender {
   }
 }
 
-/** Lets a queue give its offsets from `offset` on again. Those of dispatched messages stay taken. */
+/** Makes a queue's offsets from `offset` on free for new messages. Those of dispatched messages stay taken. */
 function takeBack(queue: AnyQueue | undefined, offset: number): void {
   if (queue !== undefined) queue.nextOffset = Math.max(queue.maxOffset, Math.min(queue.nextOffset, offset));
 }

@@ -39,7 +39,7 @@ export class RawAppender {
     if (this.#fillerEnd !== wrote) this.#fillerRest = 0;
     if (offset !== wrote - this.#fillerRest + this.#partBytes) {
       if (offset !== wrote) return `the log goes on at ${wrote}, and these bytes are from ${offset}`;
-      // The master has begun again behind the last whole record.
+      // The master has begun again behind the last whole record, so the buffered part of the next one is dropped.
       this.#partBytes = 0;
       this.#fillerRest = 0;
     }

@@ -168,7 +168,7 @@ export class Replication {
       for (const queue of wrong) this.#dispatchAgain(queue);
       for (const { topic } of wrong) kinds.queues.remove(topic);
     } catch (error) {
-      // Half a batch queue must take no newer records. The next start builds it from the log.
+      // A batch queue that is only partly filled must get no newer records. The next start builds it from the log.
       if (error instanceof GantryError) this.#deps.log.fail(error);
       throw error;
     } finally {

@@ -24,7 +24,10 @@ export interface StandingDependencies {
 
 /** An ordinary start of a group is over by this time, and so gives no warning. */
 const QUIET_WAIT_MS = 5000;
-/** A single failed write is tried again after a second. That is no reason for an election. */
+/**
+ * A disk fault counts once it has lasted this long. A failed write is tried again after a second, so one failure causes
+ * no election.
+ */
 const LASTING_FAULT_MS = 1500;
 
 export class Standing {
@@ -68,8 +71,8 @@ export class Standing {
   }
 
   /**
-   * Notes that this log is known to have all that the replica ever acknowledged. From now on the store counts as its
-   * own.
+   * Notes that this log is known to have all that the replica ever acknowledged. From now on the store no longer counts
+   * as empty or as a copy.
    */
   becomeCurrent(origin: Origin = { isMaster: false, foundAt: 0, forks: [] }): void {
     if (this.#isCurrent) return;

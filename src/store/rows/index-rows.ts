@@ -33,7 +33,7 @@ export interface KeyQuery {
 export class IndexRows implements RowMaker {
   readonly lastEnd: number = Number.POSITIVE_INFINITY;
   readonly follower: LogFollower;
-  /** The start of the last record that has rows, or -1, and the newest store time. */
+  /** The start of the last record that has rows, or -1. `lastTime` is the newest store time. */
   lastOffset = -1;
   lastTime = 0;
   readonly #deps: RowDependencies;
@@ -121,7 +121,7 @@ export class IndexRows implements RowMaker {
       [from, hour] = [undefined, Number.POSITIVE_INFINITY];
       await this.#deps.db.scan(this.#family, range, (row, value) => {
         this.#check(row, value);
-        // The first other row tells which hours are empty.
+        // The first row without the prefix tells the next hour that has rows, so empty hours are skipped.
         if (!prefix.equals(row.subarray(0, prefix.length))) hour = Math.max(numberAt(prefix) + HOUR_MS, numberAt(row));
         else if (offsets.length === ROWS_PER_SCAN) [from, hour] = [Buffer.from(row), numberAt(row)];
         else if (numberAt(value) >= begin && numberAt(value) <= end) offsets.push(numberAt(row, row.length - 8));
@@ -173,7 +173,10 @@ export class IndexRows implements RowMaker {
     this.#cleanedTo = minimum;
   }
 
-  /** The rows of a file and of later ones lie behind this key, even if the clock was set back by an hour. */
+  /**
+   * Returns a key below the rows of all records from the log file at `base` on, even if the clock was set back by an
+   * hour.
+   */
   async #firstRowOf(base: number): Promise<Buffer> {
     return keyOf(Math.max(0, hourOf(await timeOfFile(this.#deps, base)) - HOUR_MS));
   }

@@ -1,5 +1,5 @@
 // Turns the records of the log into rows, behind dispatch. It takes only records that are synced. So a power cut leaves
-// no row without its record, and rows that it has taken are made again from the position that was written with them.
+// no row without its record, and lost rows are made again, from the log position that is saved with each batch.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';

@@ -97,8 +97,8 @@ export class MessageRows {
   }
 
   /**
-   * Unlike RocketMQ, this does not sort a page by offset. There the last message of a page then isn't its last row, and
-   * the next page repeats some.
+   * Unlike RocketMQ, this does not sort a page by offset. After such a sort, the last message of a page is not its last
+   * row, so the next page repeats some messages.
    */
   async #find(query: KeyQuery, maxCount: number): Promise<Uint8Array[]> {
     const records: Uint8Array[] = [];

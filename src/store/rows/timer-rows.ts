@@ -1,5 +1,5 @@
 // Keeps timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced
-// their records: a recall or a newer copy that a power cut takes away must not have taken the row with it.
+// their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power cut.
 
 import { viewOf, writeI64 } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -11,7 +11,7 @@ import { badRow, END_OF_ROWS, keyOf, numberAt, readPosition } from './row-databa
 const QUEUE_OFFSET = Buffer.from('sys_topic_scan_offset_checkpoint');
 const DONE_MS = Buffer.from('timeline_checkpoint');
 const VALUE_BYTES = 12;
-/** Delivered rows stay so long, as in RocketMQ. A slave's timer may be set back by a new master. */
+/** As in RocketMQ, delivered rows are kept this long, because a new master may set a slave's timer back. */
 const KEPT_MS = 1_800_000;
 /** A file that was found to be needed is not counted again for this long. */
 const COUNT_MS = 60_000;
@@ -33,11 +33,11 @@ interface Change {
 
 export class TimerRows implements RetentionFloor {
   readonly name = 'timer messages';
-  /** By the saved state, the messages of the timer's queue before this offset are in the rows or in the wheel. */
+  /** The saved offset in the timer's queue. The messages before it are in the rows or in the wheel. */
   queueOffset: number | undefined;
   /** How far the last run has read the queue, even if it must be read again. */
   knownOffset = 0;
-  /** By the saved state, the rows before this time are delivered. */
+  /** The saved time before which all rows are delivered. */
   doneMs: number | undefined;
   /** Holds the number of rows that waited for each time when they were loaded. */
   counts: Map<number, number> = new Map();

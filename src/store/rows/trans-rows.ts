@@ -80,7 +80,8 @@ export class TransRows implements RowMaker, RetentionFloor {
     const taken = readPosition(db, this.#own, TAKEN_OFFSET) ?? -1;
     const offset = Math.max(taken, this.#lastHalf);
     if (offset < log.minimum) return log.minimum;
-    // Java writes rows ahead of the log's sync, so it may have removed some for ends that are lost.
+    // A Java broker changes rows before the log is synced. It may have removed the row of a transaction whose end was
+    // then lost.
     if (!wasClean && offset !== taken) return undefined;
     const [last] = decodeMessages((await recordAt(offset)) ?? new Uint8Array());
     if (last?.topic !== ROCKSDB_TRANS_HALF_TOPIC && last?.topic !== ROCKSDB_TRANS_OP_HALF_TOPIC) return undefined;

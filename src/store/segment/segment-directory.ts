@@ -63,7 +63,7 @@ export class SegmentFile {
     this.#handle = handle;
   }
 
-  /** Returns the open file, and opens it at the first use. If it `staysOpen`, a close that waits is called off. */
+  /** Returns the open file, and opens it at the first use. With `staysOpen`, a pending close is cancelled. */
   handle(staysOpen = true): FileHandle {
     assert(this.ready, 'a segment file is used before it exists');
     if (staysOpen) this.#closeWhenFree = false;
@@ -215,7 +215,10 @@ function findSegments({ fs, paths, size, logger }: SegmentFolder): Map<string, s
   return folderOf;
 }
 
-/** RocketMQ leaves an empty second file if a disk fills up after it has made a file ahead there. */
+/**
+ * RocketMQ can leave an empty duplicate: it makes a file ahead on one disk, and then again on another when the first
+ * fills up.
+ */
 function twoFiles(files: readonly SegmentFile[]): GantryError {
   const blank = files.find(isBlank);
   const remedy = blank ? `${blank.path} begins with no record: move it away` : 'compare them, and move one away';

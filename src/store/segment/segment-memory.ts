@@ -27,7 +27,7 @@ export interface SegmentMemory {
    */
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk;
   /**
-   * Tells whether a chunk at `offset` would be mapped, so that one of the process's memory need not be filled first.
+   * Tells whether a chunk at `offset` would be mapped. If so, the caller leaves its unmapped chunk before that is full.
    */
   canMap(file: SegmentFile, offset: number): boolean;
   /** Releases a chunk that is no longer read. */
@@ -47,7 +47,8 @@ export interface SegmentMemory {
 /** An ordinary chunk has this many bytes. A larger record or batch gets a chunk of its own, a multiple of that. */
 const CHUNK_BYTES = 1024 * 1024;
 /**
- * This many ordinary chunks, and bytes of longer ones, are kept for reuse. Fresh memory costs a page fault every 4 KiB.
+ * This many ordinary chunks are kept for reuse. The next limit is for the bytes of longer ones. Fresh memory costs a
+ * page fault every 4 KiB.
  */
 const FREE_CHUNKS = 2;
 const FREE_LONG_BYTES = 24 * CHUNK_BYTES;

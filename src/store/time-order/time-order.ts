@@ -12,7 +12,8 @@
 // `slack`.
 
 /**
- * Steps of up to a second can be very many: a Java broker with DLedger takes the time before it takes the log's lock.
+ * There can be very many steps back of up to a second, because a Java broker with DLedger reads the clock before it
+ * locks the log.
  */
 const SMALL_STEP_MS = 1000;
 const MAX_STRETCHES_FOR_SMALL_STEPS = 64;

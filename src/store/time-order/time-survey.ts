@@ -1,4 +1,4 @@
-// Finds the steps of store times in the part of the log that Gantry has not dispatched itself, such as the log of a
+// Finds where store times step back in the part of the log that Gantry has not dispatched itself, such as the log of a
 // Java broker. That means reading it once, so it is done only when somebody searches by time. It goes from the newest
 // file to the oldest, and what it has found is saved with the queues' bounds.
 
@@ -9,7 +9,7 @@ import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
 import { TimeOrder } from './time-order.ts';
 
 const WINDOW_BYTES = 1024 * 1024;
-/** Searches wait for a survey so long after it began. Clients give up after 3 s. */
+/** Searches wait for a survey until this many ms after it began. Clients give up after 3 s. */
 const MAX_WAIT_MS = 1500;
 
 export class TimeSurvey {
@@ -97,8 +97,8 @@ export class TimeSurvey {
 }
 
 /**
- * Notes the records whose heads are in the view. Returns how far the next one lies. Returns Infinity if the file has no
- * more.
+ * Notes the records whose heads are in the view. Returns the distance from the start of the view to the next record, or
+ * Infinity if the file has no more.
  */
 function noteHeads(order: TimeOrder, view: DataView, position: number): number {
   let at = 0;

@@ -1,8 +1,8 @@
 // With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore, and an acknowledgement deletes it.
 //
-// A receipt handle doesn't tell where its pop was stored. So after a switch, an acknowledgement goes to every place
-// that may have it. This is unlike RocketMQ, which follows only the current setting, and so delivers the messages of
-// earlier pops again.
+// A receipt handle doesn't tell where its pop was stored. So after the setting has changed, an acknowledgement goes to
+// every place that may have it. This is unlike RocketMQ, which follows only the current setting, and so delivers the
+// messages of earlier pops again.
 
 import { errorText } from '../../../common/index.ts';
 import {
@@ -93,7 +93,8 @@ export class KvPut extends RevivePut {
     const { clock, logger, store } = this.#deps;
     this.#loggedMs = clock.now();
     try {
-      // A power cut may have taken a message from the log. Its row must not bring back the next one with that offset.
+      // A power cut may have taken a message from the log. Its row must not redeliver the new message that gets the
+      // same offset.
       this.rows.survey((row) => this.isMaster && row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
     } catch (error) {
       this.rows.latestMs = Number.POSITIVE_INFINITY;
@@ -121,7 +122,8 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * The log and the rows are synced separately. If the sync fails, the old pop stays, and its message comes back early.
+   * The old and the new pop may lie one in the log and one in kvStore. These are synced separately, so both are synced
+   * before the old pop is ended. If that fails, the old pop stays, and its message comes back early.
    */
   override replace(old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     const mayLieElsewhere = this.#usesRows
@@ -193,7 +195,8 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * Takes the result of an acknowledgement in the log. A deadline beyond the timer's reach can only be that of a row.
+   * Takes the result of an acknowledgement in the log. If the timer refuses the deadline as too far away, the pop can
+   * only be in kvStore.
    */
   #noted(isStored: boolean): boolean {
     if (isStored) this.#recordEnd = this.recordEnd;

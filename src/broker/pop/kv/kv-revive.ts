@@ -60,7 +60,8 @@ export class KvRevive {
     let count = 0;
     for (let isDone = false; !isDone; ) {
       await this.#inTurn(async () => {
-        // From here on, acknowledgements also go to the log. Pops until the rows are read must count too.
+        // From here on, acknowledgements also go to the log. That includes those of pops that are made before the rows
+        // are read.
         put.exportedMs = Number.POSITIVE_INFINITY;
         const found = await put.rows.find({ to }, this.#rowsPerRead);
         put.exportedMs = clock.now() + MAX_AHEAD_MS;

@@ -141,7 +141,7 @@ export class PopReviveService implements RetentionFloor {
     this.#queues = [];
   }
 
-  /** Counts the records in a removal that unfinished pops still need. */
+  /** Counts the records that retention wants to remove, but unfinished pops still need. */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {

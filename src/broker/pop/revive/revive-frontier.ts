@@ -1,6 +1,6 @@
-// Tells up to which time all acknowledgements are known, so that pops can be judged. Acknowledgements go through the
-// timer and are due when the pop's time is up. So all of them are known once the timer has delivered everything that
-// was due by then and was stored before.
+// Tells up to which time all acknowledgements are known. Only then is it certain which popped messages must come back.
+// Acknowledgements go through the timer and are due when the pop's time is up. So all acknowledgements for a time are
+// known once the timer has delivered every record that was both due and stored by that time.
 //
 //   at the time t, mark the end of the timer's queue ─► the timer has read up to the mark
 //                                                       └─► it has delivered its slots up to t ─► `storedMs` = t
