@@ -212,7 +212,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
         text: `Old messages cannot be read from ${bucket.url}, and their consumers wait: ${errorText(error)}.`,
         advice:
           error instanceof BucketDamage
-            ? 'Put the object back from a copy, or move the groups behind it with "gantry groups reset".'
+            ? 'Put the object back from a copy, or move the groups behind it with "gantry reset".'
             : 'They go on when the bucket answers. "gantry backup status" tells more.',
         forMs: READ_FINDING_MS,
       });

@@ -4,6 +4,7 @@ import type { Suite } from '../runner.ts';
 import { allKinds } from './all-kinds.ts';
 import { bun } from './bun.ts';
 import { clientJava } from './client-java.ts';
+import { coldTier } from './cold-tier.ts';
 import { compaction } from './compaction.ts';
 import { configFiles } from './config-files.ts';
 import { container } from './container.ts';
@@ -89,6 +90,7 @@ export const suites: readonly Suite[] = [
   divergence,
   retention,
   javaTier,
+  coldTier,
   metrics,
   transactions,
   delayRetry,

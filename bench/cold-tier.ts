@@ -1,0 +1,123 @@
+// A sequential read from the cold tier, beside a plain download of the same pieces:
+// node dist/bench/cold-tier.js [--dir /where] [--megabytes 512] [--size 1024] [--bucket s3://NAME/PREFIX --endpoint URL]
+//
+// One topic is sent, and pulled once while it is on disk. Then its files leave the disk, and a new broker process pulls
+// it from the bucket. Without --bucket, that is a directory beside the store. An S3 prefix must be empty, and stays.
+
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
+import { listAll, openBucket } from '../src/bucket/index.ts';
+import { systemClock, systemRandom } from '../src/common/index.ts';
+import { nodeFileSystem } from '../src/io/index.ts';
+import { RequestCode } from '../src/remoting/index.ts';
+import { memory } from '../src/tools/bench/index.ts';
+import { GantrySystem } from '../test/interop/gantry-system.ts';
+import { Ports } from '../test/interop/ports.ts';
+import { call } from '../test/interop/probe.ts';
+import type { RunningBroker } from '../test/interop/system.ts';
+import { loadOn } from './drive.ts';
+import { createAll } from './requests.ts';
+
+const { values } = parseArgs({
+  options: {
+    dir: { type: 'string', default: tmpdir() },
+    megabytes: { type: 'string', default: '512' },
+    size: { type: 'string', default: '1024' },
+    bucket: { type: 'string' },
+    endpoint: { type: 'string', default: '' },
+  },
+});
+const TOPICS = { topic: 'BenchCold', topics: 1, queues: 4 };
+/** The broker, too, fetches two pieces at a time. */
+const DOWNLOADS_AT_ONCE = 2;
+const MAX_SECONDS = 300;
+const size = Number(values.size);
+const base = mkdtempSync(join(values.dir, 'gantry-cold-'));
+const storeDir = join(base, 'store');
+const url = values.bucket ?? pathToFileURL(join(base, 'bucket')).href;
+const access = { endpoint: values.endpoint, region: '', addressing: 'auto', credentialsFile: '' } as const;
+const bucket = openBucket(url, access, {
+  fs: nodeFileSystem,
+  clock: systemClock,
+  random: systemRandom,
+  env: process.env,
+});
+const system = new GantrySystem(new Ports(), base);
+let broker: RunningBroker | undefined;
+
+function start(gantryLocalReservedBytes: number): Promise<RunningBroker> {
+  const files = { mappedFileSizeCommitLog: 32 << 20, cleanResourceInterval: 200, gantryLocalReservedBytes };
+  const conf = { ...files, gantryBucket: url, gantryBucketEndpoint: values.endpoint, gantryBucketMaxLagMillis: 1000 };
+  return system.startBroker({ storeDir, plain: true, conf });
+}
+
+/** Pulls the whole topic. Returns the messages a second, and by how many MB the broker grew meanwhile. */
+async function pullAll({ brokerAddr: addr, pid }: RunningBroker, sent: number): Promise<[number, number]> {
+  const before = memory(pid).anonMb;
+  let peak = before;
+  const sampler = setInterval(() => (peak = Math.max(peak, memory(pid).anonMb)), 20);
+  const read = { ...TOPICS, conns: TOPICS.queues, group: 'GID_bench', batch: 32, mode: 'once', tags: false } as const;
+  const { reads } = await loadOn({ addr, pid }, { read, warmup: 0, seconds: MAX_SECONDS }).finally(() =>
+    clearInterval(sampler),
+  );
+  if (reads.accepted !== sent) throw new Error(`${reads.accepted} of ${sent} messages were read`);
+  return [reads.figures().perSecond, peak - before];
+}
+
+/** Returns the bytes of the log's pieces, and the seconds that their download takes. */
+async function download(): Promise<[number, number]> {
+  const keys: string[] = [];
+  for await (const { key } of listAll(bucket, 'log/')) keys.push(key);
+  let bytes = 0;
+  const begun = performance.now();
+  const fetchAll = async (): Promise<void> => {
+    for (let key = keys.shift(); key !== undefined; key = keys.shift()) {
+      const { length } = await bucket.get(key);
+      bytes += length;
+    }
+  };
+  await Promise.all(Array.from({ length: DOWNLOADS_AT_ONCE }, fetchAll));
+  return [bytes, (performance.now() - begun) / 1000];
+}
+
+try {
+  broker = await start(0);
+  await createAll(broker.brokerAddr, TOPICS);
+  const count = Math.round((Number(values.megabytes) * 1e6) / size);
+  const send = { ...TOPICS, conns: 4, window: 64, size, batch: 1, keys: true, tags: false, mixQueues: true, count };
+  const { sends } = await loadOn(
+    { addr: broker.brokerAddr, pid: broker.pid },
+    { send, warmup: 0, seconds: MAX_SECONDS },
+  );
+  await broker.stop();
+  broker = await start(0);
+  const [localRate, localGrowth] = await pullAll(broker, sends.accepted);
+  await broker.stop();
+
+  broker = await start(1);
+  while (readdirSync(join(storeDir, 'commitlog')).length > 2) {
+    await call(broker.brokerAddr, RequestCode.DELETE_EXPIRED_COMMITLOG, {});
+    await delay(200);
+  }
+  await broker.stop();
+  broker = await start(1);
+  const [bytes, seconds] = await download();
+  const [coldRate, coldGrowth] = await pullAll(broker, sends.accepted);
+  const [plain, local, cold] = [
+    bytes / seconds,
+    ...[localRate, coldRate].map((rate) => (rate * bytes) / sends.accepted),
+  ];
+  const text = (rate: number): string => `${(rate / 1e6).toFixed(0)} MB/s`;
+  console.log(`plain download: ${text(plain)}`);
+  console.log(`pulls from the disk: ${text(local!)}; the broker grew by ${localGrowth.toFixed(0)} MB`);
+  console.log(`pulls from the bucket: ${text(cold!)}; the broker grew by ${coldGrowth.toFixed(0)} MB`);
+  console.log(`that is ${(cold! / plain).toFixed(2)} × the download, and ${(cold! / local!).toFixed(2)} × the disk`);
+} finally {
+  bucket.close();
+  await broker?.kill();
+  rmSync(base, { recursive: true, force: true });
+}
