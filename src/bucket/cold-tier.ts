@@ -164,6 +164,11 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     });
   }
 
+  knownTime(topic: string, queueId: number, offset: number): number | undefined {
+    const queue = typeof this.#catalog === 'string' ? undefined : this.#queue(this.#catalog, topic, queueId);
+    return queue?.end === offset + 1 && queue.lastMs > 0 ? queue.lastMs : undefined;
+  }
+
   recordAt(offset: number): Promise<Uint8Array | undefined> {
     return this.#reading(undefined, async (catalog) => {
       const log = await this.#logUpTo(this.#deps.store.watermarks.minimum);

@@ -1,5 +1,6 @@
 // These admin requests tell the sizes of queues and the progress of groups. RocketMQ has them in AdminBrokerProcessor.
 
+import { GantryError } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -56,7 +57,7 @@ function getTopicStats(context: Context, request: Request): void {
     const offsetTable = new Map<MessageQueue, object>();
     for (let queueId = 0; queueId < Math.max(topic.readQueueNums, topic.writeQueueNums); queueId++) {
       const maxOffset = store.maxOffsetInQueue(name, queueId);
-      const lastUpdateTimestamp = maxOffset > 0 ? await store.messageStoreTimestamp(name, queueId, maxOffset - 1) : 0;
+      const lastUpdateTimestamp = maxOffset > 0 ? await timeIfKnown(context, name, queueId, maxOffset - 1) : 0;
       offsetTable.set(messageQueue(name, config.brokerName, queueId), {
         lastUpdateTimestamp,
         maxOffset,
@@ -69,6 +70,14 @@ function getTopicStats(context: Context, request: Request): void {
       null,
       toJsonBytes({ offsetTable, topicPutTps: context.traffic.puts.tps(name) }),
     );
+  });
+}
+
+/** Offsets are shown even while the bucket is away, which `gantry doctor` reports. The time is then -1. */
+function timeIfKnown({ store }: Context, topic: string, queueId: number, offset: number): Promise<number> {
+  return store.messageStoreTimestamp(topic, queueId, offset).catch((error: unknown) => {
+    if (error instanceof GantryError && error.code === 'BUCKET') return -1;
+    throw error;
   });
 }
 
@@ -85,7 +94,7 @@ async function standOf(context: Context, group: string, topic: string, queueId: 
   // As in RocketMQ, a missing offset stays negative in a static topic. The group may be in another part of the logic
   // queue, and 0 would be mistaken for its offset.
   const consumerOffset = context.mappings.find(topic) === undefined ? Math.max(0, committed) : committed;
-  const time = consumerOffset > 0 ? await context.store.messageStoreTimestamp(topic, queueId, consumerOffset - 1) : 0;
+  const time = consumerOffset > 0 ? await timeIfKnown(context, topic, queueId, consumerOffset - 1) : 0;
   return {
     brokerOffset: context.store.maxOffsetInQueue(topic, queueId),
     consumerOffset,

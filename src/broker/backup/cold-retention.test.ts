@@ -40,8 +40,8 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
 
   await pass(world, 5 * DAY_MS);
   assert.deepEqual(await world.numbers('T'), range(500, 505));
-  assert.ok(world.logged(/unread messages are removed now/));
-  await world.group.until(() => !world.bucket.objects.has(pieces[0]!));
+  await world.group.until(() => world.logged(/unread messages are removed now/));
+  await world.group.until(() => world.settle().then(() => !world.bucket.objects.has(pieces[0]!)));
   assert.ok(bytesOf(world, 'cold/topics/') < 100_000);
   await world.restart();
   assert.deepEqual((await world.drain('Long')).slice(0, 30), before);

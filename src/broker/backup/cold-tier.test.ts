@@ -63,7 +63,7 @@ test('batch queues and light queues are read from the bucket', async (t) => {
 });
 
 test('pops come back, timers and delays fire and transactions commit from the bucket, also after restore --recent', async (t) => {
-  for (const isRestored of [false]) {
+  for (const isRestored of [false, true]) {
     const world = await ColdWorld.start(t, { config: { transactionCheckInterval: 100 * HOUR_MS } });
     const { group } = world;
     await world.setTopic('T');
@@ -78,7 +78,7 @@ test('pops come back, timers and delays fire and transactions commit from the bu
       await world.broker.stop();
       const fs = new MemoryFileSystem({ clock: world.clock, directories: ['/store'] });
       const deps = { fs, clock: world.clock, logger: group.logger };
-      const { logStart } = await restoreStore(world.bucket, '/store', { recent: true } as never, deps);
+      const { logStart } = await restoreStore(world.bucket, '/store', { recent: true }, deps);
       assert.equal(logStart, (await planRecent(world.bucket))?.from);
       world.broker = await world.add({ fs });
     } else await world.restart();
@@ -106,8 +106,12 @@ test('a consumer waits while the bucket is away or an object is damaged, even ac
   await world.fill('T', 100);
   await world.group.send(world.broker, { TIMER_DELAY_SEC: '3600' }, 'Timed');
   await world.freeze();
+  const { store } = world.broker.context;
+  const lastMs = (await world.drain('T'))[99]!.storeTimestamp;
   world.bucket.outage = 'away';
+  assert.equal(await store.messageStoreTimestamp('T', 0, 99), lastMs);
   await world.restart();
+  assert.equal((await world.ask(RequestCode.GET_TOPIC_STATS_INFO, { topic: 'T' })).code, ResponseCode.SUCCESS);
   assert.equal((await world.pull('T', 5)).code, ResponseCode.SYSTEM_ERROR);
   assert.equal(await world.minOffset('T'), 0);
   assert.ok(world.findings().includes('cold-read-failed'));
@@ -125,6 +129,8 @@ test('a consumer waits while the bucket is away or an object is damaged, even ac
     const sound = world.bucket.objects.get(key)!;
     const flipped = Buffer.from(sound);
     flipped[100]! ^= 1;
+    // The start empties the cache, and must not fill it with the sound object again.
+    world.bucket.objects.set(key, flipped);
     await world.restart();
     for (const damaged of [flipped, sound.subarray(0, 200), undefined]) {
       if (damaged === undefined) world.bucket.objects.delete(key);
@@ -226,19 +232,19 @@ test('one topic of a hundred takes a GET for 100 messages at most, and the cache
     store: { mappedFileSizeCommitLog: 8 << 20, gantryColdCacheBytes, messageIndexEnable: false },
   });
   await world.setTopic('T7', '', 4);
-  for (let round = 0; round < 600; round++) {
-    for (let topic = 0; topic < 100; topic++) world.put(`T${topic}`, round % 4, 128);
+  for (let round = 0; round < 320; round++) {
+    for (let topic = 0; topic < 100; topic++) world.put(`T${topic}`, round % 4, 100);
     if (round % 50 === 0) await world.fill('T', 0);
   }
   await world.freeze();
   await world.restart({ store: { mappedFileSizeCommitLog: 8 << 20, gantryColdCacheBytes, messageIndexEnable: false } });
   await world.settle();
   const before = world.bucket.counts.gets;
-  for (const queueId of range(0, 4)) assert.deepEqual(await world.numbers('T7', { queueId }), range(0, 150));
+  for (const queueId of range(0, 4)) assert.deepEqual(await world.numbers('T7', { queueId }), range(0, 80));
   const gets = world.bucket.counts.gets - before;
-  assert.ok(gets <= 6, `${gets} GETs`);
+  assert.ok(gets <= 3, `${gets} GETs`);
 
-  for (const topic of range(10, 30)) {
+  for (const topic of range(10, 24)) {
     await selectLater(world.broker.context.store, `T${topic}`, 0, 0, 32, 1 << 20);
     assert.ok(world.cold.cachedBytes <= gantryColdCacheBytes);
   }

@@ -72,6 +72,7 @@ export class ColdWorld {
   static async start(t: TestContext, wishes: Wishes = {}): Promise<ColdWorld> {
     const world = new ColdWorld(t);
     world.broker = await world.add(wishes);
+    await world.broker.context.backup?.uploader.uploadNow();
     return world;
   }
 

@@ -21,8 +21,9 @@ export interface ColdQueue {
   first: number;
   packedEnd: number;
   end: number;
-  /** The physical offset of its last record. */
+  /** The physical offset of its last record, and that record's store time, which is 0 if it is not known. */
   last: number;
+  lastMs: number;
 }
 
 /** A row of sections with the numbers [first, end), in the order of the log. */
@@ -52,7 +53,16 @@ interface Saved {
   log: Chain;
   packs: Array<[topic: string, chain: Chain]>;
   queues: Array<
-    [topic: string, queueId: number, id: number, first: number, packedEnd: number, end: number, last: number]
+    [
+      topic: string,
+      queueId: number,
+      id: number,
+      first: number,
+      packedEnd: number,
+      end: number,
+      last: number,
+      lastMs: number,
+    ]
   >;
   sweeps: Sweep[];
 }
@@ -102,8 +112,8 @@ export class Catalog {
     this.log = structuredClone(saved.log);
     this.packs = new Map(structuredClone(saved.packs));
     this.sweeps = [...saved.sweeps];
-    for (const [topic, queueId, id, first, packedEnd, end, last] of saved.queues) {
-      this.#set({ topic, queueId, id, first, packedEnd, end, last });
+    for (const [topic, queueId, id, first, packedEnd, end, last, lastMs] of saved.queues) {
+      this.#set({ topic, queueId, id, first, packedEnd, end, last, lastMs });
     }
   }
 
@@ -181,7 +191,16 @@ export class Catalog {
 
   /** Begins a queue at `offset`. An earlier one of the same name is forgotten. */
   begin(topic: string, queueId: number, offset: number, position: number): ColdQueue {
-    return this.#set({ topic, queueId, id: this.nextId++, first: offset, packedEnd: 0, end: offset, last: position });
+    return this.#set({
+      topic,
+      queueId,
+      id: this.nextId++,
+      first: offset,
+      packedEnd: 0,
+      end: offset,
+      last: position,
+      lastMs: 0,
+    });
   }
 
   /** Forgets the queues that are empty or whose topic was deleted, and the sections that only they needed. */
@@ -216,7 +235,8 @@ export class Catalog {
   #saved(): Saved {
     const { storeId, epoch, nextId, log, sweeps } = this;
     const queues: Saved['queues'] = [];
-    for (const q of this.queues()) queues.push([q.topic, q.queueId, q.id, q.first, q.packedEnd, q.end, q.last]);
+    for (const q of this.queues())
+      queues.push([q.topic, q.queueId, q.id, q.first, q.packedEnd, q.end, q.last, q.lastMs]);
     return { storeId, epoch, nextId, log, packs: [...this.packs], queues, sweeps };
   }
 }

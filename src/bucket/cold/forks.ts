@@ -25,6 +25,7 @@ export async function followFork(
   const keepsPacks = at >= chain.from;
   for (const queue of draft.queues()) {
     queue.end = keepsPacks ? Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0) : 0;
+    if (queue.last >= at) queue.lastMs = 0;
     queue.last = Math.min(queue.last, at - 1);
   }
   chain.tokens = chain.tokens.filter(([first]) => first < chain.end);

@@ -194,6 +194,7 @@ class FileIndexer {
     }
     queue.end = offset + count;
     queue.last = position;
+    queue.lastMs = Math.min(Math.max(this.#record.storeTimestamp, 0) || 0, Number.MAX_SAFE_INTEGER);
     this.#builder.add(queue.id, offset, count, bytes, start, this.#record, this.#properties);
     return true;
   }

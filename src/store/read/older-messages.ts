@@ -41,6 +41,8 @@ export interface OlderMessages {
   read(request: Readonly<GetRequest>): Promise<OlderRun>;
   /** Returns the offset of the queue's first message stored at `time` or later, or undefined if all are older. */
   firstSince(topic: string, queueId: number, time: number): Promise<number | undefined>;
+  /** Returns a message's store time if that takes no read. Lists of topics and groups ask for each queue's last one. */
+  knownTime?(topic: string, queueId: number, offset: number): number | undefined;
   /** Returns the record that starts at a physical offset. */
   recordAt(offset: number): Promise<Uint8Array | undefined>;
   /** Returns the newest records that have a key, oldest first. */

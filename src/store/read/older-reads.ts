@@ -268,6 +268,10 @@ export class OlderReads {
   async storeTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
     if (offset < this.minOffset(topic, queueId)) return -1;
     if (offset >= this.localMin(topic, queueId)) return await this.#deps.reader.storeTimestamp(topic, queueId, offset);
+    for (const source of this.#sources) {
+      const time = source.knownTime?.(topic, queueId, offset);
+      if (time !== undefined) return time;
+    }
     const [record] = (await this.#read({ topic, queueId, offset, maxMessages: 1, maxBytes: 1, filter: EVERY_TAG }))
       .records;
     return record === undefined || record.queueOffset > offset ? -1 : storeTimeIn(viewOf(record.bytes), 0);

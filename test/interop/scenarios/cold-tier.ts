@@ -62,10 +62,7 @@ export const coldTier: Suite = {
           const { fields } = await call(brokerAddr, RequestCode.GET_MIN_OFFSET, { topic: OLD, queueId: '0' });
           return Number(fields['offset']) > 10;
         });
-        const consumer = env.java.start('consume', { namesrv, topic: KEPT, group: 'G-Cold' });
-        await consumer.until('all messages', (rows) => received(rows).length >= COUNT);
-        const [first] = received(await consumer.close());
-        assert.match(await mqadmin('queryMsgByKey', '-t', KEPT, '-k', String(first!['keys'])), /[0-9A-F]{32}/);
+        assert.match(await mqadmin('queryMsgByKey', '-t', KEPT, '-k', 'kept-key-0'), /[0-9A-F]{32}/);
         assert.match(
           await mqadmin('queryMsgByUniqueKey', '-t', KEPT, '-i', String(sends[0]!['msgId'])),
           /Queue Offset: +0/,
@@ -74,7 +71,12 @@ export const coldTier: Suite = {
           await mqadmin('queryMsgById', '-t', KEPT, '-i', String(sends[0]!['offsetMsgId'])),
           /Queue Offset: +0/,
         );
-        assert.match(await mqadmin('resetOffsetByTime', '-g', 'G-Cold', '-t', KEPT, '-s', '1'), /cold +0 .*\b0\s*$/m);
+        const consumer = env.java.start('consume', { namesrv, topic: KEPT, group: 'G-Cold' });
+        await consumer.until('all messages', (rows) => received(rows).length >= COUNT);
+        await consumer.close();
+        await mqadmin('resetOffsetByTime', '-g', 'G-Cold', '-t', KEPT, '-s', '1');
+        const queue = { consumerGroup: 'G-Cold', topic: KEPT, queueId: '0' };
+        assert.equal((await call(brokerAddr, RequestCode.QUERY_CONSUMER_OFFSET, queue)).fields['offset'], '0');
 
         await mqadmin('updateSubGroup', '-b', brokerAddr, '-g', 'G-Grpc');
         await call(brokerAddr, RequestCode.UPDATE_CONSUMER_OFFSET, {
