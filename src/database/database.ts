@@ -1,7 +1,6 @@
-// What Gantry asks of a RocksDB database. Keys are ordered as unsigned bytes.
-// Failures are GantryError: DISK_FULL, STORE_DAMAGED for bad bytes, STORE_LOCKED, STORE_CLOSED, and IO for all else.
-// Each names the database's folder. A read is sure to see a write only once that has resolved. A failed write also
-// fails those that wait behind it.
+// What Gantry asks of a RocksDB database. Keys are ordered as unsigned bytes. Failures are GantryError: DISK_FULL,
+// STORE_DAMAGED for bad bytes, STORE_LOCKED, STORE_CLOSED, and IO for all else. Each names the database's folder. A
+// read is sure to see a write only once the write has resolved. A failed write also fails those that wait behind it.
 
 import type { Logger } from '../common/index.ts';
 import type { WriteBatch } from './write-batch.ts';
@@ -61,7 +60,7 @@ export interface Database {
    * once.
    */
   write(batch: WriteBatch, durability: Durability): Promise<void>;
-  /** Keeps its place in that order: it first waits for earlier writes. */
+  /** Works like `write`, but blocks. It first waits for earlier writes, so that the order is kept. */
   writeSync(batch: WriteBatch, durability: Durability): void;
   /** Makes durable what earlier calls wrote with the WAL. */
   syncWal(): Promise<void>;

@@ -179,7 +179,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   syncDirectoryLater(path: string, done: Done): void {
-    // As with a file, what comes after the call is not covered.
+    // As with the sync of a file, changes after the call do not become durable.
     const directory = this.#tree.find(path);
     const covered = new Set(this.#tree.changes);
     this.#attemptLater('syncDirectory', path, done, () => {

@@ -15,13 +15,14 @@ export function probeNameRules(folder: string, mayWrite: boolean): NameRules {
   while (!fs.existsSync(existing) && dirname(existing) !== existing) existing = dirname(existing);
   return {
     ignoresCase: ignoresCase(existing, mayWrite),
-    // Node gets round some rules of Windows, and a Java broker on the same store would not.
+    // The rules of Windows apply even where Node gets round them, because a Java broker on the same store would not.
     isWindows: process.platform === 'win32' || (mayWrite && refusesBar(existing)),
   };
 }
 
 /**
- * Asks for a file of the folder in another spelling. An empty folder gets a file for that, or else its parent is asked.
+ * Tests whether a file of the folder is also found under its name in another case. In an empty folder a file is made
+ * for the test. If that fails, the parent folder is tested.
  */
 function ignoresCase(folder: string, mayWrite: boolean): boolean {
   try {

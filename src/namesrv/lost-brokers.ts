@@ -21,8 +21,8 @@ export class LostBrokers {
   }
 
   /**
-   * Notes that a broker has registered that was not registered before. At a new address, it stands for a lost one of
-   * its name.
+   * Notes that a broker has registered that was not registered before. If its address is new, it counts as the
+   * replacement of a lost broker of the same name.
    */
   arrived(brokerName: string, address: string): void {
     if (this.#lost.delete(address)) return;

@@ -181,7 +181,7 @@ function settingsOf(options: NameServerOptions): Settings {
   return readNamesrvSettings({ overrides });
 }
 
-/** Returns an address of this machine that stands for all of its addresses. */
+/** Returns an address to connect to, in place of one that stands for all addresses of this machine. */
 function reachable(host: string): string {
   if (host === '0.0.0.0') return '127.0.0.1';
   return host === '::' ? '::1' : host;

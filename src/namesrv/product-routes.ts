@@ -6,7 +6,7 @@ import { NameServerList } from '../discovery/index.ts';
 import { RemotingClient, type RemotingClientOptions, RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { NamesrvConfig } from './namesrv-config.ts';
 
-/** A request with this field is never passed on again, so that name servers that ask each other come to an end. */
+/** A request with this field is never passed on again, so that name servers that ask each other don't loop. */
 export const PASSED_ON = 'gantryPassedOn';
 
 /** RocketMQ's clients ask this address server unless they are told of another. */

@@ -121,8 +121,8 @@ export class RouteInfo {
   }
 
   /**
-   * Takes in a registration at `now`, in ms of the monotonic clock: a wall clock that is set ahead must not end every
-   * broker.
+   * Takes in a registration at `now`, in ms of the monotonic clock: a wall clock that is set ahead must not make every
+   * broker expire.
    */
   registerBroker(r: Registration, now: number): RegisterResult {
     const result: RegisterResult = {

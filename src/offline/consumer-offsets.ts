@@ -75,8 +75,8 @@ export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset
 }
 
 /**
- * Saved offsets stay. The log has check points of pop consumers, which tell their offsets. Of other consumers it has
- * only retries, which tell that a group reads a topic.
+ * Saved offsets stay. The offsets of pop consumers are taken from their check points in the log. For other consumers
+ * the log has only retries, which show that a group reads a topic, but not how far.
  */
 export function rebuiltOffsets(store: StoreDirectory, wishes: OffsetWishes, progress?: Progress): GroupOffset[] {
   const queues = queuesByTopic(store);

@@ -1,5 +1,6 @@
-// Compares the logs of two stores. Messages are paired by topic, queue and queue offset, wherever they lie.
-// Both logs are read side by side in the order of time. Of a message without a partner yet, only two numbers are kept.
+// Compares the logs of two stores. Messages are paired by topic, queue and queue offset, wherever they lie. Both logs
+// are read side by side in the order of time. Until a message has found its partner, only its queue offset and physical
+// offset are kept.
 
 import { Fifo } from '../common/index.ts';
 import { CRC_PROPERTY_NAME, isCounted, type StoredMessage, toMessage } from '../message/index.ts';

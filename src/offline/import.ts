@@ -66,7 +66,7 @@ export async function importMessages(
   if (!write || result.messages === 0) return result;
 
   const journal = await journaled(store, 'import', async (changes) => {
-    // A broker believes that the first offsets of a queue have expired only if the beginning of the log is gone, too.
+    // A broker accepts that the first offsets of a queue have expired only if the log does not begin at 0 either.
     const beginsLater = log.files.length === 0 && result.queues.some(({ from }) => from > 0);
     const writer = new LogWriter(store, changes, beginsLater ? log.fileBytes : end);
     const encoder = new Encoder(store, settings);

@@ -90,7 +90,10 @@ export class Journal {
     return `${this.folder}/old/${this.#steps}-${path.slice(path.lastIndexOf('/') + 1).slice(0, 60)}`;
   }
 
-  /** The journal stays valid in a copy of the store, and never leads from there to the original. */
+  /**
+   * Paths are saved relative to the store. So the journal stays valid in a copy of the store, and an undo there never
+   * changes the original.
+   */
   #relative(path: string): string {
     const { root, log } = this.#store;
     if (path.startsWith(`${root}/`)) return path.slice(root.length + 1);
@@ -204,7 +207,10 @@ function rollBack({ writableFs: fs, root, log }: StoreDirectory, folder: string)
   fs.syncDirectory(dirname(folder));
 }
 
-/** Returns what stands in a journal for a folder of the log. One of several is told by a checksum of its path. */
+/**
+ * Returns what stands in a journal for a folder of the log. If the log has several folders, each is identified by a
+ * checksum of its path.
+ */
 function nameInJournal(list: FolderList, folder: string): string {
   const isOnly = !hasSeveralFolders(list) && folder === list.writable[0];
   return isOnly ? LOG : `${LOG}-${crc32(Buffer.from(folder)).toString(16)}`;

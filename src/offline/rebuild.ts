@@ -95,7 +95,8 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
       hasTopic,
       isBatchTopic: (topic) => store.isBatchTopic(topic),
     });
-    // A topic without messages needs a folder of its own, too. Otherwise it would seem to share the other's still.
+    // A topic without messages needs a folder of its own, too. Otherwise it would still seem to share that of the other
+    // topic.
     for (const { kind, owner, topic } of queues ? store.sharedFolders : []) {
       for (const name of [owner, topic])
         makeDirectoryDurably(withTopicFolders(fs, target, true), `${target}/${kind}/${name}`);

@@ -47,7 +47,7 @@ export class MessageFinder {
   readonly #wanted: Selection;
   readonly #options: FinderOptions;
   readonly #plan: SearchPlan;
-  /** The bytes that every wanted record has. Most others are refused by them without being decoded. */
+  /** Bytes that every wanted record contains. A record without them is skipped without being decoded. */
   readonly #needle: Buffer | undefined;
 
   constructor(store: StoreDirectory, wanted: Selection, options: FinderOptions) {

@@ -38,8 +38,8 @@ export function settingsOf(store: StoreDirectory): StoreSettings {
 }
 
 /**
- * A broker refuses files of another size than it is set to. A size that nothing tells is taken to be the default only
- * if the log's files have their default size. @throws GantryError CONFIG_VALUE otherwise.
+ * A broker refuses files of another size than it is set to. If neither the user nor the files give a size, the default
+ * is assumed, but only if the log's files have their default size. @throws GantryError CONFIG_VALUE otherwise.
  */
 export function requireSettings(store: StoreDirectory, keys: ReadonlyArray<keyof StoreSettings>): void {
   if (store.log.fileBytes === defaultSettings('').mappedFileSizeCommitLog) return;

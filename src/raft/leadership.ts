@@ -40,12 +40,15 @@ export class Leadership {
     return this.#transfer !== undefined;
   }
 
-  /** §8: a new leader knows what is committed only once an entry of its own is. */
+  /** §8: a new leader knows what is committed only once an entry of its own term is committed. */
   get isEstablished(): boolean {
     return this.#log.termAt(this.#log.commit) === this.#options.term;
   }
 
-  /** §8: returns the latest read after whose start a majority has still followed this leader. */
+  /**
+   * §8: returns the latest read that is confirmed, which means that a majority has followed this leader after the read
+   * began.
+   */
   get confirmedRead(): number {
     return this.isEstablished ? this.#majority('read', this.#read) : 0;
   }
@@ -108,7 +111,7 @@ export class Leadership {
     const log = this.#log;
     // Thesis §10.2.1: the leader writes while it sends, and counts itself only for what is on its disk.
     const index = this.#majority('matched', log.durable);
-    // §5.4.2: copies commit only an entry of the leader's own term.
+    // §5.4.2: a majority of copies commits an entry only if it is of the leader's own term.
     if (index > log.commit && log.termAt(index) === this.#options.term) log.commit = index;
   }
 

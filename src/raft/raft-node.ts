@@ -10,13 +10,16 @@ import type { Append, Ballot, Entry, Envelope, Members, Message, Saved, Snapshot
 export interface RaftOptions {
   readonly id: string;
   readonly random: Pick<Random, 'int'>;
-  /** A leader sends a heartbeat at every tick. A follower campaigns after one to two times this many without one. */
+  /**
+   * A leader sends a heartbeat at every tick. A follower campaigns after this many ticks without a heartbeat, or by
+   * chance up to twice as many.
+   */
   readonly electionTicks: number;
   readonly entriesPerAppend: number;
 }
 
 export interface Output {
-  /** Make it durable, then call `written`. There is no other write until then. */
+  /** The owner makes this write durable, and then calls `written`. There is no other write until then. */
   readonly write: Write | undefined;
   readonly messages: readonly Envelope[];
   /** Replace the state with this, before `committed` is applied. */

@@ -37,7 +37,8 @@ function openNative(
 ): NativeEngine {
   const { damageLogger, readOnly } = options;
   if (nodeFileSystem.stat(path) === undefined) {
-    // The library goes past `fs`, so it would create the database in a place that the caller never meant.
+    // The library uses the real disk and not `fs`, so it would create the database in a place that the caller never
+    // meant.
     throw databaseError('CONFIG_VALUE', path, "the disk is not the machine's, and it has no method openDatabase");
   }
   if (damageLogger === undefined) return new NativeEngine(library, path, options, exists, 'kPointInTimeRecovery');

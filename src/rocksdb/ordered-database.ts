@@ -152,7 +152,7 @@ function isEmpty(family: Family, { from = Buffer.alloc(0), to }: KeyRange): bool
   return family.id === ABSENT || (to !== undefined && Buffer.compare(from, to) >= 0);
 }
 
-/** Runs `work` one at a time. All who ask before a run begins share that run. */
+/** Never runs `work` twice at the same time. All who ask before a run begins share that run. */
 function shared(work: () => Promise<void>): () => Promise<void> {
   let last = Promise.resolve();
   let hasBegun = true;

@@ -103,7 +103,7 @@ async function untouchedTopic(requests: AdminRequests, address: string, topic: s
   return { queues, oldestMs: oldestMs > 0 ? oldestMs : undefined };
 }
 
-/** Only the first queue with messages was asked for its age. That of the others is unknown. */
+/** The age was fetched only for the first queue with messages. For the other queues it is unknown. */
 function untouchedLag(topic: string, { queues, oldestMs }: Untouched, nowMs: number): TopicLag {
   const first = queues.find(({ minOffset, maxOffset }) => maxOffset > minOffset);
   const lags = queues.map((queue): QueueLag => {

@@ -18,7 +18,8 @@ function judge(own: TableCopy, other: TableCopy): Verdict {
   const [ours, theirs] = [versionOf(own.json), versionOf(other.json)];
   const isImported = IMPORTS[own.layout].includes(other.layout);
   if (isImported && theirs.counter > ours.counter) return 'wins';
-  // Offsets get a new version only after many commits, so they may differ while their versions don't, or have none.
+  // Offsets get a new version only after many commits. So two copies may differ although their versions are equal or
+  // missing.
   if (theirs.timestamp === ours.timestamp || theirs.timestamp === 0 || ours.timestamp === 0) return 'adds';
   if (theirs.timestamp < ours.timestamp) return 'outdated';
   if (isImported && theirs.counter < ours.counter) return 'adds';

@@ -92,7 +92,10 @@ function textOffsets(family: string): RowFormat {
 // These are the formats of layout v2. A key begins with a u8 for the owner, a u16 for the table and a u8 for the kind
 // of record.
 
-/** RocketMQ doesn't save forbidden topics here. Ours sort before all of its rows, where it never looks. */
+/**
+ * RocketMQ doesn't save forbidden topics here. Gantry's rows for them sort before all of RocketMQ's, where RocketMQ
+ * never looks.
+ */
 const Owner = { GANTRY: 0, ROCKETMQ: 1 } as const;
 const TABLE_ID = { consumerOffsets: 1, topics: 3, subscriptionGroups: 4 };
 const Kind = { VERSION: 1, DATA: 2 } as const;

@@ -100,7 +100,7 @@ export function lagMetrics(reading: Reading): Family[] {
 
 function lagRows(reading: Reading): Array<[Labels, Partial<Lag>]> {
   const { broker, config, groups } = reading;
-  // A slave has its master's node_id, so a sum would count its lag twice.
+  // A slave has its master's node_id, so a sum over both would count the lag twice.
   if (broker.replication.role === 'SLAVE') return [];
   const rows: Array<[Labels, Partial<Lag>]> = [];
   for (const { group, topics } of groups.filter(({ isSystem }) => !isSystem)) {

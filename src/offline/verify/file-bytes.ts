@@ -100,8 +100,8 @@ export class FileBytes {
 }
 
 /**
- * Returns the most frequent size above 0. Of equally frequent ones the largest, since files get cut more often than
- * longer.
+ * Returns the most frequent size above 0. Of equally frequent ones it takes the largest, since damage shortens files
+ * more often than it lengthens them.
  */
 export function commonSize(sizes: readonly number[]): number | undefined {
   if (sizes.length === 1) return sizes[0] || undefined;

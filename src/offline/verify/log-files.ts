@@ -1,5 +1,5 @@
-// Shows the files of a CommitLog as one range of bytes, whatever state they are in. Bytes that no file has read as
-// zeros. A renamed file is read at the place that its records name.
+// Shows the files of a CommitLog as one range of bytes, whatever state they are in. Bytes that are in no file are read
+// as zeros. A renamed file is read at the place that its records name.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -47,7 +47,7 @@ export class LogFiles {
   readonly foreign: string[] = [];
   /** These faults name files that are missing, renamed or of a wrong length. */
   readonly faults: Fault[] = [];
-  /** These of the faults need a decision of the operator: a folder is missing, or two folders have the same file. */
+  /** Those faults that need a decision of the operator: a folder is missing, or two folders have the same file. */
   readonly folderFaults: Fault[] = [];
   /** These sentences name folders without files, where nothing shows that they should have any. */
   readonly warnings: readonly string[];
@@ -89,7 +89,7 @@ export class LogFiles {
     this.files = files;
     const { missing, warnings } = surveyFolders(fs, root, this.folders, this.fileBytes);
     this.warnings = warnings;
-    // Files that seem to be there twice may only follow from the wrong folder, so they are not named.
+    // Duplicate files may be only a result of the wrong folder, so they are not reported.
     if (missing)
       this.folderFaults.splice(0, this.folderFaults.length, {
         of: 'log',
@@ -151,7 +151,8 @@ export class LogFiles {
     const named = peekI64(first, PHYSICAL_OFFSET_AT) - headBytes;
     const next = first.getInt32(0) + headBytes;
     if (named !== base && next > 0 && [MAGIC_V1, MAGIC_V2].includes(first.getInt32(4))) {
-      // One record may be damaged. Two that agree overrule the name.
+      // A single record may be damaged, so it takes two records that agree on their position to overrule the file's
+      // name.
       if (base < 0 || peekI64(head(next), PHYSICAL_OFFSET_AT) === named + next + headBytes) base = named;
     }
     return { path, base: Number.isSafeInteger(base) ? base : -1, size, modifiedMs, isUsed: peekI64(first, 0) !== 0 };

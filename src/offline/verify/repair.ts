@@ -53,7 +53,7 @@ export function repairStore(
 
 /** Returns whether the next start rebuilds the faulty file. */
 function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]): boolean {
-  // A RocksDB is not moved aside: it alone knows where queues go on whose messages have expired.
+  // A RocksDB is not moved aside: for a queue whose messages have all expired, only the database knows the next offset.
   if (of === 'queue') return ![true, false].some((isSeparate) => file === queueDatabasePath(root, isSeparate));
   if (of === 'index') return true;
   if (of === 'timer') return !file.startsWith(`${root}/config/`);

@@ -81,7 +81,10 @@ export class SavedRows {
     return this.#topics.has(topic);
   }
 
-  /** Each queue begins at its first unit in the log: of expired rows, a compaction may have left any part. */
+  /**
+   * Each queue begins at its first unit whose record is in the log, because a compaction may have left any of the
+   * expired rows.
+   */
   *queuesOf(topic: string, logStart: number): Generator<QueueFiles> {
     for (const [queueId, { first, end }] of this.#topics.get(topic) ?? []) {
       const next = (from: number): { queueOffset: number; isLive: boolean } => {

@@ -43,8 +43,8 @@ export function bindFlushAll(api: CApi, koffi: Koffi, file: SharedObject): Flush
 const METHOD = '_ZN7rocksdb6DBImpl5FlushERKNS_12FlushOptionsERKSt6vectorIPNS_18ColumnFamilyHandleESaIS6_EE';
 
 /**
- * Older libraries, such as Debian 12's, have this only as a C++ method. Their layouts no longer change: a handle of the
- * C API begins with the pointer to its object, and a vector is three pointers.
+ * Older libraries, such as Debian 12's, have this only as a C++ method. The memory layouts of these versions no longer
+ * change: a handle of the C API begins with the pointer to its object, and a vector is three pointers.
  */
 function bindMethod(api: CApi, koffi: Koffi, file: SharedObject, options: Pointer): FlushAll {
   // C++ returns a Status through memory. C does so only with more than 16 bytes.

@@ -128,8 +128,8 @@ export class NativeEngine implements Engine {
   }
 
   /**
-   * Once RocksDB 7.8 has recovered from a full disk, its flushes report success without waiting. So we look for
-   * ourselves.
+   * Once RocksDB 7.8 has recovered from a full disk, its flushes report success without waiting. So we check ourselves
+   * whether the flush has ended.
    */
   *#flushCalls(): Generator<PreparedCall> {
     const library = this.#library;
@@ -194,7 +194,7 @@ export class NativeEngine implements Engine {
     return names;
   }
 
-  /** Older libraries tell a family's id only in the bytes of a batch. */
+  /** Older libraries have no call for a family's id, so it is read from the bytes of a batch. */
   #idOf(handle: Pointer): number {
     const { c } = this.#library;
     const [batch, length] = [c.writebatch_create(), newSlot()];

@@ -133,7 +133,7 @@ export class Reader implements FrameHandler {
   chunk(): void {
     this.#readAt = 0;
     if (this.#out.length === 0) return;
-    // A pull that leaves by itself needs no copy, because its template changes only after its answer.
+    // A pull that is sent alone needs no copy, because its template changes only after its answer.
     this.#connection.write(this.#out.length === 1 ? this.#out[0]! : Buffer.concat(this.#out));
     this.#out = [];
   }

@@ -17,7 +17,10 @@ import {
   signFrame,
 } from './wire.ts';
 
-/** Reading pauses only if this many requests are in flight, on a connection and on all. Fewer could run out. */
+/**
+ * Reading pauses only if this many requests are in flight on one connection, and at least the next limit on all
+ * together. With fewer, the broker could run out of work.
+ */
 const MIN_WINDOW_TO_PAUSE = 32;
 const MIN_IN_FLIGHT_TO_PAUSE = 256;
 /** A member of a batch has its size, magic, CRC, flag and the length of its body before the body. */
@@ -110,7 +113,8 @@ export class Sender implements FrameHandler {
   readonly #freeSlots: number[];
   /**
    * Requests are written from this ring of one window, where only their holes change, so no body is ever copied.
-   * Overwriting the oldest is safe: those that have not left yet are the newest, and fewer than a window.
+   * Overwriting the oldest request is safe, because unsent requests are always the newest, and never fill the whole
+   * ring.
    */
   readonly #ring: Buffer;
   readonly #frames: Buffer[] = [];

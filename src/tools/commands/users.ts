@@ -107,7 +107,7 @@ function isCaller(username: string): boolean {
   return username === process.env['ROCKETMQ_ACCESS_KEY'];
 }
 
-/** Callers who take their own rights away cannot undo that, and may leave nobody who can. */
+/** Callers who take their own rights away cannot undo that, and there may be no other user who can. */
 function refuseLockOut(username: string): void {
   if (isCaller(username)) throw new CommandFailure(`${username} would lock itself out; do this as another super user`);
 }

@@ -42,7 +42,7 @@ export async function openDirectory(directory: string, options: StoreOptions): P
     );
   }
   if (stated === undefined) return store;
-  // With another broker's configuration, a repair would take every file for damaged.
+  // With another broker's configuration, every file would look damaged to a repair.
   const { files, fileBytes } = store.log;
   if (files.length > 1 ? fileBytes !== stated : files.length === 1 && fileBytes >= 2 * stated) {
     throw new CommandFailure(
