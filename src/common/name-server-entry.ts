@@ -23,8 +23,8 @@ export function splitEntries(list: string): string[] {
 
 /**
  * Returns what an entry asks to look up, or undefined if it is none of the two kinds. A URL needs a path, because
- * RocketMQ's clients take `http://host:port` as the address of a name server. It must not hold a password, because it
- * appears in log lines.
+ * RocketMQ's clients take `http://host:port` as the address of a name server. The URL must not hold a password, because
+ * it appears in log lines.
  */
 export function lookupOf(entry: string): NameServerLookup | undefined {
   const dns = /^dns:\/\/([\w.-]+):(\d{1,5})$/.exec(entry);

@@ -33,7 +33,7 @@ export async function updateConfig(
   if (differingMembers(member.members, members).length > 1) {
     return refusal('CONTROLLER_INVALID_REQUEST', 'add or remove one controller at a time');
   }
-  // A group without a majority could not even undo the change.
+  // A change that left the group without a majority could not even be undone.
   const reachable = await Promise.all(Object.values(members).map(isReachable));
   if (2 * reachable.filter(Boolean).length <= reachable.length) {
     return refusal('CONTROLLER_INVALID_REQUEST', 'no majority of these controllers can be reached; start them first');

@@ -315,7 +315,10 @@ export class LedgerMember {
     });
   }
 
-  /** Votes were given for a log that this member no longer has. */
+  /**
+   * Called when this member has lost entries. It steps down, because its votes were given for a log that it no longer
+   * has.
+   */
   #lostEntries(): void {
     this.#follower.lostEntries();
     if (this.#election.role !== 'follower') this.#election.stepDown();

@@ -1,5 +1,5 @@
-// Translates between Raft's votes and DLedger's. DLedger has no pre-vote, so one travels as a request for the term -1.
-// A Java member first compares the logs and then refuses that term, and neither changes its state.
+// Translates between Raft's votes and DLedger's. DLedger has no pre-vote, so a pre-vote is sent as a request for a vote
+// in the term -1. A Java member first compares the logs and then refuses that term. Neither step changes its state.
 
 import type { Election, VoteReply, VoteRequest } from '../raft/index.ts';
 import type { Packet, VoteResult } from './protocol.ts';

@@ -172,7 +172,8 @@ export class AutoSwitchHAService extends HAService {
     }
     const { acked } = state;
     this.#confirm(acked);
-    // The store sees the whole sync state set as one replica. A set that has become too small acknowledges nothing.
+    // The store sees the whole sync state set as one replica. If the set has become too small, no message counts as
+    // replicated.
     replication.needed = 1;
     this.store.replicated([isShort ? 0 : acked]);
   }

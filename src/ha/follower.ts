@@ -164,7 +164,8 @@ export class Follower {
 
   async #cut(offset: number): Promise<Search> {
     const { minimum, wrote } = this.#store.watermarks;
-    // If the master has all of this log by its epochs, and a record differs all the same, then ours is damaged.
+    // If the epochs say that the master has all of this log, and a record differs all the same, then our record is
+    // damaged.
     const isRepair = offset > minimum && this.#commonEnd >= wrote;
     const isAllowed = isRepair || this.#store.config.gantryUncleanElections;
     const objection = isAllowed ? undefined : await this.#options.objectToCut(offset);

@@ -198,7 +198,7 @@ export class SocketChannel implements ServedChannel {
   continueInput(): void {
     this.#inputQueued = false;
     if (!this.#open || this.#discardsInput || this.#stopped) return;
-    // What the socket holds has waited as long as the backlog.
+    // Bytes that are still in the socket have waited as long as those in the backlog.
     this.#waitedMs = this.#hub.heldMs;
     this.#beginTurn();
     if (this.#backlog.bytes !== undefined) {

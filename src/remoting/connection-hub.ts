@@ -109,7 +109,8 @@ export class ConnectionHub {
   watcher: (() => void) | undefined;
 
   /**
-   * Returns true if the owner can't keep up. Connections that used their share then wait for `ease`, not the next turn.
+   * Returns true if the owner can't keep up. Connections that have used their share of a turn then wait for `ease`, and
+   * not just for the next turn.
    */
   pressed: () => boolean = () => false;
   /** Returns the ms after which held connections get one turn anyway. More than a second counts as a second. */
@@ -219,8 +220,8 @@ export class ConnectionHub {
   }
 
   /**
-   * Returns whether connections that used their share must keep waiting. Holds time out, so a stalled owner can report
-   * that itself.
+   * Returns whether connections that used their share must keep waiting. Such a wait has a time limit, so that a
+   * stalled owner gets the requests and can report its trouble in the answers.
    */
   #holds(): boolean {
     const pressed = this.pressed();

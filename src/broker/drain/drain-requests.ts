@@ -21,8 +21,8 @@ export interface DrainState {
   readonly closesInMs: number | undefined;
   readonly remains: readonly Remainder[];
   /**
-   * False if the log has changed while `remains` was made. A message may then have passed from one stage to the next
-   * without being counted in either.
+   * False if the log has changed while `remains` was made. A message may then have moved, as from the timer to its
+   * topic, without being counted in either place.
    */
   readonly isSteady: boolean;
   /** The topics for which no other broker takes sends. They are listed only on request. */
@@ -49,7 +49,7 @@ export function registerDrain(registry: HandlerRegistry, deps: Dependencies): vo
       const graceMs = header.int('graceMs');
       if (graceMs < 0 || graceMs > MAX_GRACE_MS)
         throw new GantryError('HEADER', `graceMs must be 0 to ${MAX_GRACE_MS}`);
-      // A repeated request does not open the broker again.
+      // A repeated request must not make a drained broker take sends again.
       drain.set(Math.min(drain.closesAtMs, clock.now() + graceMs));
     }
     request.respond(ResponseCode.SUCCESS);

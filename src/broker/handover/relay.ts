@@ -61,7 +61,10 @@ const MAX_POLL_MS = 600_000;
 const MAX_BYTES = 64 * 1024 * 1024;
 /** Each request counts for this much besides its body. */
 const REQUEST_BYTES = 1024;
-/** Two slaves may each take the other for the master for a moment. */
+/**
+ * A request is forwarded at most this often, because for a moment two slaves may each believe that the other is the
+ * master.
+ */
 const MAX_HOPS = 3;
 
 interface Target {
@@ -190,7 +193,8 @@ export class Relay {
     const body = request.bodyCopy();
     const bytes = REQUEST_BYTES + body.length;
     const responder = request.defer();
-    // Requests that wait for messages could keep the connections paused for their whole time, so they don't count.
+    // Requests that wait for messages don't count against MAX_BYTES, or they could keep connections paused for their
+    // whole wait.
     if (pollMs === 0) this.#forwardedBytes += bytes;
     this.#press(channel);
     void reach
@@ -216,7 +220,10 @@ export class Relay {
     return { sysFlag: sysFlag | SUBSCRIPTION, subscription: data.subString, expressionType: data.expressionType };
   }
 
-  /** Otherwise a pop that waits at the master would take messages for a client that has gone. */
+  /**
+   * Tells the master when the client disconnects. Otherwise a pop that waits there would take messages for a client
+   * that has gone.
+   */
   #tellWhenGone(channel: Channel, address: string): void {
     const addresses = this.#told.get(channel) ?? new Set();
     if (addresses.has(address)) return;

@@ -87,7 +87,10 @@ export class TakeOver {
     void this.#holdUntilWritable(turn);
   }
 
-  /** A new master begins without slaves. Until enough of them follow it, it would refuse sends. */
+  /**
+   * Keeps holding requests until enough slaves follow. A new master begins without slaves, and would refuse sends until
+   * then.
+   */
   async #holdUntilWritable(turn: number): Promise<void> {
     const { role, store } = this.#deps;
     const isCancelled = (): boolean => turn !== this.#turn;

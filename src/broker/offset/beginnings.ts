@@ -73,8 +73,8 @@ export class Beginnings {
     const { offsets, store } = this.#deps;
     let sinceMs: number | undefined;
     if (isRetryTopic(topic)) {
-      // A retry topic outlives a deleted group if another group uses it too. The next group of that name skips the old
-      // retries.
+      // A retry topic outlives a deleted group if another group uses it too. A later group with the deleted group's
+      // name skips the old retries.
       const deletedMs = offsets.starts.deletedMs(group);
       sinceMs = deletedMs < 0 ? undefined : deletedMs;
     } else if (this.#hasBeginning(group, topic)) {
@@ -88,7 +88,10 @@ export class Beginnings {
     return await store.offsetInQueueByTime(topic, queueId, sinceMs, 'LOWER');
   }
 
-  /** Retry topics and light queues are read from their start. The queues of a static topic move with their offsets. */
+  /**
+   * Retry topics and light queues are read from their start. The queues of a static topic keep their groups' offsets
+   * when they move.
+   */
   #hasBeginning(group: string, topic: string): boolean {
     const { mappings, topics } = this.#deps;
     if (isRetryTopic(topic) || isLightQueue(topic) || isSystemPullGroup(group)) return false;
@@ -138,7 +141,7 @@ export class Beginnings {
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;
     if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
     // A Java broker tells only that the group has an offset, which it may have got a moment ago. So the group gets all
-    // messages only if the topic is so new here that it still has its first one.
+    // messages only if the topic is so new on this broker that its first message has not expired.
     return store.minOffsetInQueue(topic, 0) === 0 ? 0 : undefined;
   }
 }

@@ -340,7 +340,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const topics of this.#byGroup.values()) yield* topics.values();
   }
 
-  /** Takes the offsets that were only waiting for the log to be synced. */
+  /** Lets the listeners of `beforeEachSave` release the offsets that were only waiting for the log to be synced. */
   settle(): void {
     for (const holdsBack of this.#saveListeners) if (holdsBack()) this.markChanged();
   }

@@ -112,7 +112,8 @@ export class ChangeInvisibleTimeProcessor {
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
     const { revive } = pop;
     const now = clock.now();
-    // The new check point needs another pop time than the old one, or one acknowledgement would end both.
+    // The new check point needs a pop time that differs from the old one's. Otherwise one acknowledgement would end
+    // both.
     const aheadMs = handle.popTime - now;
     let popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
     // In kvStore the same holds for the deadline, which is part of a row's key. Unlike RocketMQ, which loses the

@@ -142,7 +142,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
       topic.attributes.get('message.type') === 'PRIORITY' && !isOrder && chance < priorityFactor(group);
     const reviveQueueId = isOrder ? POP_ORDER_REVIVE_QUEUE : this.#pops++ % config.reviveQueueNum;
     if (pop.body.length === 0) pop.body = this.#bodies.pop() ?? pop.body;
-    // As in RocketMQ, queues are priorities then, and the highest one always comes first.
+    // As in RocketMQ, each queue of a priority topic stands for one priority, and the highest one always comes first.
     const turn = byPriority ? 0 : this.#turnOf(pop, topic, chance);
     const retryChance = byPriority ? config.popFromRetryProbabilityForPriority : config.popFromRetryProbability;
     pop.begin(clock.now(), reviveQueueId, turn, this.#stages(pop, topic, chance, chance < retryChance));

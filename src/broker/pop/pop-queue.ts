@@ -205,8 +205,8 @@ export class PopQueue {
     if (at < 0) return;
     const { start } = ranges[at]!;
     ranges.splice(at);
-    // Some of these messages will never be acknowledged, and nobody knows which. Counting too few is safe: it blocks no
-    // queue.
+    // Some of these messages will never be acknowledged, and nobody knows which. Counting too few messages in flight is
+    // safe, since that blocks no queue.
     this.inFlight = 0;
     if (at >= this.#committed) return;
     this.#committed = at;

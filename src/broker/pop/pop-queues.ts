@@ -134,7 +134,7 @@ export class PopQueues {
     return this.find(topic, group, queueId)?.inFlight ?? 0;
   }
 
-  /** Counts `count` messages of a pop as acknowledged or visible again. */
+  /** Counts `count` messages of a pop as no longer in flight, because they are acknowledged or visible again. */
   landed(topic: string, group: string, queueId: number, popTime: number, count: number): void {
     if (popTime < this.#startMs) return;
     const queue = this.find(topic, group, queueId);

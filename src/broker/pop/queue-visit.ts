@@ -323,7 +323,7 @@ export class QueueVisit {
     return true;
   }
 
-  /** The copies in the answer get the number of deliveries that a copy in the retry topic would have. */
+  /** In the answer, these messages get the same count of deliveries as if they had come through the retry topic. */
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, popTime, wants } = this.#pop;
     const view = viewOf(body);

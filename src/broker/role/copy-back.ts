@@ -129,7 +129,8 @@ export class CopyBack {
       }
       await this.#copyFrom(longest);
     } catch (error) {
-      // After a mere crash, or if the logs differ, the group goes on. The slave then decides about its own log.
+      // After a mere crash, or if the logs differ, this broker leads all the same. The slave then decides whether to
+      // cut its own log.
       if (standing.origin === undefined && standing.stopped === undefined) throw error;
       logger.warn(`this master goes on without what its slave has: ${errorText(error)}`);
     }

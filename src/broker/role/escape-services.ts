@@ -10,8 +10,8 @@ import type { EscapeDependencies, EscapeSender } from './escape-sender.ts';
 type Dependencies = EscapeDependencies & Pick<BrokerContext, 'logger' | 'schedule' | 'timer' | 'pop'>;
 
 /**
- * Each service gets an Escape of its own, so that a message that no master takes holds back only that service's
- * progress.
+ * Each service gets an Escape of its own. So if no master takes a message, only the progress of that service is held
+ * back.
  */
 export function escapeServices(deps: Dependencies, sender: EscapeSender): Escape[] {
   const { config, logger, peerClock: clock, pop, schedule, timer } = deps;

@@ -25,7 +25,10 @@ const MAX_MESSAGES = 4096;
 const MAX_BYTES = 32 * 1024 * 1024;
 const SENT_TOGETHER = 32;
 const RETRY_MS = 1000;
-/** After a failure, the records of pops are refused this long. A dead master stays in the routes for a while. */
+/**
+ * After a failure, the records of pops are refused this long. The pause is needed because a dead master stays in the
+ * routes for a while.
+ */
 const POP_PAUSE_MS = 10_000;
 const ENDED = 'this slave no longer acts as master';
 const FINDING = 'message-not-taken';
@@ -130,7 +133,10 @@ export class Escape implements MessageSink {
     }
   }
 
-  /** A message whose topic has others set aside joins them untried, so that it doesn't overtake them. */
+  /**
+   * If messages of the same topic are set aside already, this one joins them without a try, so that it doesn't overtake
+   * them.
+   */
   async #tryFirst(entries: readonly Entry[]): Promise<void> {
     const { pops } = this.#options;
     const failures = await Promise.all(

@@ -1,6 +1,7 @@
 // Watches which brokers of the group are registered. With enableSlaveActingMaster, the slave with the lowest id stands
-// in while the master is away. A broker that starts first talks to the others, and only then registers: a master takes
-// back the progress of its stand-in. RocketMQ calls this syncBrokerMemberGroup and BrokerPreOnlineService.
+// in while the master is away. At its start, a broker talks to the others before it registers. That lets a returning
+// master take back the progress of the slave that stood in for it. RocketMQ calls this syncBrokerMemberGroup and
+// BrokerPreOnlineService.
 
 import { GantryError, type Timer } from '../../common/index.ts';
 import { type AutoSwitchHAService, DefaultHAService } from '../../ha/index.ts';
@@ -28,7 +29,9 @@ interface Streams {
 }
 
 const TIMEOUT_MS = 3000;
-/** These say how long to wait at most for a stream to connect, and how often to look. */
+/**
+ * These say how long to wait at most for the replication between master and slave to connect, and how often to look.
+ */
 const CONNECT_MS = 10_000;
 const LOOK_MS = 50;
 /** A slave waits this long for a master that has said it is back, before it stands in again. */
@@ -77,7 +80,10 @@ export class MemberGroup {
     });
   }
 
-  /** The master is about to fetch this slave's progress, so that must not move any more. */
+  /**
+   * Stops acting as master. The returning master is about to fetch this slave's progress, which must not change
+   * afterwards.
+   */
   expectMaster(): Promise<void> {
     this.#expectedUntil = this.#deps.peerClock.monotonic() + RETURN_MS;
     return this.#deps.role.act(false);

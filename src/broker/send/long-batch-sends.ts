@@ -18,7 +18,7 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'stats' | 'st
 export const LONG_BATCH_BYTES: number = 256 * 1024;
 /**
  * One connection's batches are limited to this while others send too. It is about a quarter of the loop's capacity.
- * Without it, the slowest sends of the others took three to six times as long.
+ * Without the limit, the slowest sends of other connections took three to six times as long.
  */
 const SHARED_BYTES_PER_MS = 256 * 1024;
 

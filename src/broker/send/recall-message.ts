@@ -49,7 +49,8 @@ function recall(context: Context, request: Request): void {
   const refusal = refusalOf(context, topic);
   if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, common);
   const handle = decodeRecallHandle(request.header.get('recallHandle') ?? '');
-  // The broker's own handles name the first ms after the start of the slot. Any later time in it means the same.
+  // The broker's own handles name the first ms after the start of the slot. Any later time within the slot names the
+  // same slot.
   const { precisionMs } = context.timer;
   const slotMs = handle === undefined ? 0 : Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
   const wrong = wrongHandle(context, topic, handle, slotMs);

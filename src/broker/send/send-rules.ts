@@ -232,7 +232,7 @@ export class SendRules {
   #buryIfDead(request: Request, header: SendHeader, topic: string, put: PutRequest, table: PropertyTable): boolean {
     const { groups, topics, locks } = this.#context;
     const groupName = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
-    // Unlike Gantry, RocketMQ takes %RETRY%group_topic, the retry topic of pops, for that of a new group.
+    // Unlike Gantry, RocketMQ mistakes %RETRY%group_topic, the retry topic of pops, for the retry topic of a new group.
     const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
     // A slave that acts as master sends the retries of pops here. They must not become dead letters of another group

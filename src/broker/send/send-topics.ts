@@ -35,7 +35,7 @@ export interface SendTopic {
   mapping: TopicQueueMappingDetail | undefined;
   /** Its messages must have this type. If it is undefined, any type is allowed. */
   expectedType: string | undefined;
-  /** Counts the sends to the topic. It is a private counter until the topic exists. */
+  /** Counts the sends to the topic. Until the topic exists, this counter is not part of the statistics. */
   puts: TrafficCount;
 }
 
@@ -94,7 +94,10 @@ export class SendTopics {
     return topic;
   }
 
-  /** Copies the topic's name from the request, which is in the CPU cache. The entry's own array usually is not. */
+  /**
+   * Copies the topic's name from the request, which is in the CPU cache. The name in the entry usually is not in that
+   * cache.
+   */
   nameOf(header: SendHeader, topic: SendTopic): Uint8Array {
     const start = header.topicStart;
     if (start < 0) return topic.bytes;

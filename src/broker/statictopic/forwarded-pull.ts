@@ -1,6 +1,6 @@
-// Forwards a pull to another broker if it reads an older part of a logic queue that lies there. Offsets are translated
-// in both directions. The other broker never lets such a pull wait. RocketMQ calls this
-// PullMessageProcessor#rewriteRequestForStaticTopic.
+// The older parts of a static topic's queue may lie on other brokers (see topic-queue-mapping.ts). This forwards a pull
+// of such a part to its broker. Offsets are translated in both directions. The other broker never lets such a pull
+// wait. RocketMQ calls this PullMessageProcessor#rewriteRequestForStaticTopic.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';

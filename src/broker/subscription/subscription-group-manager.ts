@@ -91,7 +91,8 @@ export class SubscriptionGroupManager extends ConfigManager {
     if (existing !== undefined) return existing;
     const created = this.findOrDefault(group);
     if (created === undefined) {
-      // A heartbeat has no place for a refusal, so without this its consumer would just get nothing.
+      // The answer to a heartbeat can't report this refusal. Without the finding, the consumer would get no messages,
+      // and nobody would know why.
       const text = this.diskFault(group);
       const finding = { id: 'group-name-refused', subject: group, advice: 'Give the group another name.' };
       if (text !== undefined) raiseFinding(this.deps.logger, { ...finding, text, severity: 'warning', forMs: 120_000 });

@@ -59,7 +59,7 @@ export class UnorderedReaders {
     if (info?.behaviour.consumeType !== 'CONSUME_PASSIVELY' || info.isBroadcasting) return;
     const subject = `${topic.topicName}@${group}`;
     if (locks.hasLiveLock(group)) return this.#end(subject);
-    // A broker that has just started has no locks yet, so one look proves nothing.
+    // A broker that has just started has no locks yet, so a single pull without a lock proves nothing.
     const sinceMs = this.#note(subject);
     if (sinceMs < RENEW_MS || sinceMs === Number.POSITIVE_INFINITY) return;
     raiseFinding(logger, {

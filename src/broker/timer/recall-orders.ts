@@ -62,7 +62,8 @@ export class RecallOrders {
         if (batch.open(k, message) !== undefined) continue;
         const key = message.properties.get(TIMER_DEL_UNIQKEY);
         if (key !== undefined) keys.add(key);
-        // The order reduced the count when it arrived. Each message that it deletes will reduce it again.
+        // The delete order reduced the count of waiting messages when it arrived. That is undone here, because each
+        // message that it deletes will reduce the count again.
         if (message.realTopic !== NO_TOPIC) this.#state.metrics.add(message.realTopic.name, 1);
       }
       from += batch.length;

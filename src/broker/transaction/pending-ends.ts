@@ -1,6 +1,6 @@
-// Commits whose messages are appended but not written to the log file yet. Those of one event-loop turn wait together.
-// Once a message can no longer be lost, its transaction is recorded as ended. If the write fails, the transaction is
-// open again, and the producer will be asked.
+// Holds the commits whose messages are appended but not written to the log file yet. Those of one event-loop turn wait
+// together. Once a message can no longer be lost, its transaction is recorded as ended. If the write fails, the
+// transaction is open again, and the producer will be asked.
 //
 // RocketMQ has no such state, since its appends go directly into the mapped file.
 

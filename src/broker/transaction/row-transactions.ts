@@ -88,7 +88,10 @@ export class RowTransactions {
     return this.#ended.has(offset) || (offset < this.#rows.follower.position && !this.#rows.open.has(offset));
   }
 
-  /** Stores the record of an end. It follows the committed message in the log, so it can't outlive that message. */
+  /**
+   * Stores the record of an end. It follows the committed message in the log, so no crash can keep this record and lose
+   * the message.
+   */
   end(half: StoredMessage): void {
     const { store, storeHost, clock } = this.#deps;
     const message = opMessage(this.#deps, ROCKSDB_TRANS_OP_HALF_TOPIC, 0, OP_BODY);

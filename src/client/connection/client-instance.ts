@@ -43,7 +43,10 @@ const REBALANCE_INTERVAL_MS = 20_000;
 const REBALANCE_RETRY_MS = 1000;
 /** A master that the name server no longer lists is given up unless it answers within this time. */
 const PROBE_MS = 500;
-/** A former master has this long to say that it forwards requests. A paused one delays the failover by as much. */
+/**
+ * A former master has this long to say that it forwards requests. If it is paused, the failover is delayed by this
+ * time.
+ */
 const RELAY_PROBE_MS = 500;
 
 /** An answer, and the `ip:port` of the broker that gave it. */

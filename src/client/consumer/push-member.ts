@@ -53,7 +53,8 @@ export class PushMember extends QueueMember {
   #expiryTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PushConsumerOptions) {
-    // The span needs no limit, since ordered messages do not overtake each other.
+    // The distance between the lowest and the highest unconsumed offset needs no limit, since ordered messages do not
+    // overtake each other.
     const inOrder = options.orderlyListener !== undefined;
     const limits = inOrder ? { ...options, consumeConcurrentlyMaxSpan: Number.MAX_SAFE_INTEGER } : options;
     super(client, limits, { withSubscription: false, suspendMs: SUSPEND_MS });
@@ -262,8 +263,8 @@ export class PushMember extends QueueMember {
   }
 
   /**
-   * Popped messages that failed are in a retry topic of their own.
-   * Pops read it by themselves; a group that pulls must subscribe to it.
+   * Popped messages that failed are in a retry topic of their own. A pop reads that topic automatically, but a group
+   * that pulls must subscribe to it.
    */
   #readPopRetryTopic(topic: string, wanted: boolean): void {
     const retry = popRetryTopicV1(topic, this.group);

@@ -85,7 +85,7 @@ export class SimpleMember extends Member {
       let expiresAt = this.#clock.monotonic() + invisibleDurationMs;
       try {
         while (inHand.length > 0 && goesOn() && this.#clock.monotonic() < expiresAt) {
-          // Work on the earlier messages must not use up the time of the later ones.
+          // Work on the earlier messages must not use up the invisible time of the later ones.
           const now = this.#clock.monotonic();
           if (expiresAt - now < invisibleDurationMs / 2) {
             inHand = await this.#renewed(inHand, invisibleDurationMs);

@@ -187,7 +187,7 @@ export class PullLoop {
     const { queue } = taken;
     try {
       if (await this.#client.routes.refreshIfOlder(queue.topic, ROUTE_RETRY_MS)) void this.#client.rebalanceNow();
-      // A queue that is shorter than what was pulled from it is a new one of the same name.
+      // If a queue ends before the offset that was already pulled, it is a new queue with the same name.
       const isNew = taken.nextOffset > 0 && (await maxOffset(this.#client, queue)) < taken.nextOffset;
       if (isNew && this.#goesOn(taken)) this.#owner.startOver(taken);
     } catch (error) {

@@ -41,7 +41,10 @@ export class BrokerFaults {
     return this.#clock.monotonic() >= (this.#faults.get(brokerName)?.until ?? 0);
   }
 
-  /** Returns false after a refusal. When no broker is available, one that did not refuse is the second choice. */
+  /**
+   * Returns false if the broker has answered a send with an error. When no broker is available, one that has not done
+   * so is chosen.
+   */
   isReachable(brokerName: string): boolean {
     return this.#faults.get(brokerName)?.refused !== true;
   }

@@ -165,7 +165,8 @@ export class Cluster {
   }
 
   /**
-   * A master that is paused or cut off keeps its connections open. The request ends when another one takes its place.
+   * A master that is paused or cut off keeps its connections open. So the request is ended when another master takes
+   * its place.
    */
   async #watched<T>({ brokerName }: Target, address: string, send: (address: string) => Promise<T>): Promise<T> {
     let stop: (() => void) | undefined;

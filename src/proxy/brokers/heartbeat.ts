@@ -3,7 +3,10 @@
 import { buildSubscription } from '../../filter/index.ts';
 import type { Membership } from './brokers.ts';
 
-/** Any number but 0 will do. The broker then keeps what it knows of subscriptions that are left out. */
+/**
+ * Any number but 0 will do. With a fingerprint, the broker keeps the subscriptions that it knows if the heartbeat
+ * leaves them out.
+ */
 const FINGERPRINT = 1;
 
 export function heartbeatBody(clientId: string, { producers, consumer, properties = {} }: Membership): Uint8Array {

@@ -83,7 +83,8 @@ async function argumentsOf(
   const { queues } = await topicOf(deps, topic);
   const brokerName = brokerToRead(queues, request.messageQueue?.broker?.name ?? '', random);
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
-  // The group decides, because after a restart some clients send no settings for minutes.
+  // The group's settings decide and not the client's, because after a restart some clients send no settings for
+  // minutes.
   const isLite = Boolean(groupInfo.attributes.get('lite.bind.topic'));
   // Push consumers of an orderly group are assigned single queues. A simple consumer also names a queue, but picks it
   // freely from its route, and means all queues of that broker.

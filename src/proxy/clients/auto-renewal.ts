@@ -94,7 +94,7 @@ export class AutoRenewal {
     const soon = this.#clock.now() + this.#config.renewAheadTimeMillis;
     for (const [session, messages] of this.#clients) {
       if (messages.size === 0) this.#clients.delete(session);
-      // If a silent client returns, it still has the remaining time.
+      // If a silent client returns, it still has the rest of the invisible time for its messages.
       if (session.isSilent) continue;
       for (const [key, entry] of messages) {
         if (visibleAt(entry.held.handle) <= soon) entry.renewing ??= this.#renew(session, messages, key, entry);

@@ -179,7 +179,8 @@ export class RemotingRelay {
   }
 
   /**
-   * A broker in this process checks no types on its own port, so its proxy checks none for the other brokers either.
+   * A broker in this process does not check message types on its own port. For consistency, its proxy does not check
+   * them for the other brokers either.
    */
   async #checkType(topic: string, propertiesText: string): Promise<void> {
     const { config, own, topics } = this.#deps;

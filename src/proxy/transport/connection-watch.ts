@@ -65,8 +65,8 @@ export class ConnectionWatch {
   }
 
   /**
-   * An idle connection is closed only after its client has answered a ping. One that stands still would not see the
-   * end, and its first call after the pause would fail.
+   * An idle connection is closed only after its client has answered a ping. A client that is paused would not notice
+   * the close, and its first call after the pause would fail.
    */
   #closeIfIdle(): void {
     const connection = this.#connection;

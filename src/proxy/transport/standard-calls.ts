@@ -8,7 +8,7 @@ import type { GrpcCall } from './grpc-call.ts';
 /** The handlers of a service, by the paths of their methods. */
 export type Methods = ReadonlyMap<string, (call: GrpcCall) => void>;
 
-/** Their requests hold only names, and anybody may send them. */
+/** The limit is low, because these requests hold only names, and anybody may send them. */
 const MAX_REQUEST_BYTES = 4096;
 
 /** Hands each request of a call to `handle`. A request that can't be read ends the call. */

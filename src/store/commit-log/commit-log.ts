@@ -43,7 +43,7 @@ export interface CommitLogDependencies {
   clock: Clock;
   logger: Logger;
   folders: LogFolders;
-  /** Whether new files get their length outside their folder; see `NewFilesDependencies`. */
+  /** Whether a new file is created and sized outside its folder, and then moved in; see `NewFilesDependencies`. */
   usesDrafts: boolean;
   /** Each file has this many bytes. */
   fileSize: number;

@@ -21,8 +21,9 @@ export interface NewFilesDependencies {
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
   warm?: WarmFiles | undefined;
   /**
-   * Whether a new file gets its length as a draft outside its folder, and is then moved in. Java's DLedger refuses to
-   * start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing it.
+   * Whether a new file is created and sized outside its folder, as a draft, and then moved in. Java's DLedger refuses
+   * to start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing
+   * it.
    */
   usesDrafts: boolean;
   /** Called after each failed attempt to make a file that the log already waits for. */

@@ -309,7 +309,7 @@ export class CompactionLog {
   // --- Durability
 
   /**
-   * Makes all dispatched messages durable; false on failure. Flushes run one at a time, as each marks all files as
+   * Makes all dispatched messages durable; false on failure. Flushes must not overlap, because each marks all files as
    * synced.
    */
   flush(): Promise<boolean> {

@@ -1,5 +1,6 @@
-// With double writes, copies the units that the following side lacks from the leading side, while the store runs.
-// RocketMQ lets a side that joins late begin empty, so it is complete only when all older messages have expired.
+// With double writes, queues are stored twice: callers use the leading side, and the following side is a copy. This
+// file copies the units that the following side lacks, while the store runs. RocketMQ lets a side that joins late begin
+// empty, so it is complete only when all older messages have expired.
 //
 // Rows need the store time, which only the log has. So the copy goes through the log once, a window at a time, and each
 // queue takes its units that point into the window.

@@ -1,7 +1,7 @@
 // Keeps plain ConsumeQueues in files and in RocksDB at once. RocketMQ calls this CombineConsumeQueueStore.
 //
-// Callers see the queues of the leading side. Each has a copy on the following side, which holds the same units or only
-// the older ones. A copy that has all units so far gets each new one at once. back-fill.ts fills the others.
+// Callers see the queues of the leading side. Each queue has a copy on the following side, and that copy may still lack
+// the newer units. A copy that has all units so far gets each new one at once. back-fill.ts fills the others.
 
 import type { Done } from '../../io/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';

@@ -70,7 +70,7 @@ export function openQueueDatabase(
 /** Removes the database durably. Topic folders stay; RocketMQ removes them, too. */
 export function removeQueueDatabase(fs: FileSystem, path: string): void {
   const names = fs.list(path).filter((name) => fs.stat(`${path}/${name}`)?.isDirectory === false);
-  // Without CURRENT, the rest is no database any more.
+  // The file CURRENT is removed first. Without it, the remaining files no longer count as a database.
   for (const step of [names.filter((name) => name === 'CURRENT'), names.filter((name) => name !== 'CURRENT')]) {
     for (const name of step) fs.remove(`${path}/${name}`);
     if (step.length > 0) fs.syncDirectory(path);

@@ -316,7 +316,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   #expireBelow(queue: ConsumeQueue, first: number): void {
-    // The newest expired unit stays. It tells whether the queue is older than a deletion of its topic.
+    // The newest expired unit stays. Its physical offset shows whether the queue is older than a deletion of its topic.
     if (first > 1) this.#writer.deleteUnits(queue, 0, first - 1);
     this.#beginRowsAt(queue, first);
   }

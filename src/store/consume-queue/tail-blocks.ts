@@ -1,5 +1,5 @@
-// This is the memory for the tails of all queues, in chained blocks of eight units. With very many queues, a growing
-// array for each would take several times the memory of its units, and some more objects.
+// A queue's tail is its newest units, which are kept in memory. This file holds the tails of all queues, in chained
+// blocks of eight units. With very many queues, a growing array for each would take several times as much memory.
 //
 //   slab   | block 0 | block 1 | ...            a queue's tail    first ─► block ─► block ─► last
 //            8 units                                                eight units each, from `tailStart` on
@@ -91,7 +91,7 @@ export class TailBlocks {
     this.#slabs[block >> SLAB_SHIFT]!.next[block & SLAB_MASK] = NO_BLOCK;
   }
 
-  /** Returns where the units of a block lie: at `startOf` in `viewOf` and in `bytesOf`. */
+  /** `viewOf` and `bytesOf` return the memory of a block's slab. `startOf` returns where the block begins in it. */
   viewOf(block: number): DataView {
     return this.#slabs[block >> SLAB_SHIFT]!.view;
   }

@@ -9,7 +9,7 @@ import { RecordProperties } from './record-properties.ts';
 
 export class ReservedOffsets {
   readonly #kinds: QueueKinds;
-  /** Finds the names of topics by their bytes, so that a record makes no string. */
+  /** Finds the names of topics by their bytes, so that no string is made for each record. */
   readonly #names = new ByteTable<string>();
   readonly #properties = new RecordProperties();
   readonly #deletedBelow: (topic: string) => number;

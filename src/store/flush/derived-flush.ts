@@ -42,7 +42,7 @@ const FLUSH_AHEAD_BYTES = 256 * 1024 * 1024;
 const FLUSH_AHEAD_BYTES_PER_QUEUE = 64 * 1024;
 const REST_FACTOR = 10;
 const RETRY_MS = 1000;
-/** If the checkpoint is so many files behind, it no longer waits for stores that lag (see FurtherStore). */
+/** If the checkpoint is this many files behind, it no longer waits for stores that lag (see FurtherStore). */
 const LAG_FILES = 4;
 /** While the store closes, this many syncs run in parallel. */
 const CLOSE_LANES = 16;
@@ -69,7 +69,8 @@ export interface DerivedFlushDependencies {
 
 /**
  * The compaction logs are derived from the log too, but may lag behind the queues. The checkpoint waits for them, since
- * a Java broker would not dispatch these messages again. After LAG_FILES it goes on without them.
+ * a Java broker would never copy messages from before the checkpoint. Once the checkpoint is LAG_FILES files behind, it
+ * no longer waits.
  */
 export interface FurtherStore {
   readonly isEmpty: boolean;
@@ -230,8 +231,8 @@ export class DerivedFlush {
   }
 
   /**
-   * Called when the log has grown. It keeps the checkpoint close to the log's end, so that a start after a kill
-   * is quick. A Java broker scans only ten files then (`commitLogRecoverMaxNum`), and must find all messages, too.
+   * Called when the log has grown. It keeps the checkpoint close to the log's end, so that a start after a kill is
+   * quick. A Java broker needs that too: after a kill it scans only the last ten files (`commitLogRecoverMaxNum`).
    */
   logGrew(): void {
     const { clock, log, kinds, dispatcher } = this.#deps;
@@ -272,7 +273,8 @@ export class DerivedFlush {
     this.#cuts++;
     this.#covered = -1;
     this.#checkpointed = Math.min(this.#checkpointed, end);
-    // A cut to 0 also empties a log that then moves to another place. Its queues begin anew.
+    // A cut to 0 is also used before an empty log moves to another offset. Its queues begin anew, so nothing of them is
+    // kept.
     dropQueueBounds(this.#deps, end === 0 ? [] : kinds.queues.all());
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
@@ -289,7 +291,7 @@ export class DerivedFlush {
     }
   }
 
-  /** With `closed`, the next start compares the queue files with sums that are saved here. */
+  /** With `closed`, checksums of the queues are saved too. The next start compares the queue files with them. */
   #saveBounds(closed = false): void {
     const { fs, root, kinds, config } = this.#deps;
     const sums = closed ? queueSums(kinds, config.gantryQueuesLookedAt) : undefined;

@@ -17,7 +17,7 @@ import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
-/** Sends must be taken again within 10 s of there being space. */
+/** This is short enough that sends are accepted again within 10 s after there is space. */
 const PROBE_MS = 9000;
 const RETRY_WRITE_MS = 1000;
 const PROBE_BYTES = 64 * 1024;
@@ -116,8 +116,9 @@ export class DiskGuard {
   }
 
   /**
-   * The log's file may lie on another disk than the root. That disk is only measured, because RocketMQ would not start
-   * on a folder of the log in which a crash has left a trial file.
+   * The log's file may lie on another disk than the root. No trial file is written on that disk, and only its free
+   * space is measured. A crash could leave the file behind, and RocketMQ does not start with a foreign file in a folder
+   * of the log.
    */
   #takesWrites(): boolean {
     const { fs, root, fileToWrite } = this.#deps;

@@ -151,7 +151,7 @@ export class PutGuard {
         : PutMessageStatus.OS_PAGE_CACHE_BUSY;
       return this.#refuse('poolExhausted', result, reason, status);
     }
-    // One check a turn is enough: what this turn has appended itself has not waited long.
+    // One check in each turn is enough, because bytes that were appended in this turn cannot have waited long.
     if (log.uncommittedSince !== 0 && !inTurn) {
       const age = clock.monotonic() - log.uncommittedSince;
       if (age > config.osPageCacheBusyTimeOutMills) {

@@ -2,9 +2,9 @@
 // this MultiPathMappedFileQueue.
 //
 // The note never names a file that is not there, and no record is written into a folder that it does not name. So a
-// file is added when it exists durably and before it is used, and is forgotten before it is removed. The note names
-// only one file of each folder. It is saved, on the event loop, only when a folder gets its first file or loses the
-// named one.
+// file is entered in the note after it exists durably and before it is used. It is taken out of the note before it is
+// removed. The note names only one file of each folder. It is saved, on the event loop, only when a folder gets its
+// first file or loses the named one.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';

@@ -1,6 +1,6 @@
 // Notices that one of the log's folders is missing, for the start and for the tools. If a folder in the middle is
 // missing, the log has a gap. But without the folder of the newest files it only seems shorter, and would be continued
-// at offsets that are taken. Without that of the oldest files, consumers would skip their messages as expired.
+// at offsets that are taken. Without the folder of the oldest files, consumers would skip those messages as expired.
 //
 // A folder is suspect if it has no file of the log. That alone proves nothing, since it may be new, or retention may
 // have emptied it. Gantry's note (folder-note.ts) decides. If RocketMQ ran last, the files themselves must tell.
@@ -81,7 +81,9 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
   return { warnings: doubted.map(warning) };
 }
 
-/** Finds a folder that the list reaches by two paths, as through a link. Each of its files would seem to have a copy. */
+/**
+ * Finds a folder that the list reaches by two paths, as through a link. Each of its files would seem to exist twice.
+ */
 function sameFolderTwice(fs: FileSystem, folders: readonly string[]): FolderFindings['missing'] {
   const seen = new Map<string, string>();
   for (const folder of new Set(folders)) {

@@ -79,7 +79,7 @@ export interface LoadedIndex {
 export function loadIndex(options: IndexOptions): LoadedIndex {
   const { files, faults } = readHeaders(options);
   const { indexMsgTimestamp: claimed } = options;
-  // A rebuilt file may end at exactly the checkpoint's time before it is durable.
+  // A rebuilt file may end at exactly the checkpoint's time although it is not durable yet.
   if (claimed > 0 && !files.some((file) => isFull(file) && file.header.endTimestamp === claimed))
     options.onUnsealed?.(0, rethrow);
   return options.lastExitClean ? trust(options, files, faults) : verify(options, files, faults);

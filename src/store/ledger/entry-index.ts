@@ -141,7 +141,8 @@ export class EntryIndex {
   }
 
   /**
-   * A new file gets its length outside the folder, because Java's DLedger refuses to start on a file of another length.
+   * A new file is created and sized outside the folder, and then moved in, because Java's DLedger refuses to start on a
+   * file of another length.
    */
   #create(path: string): void {
     const isNew = this.#fs.stat(path) === undefined;

@@ -45,8 +45,8 @@ export function loadLogFiles(fs: FileSystem, config: MessageStoreConfig, logger:
 }
 
 /**
- * Refuses a start that would leave a DLedger log unread. RocketMQ instead starts without that log, and removes the
- * queues that point into it.
+ * Refuses a start whose settings would ignore a DLedger log in the store. RocketMQ instead starts without that log, and
+ * removes the queues that point into it.
  */
 function refuseForeignLedger(fs: FileSystem, config: MessageStoreConfig): void {
   const root = config.storePathRootDir;

@@ -4,7 +4,7 @@
 import { foldName, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
 
-/** The table of light queues is made again when it has grown by its own size and this many more. */
+/** The table of light queues is rebuilt when it has twice its size at the last rebuild, plus this many entries. */
 const MIN_GROWTH = 1000;
 
 export class QueueNames {
@@ -34,7 +34,7 @@ export class QueueNames {
     return undefined;
   }
 
-  /** A pull that waits creates an empty queue, which does not count. */
+  /** A queue is in use once it has had a message. An empty one may just have been created by a waiting pull. */
   #isInUse(name: string): boolean {
     return (this.#kinds.find(name, 0)?.nextOffset ?? 0) > 0;
   }

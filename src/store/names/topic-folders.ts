@@ -9,7 +9,7 @@
 //   consumequeue/~~^orders   the topic Orders
 //   consumequeue/~~a#7cb     the topic a|b
 //
-// The names of the folders are all the state there is.
+// Nothing else is saved: the names of the folders tell everything.
 
 import { ANY_NAME, type FileSystem, foldName, holdsAnyName, type NameRules, whyForbidden } from '../../io/index.ts';
 import { canBeFolder } from '../consume-queue/index.ts';

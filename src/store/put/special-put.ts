@@ -4,8 +4,8 @@
 //   check the flag and INNER_NUM ─► check the quota of light queues ─► INNER_BASE: the queue's next offset
 //        ─► INNER_MULTI_QUEUE_OFFSET: the next offset of each light queue ─► append ─► advance these queues
 //
-// Nearly all of these messages name one light queue that exists. They take a short way that makes no strings and no
-// copies.
+// Nearly all of these messages name one light queue that exists. For them there is a short cut (the "short way") that
+// makes no strings and no copies.
 //
 // RocketMQ does this in HookUtils, BatchConsumeQueue#assignQueueOffset and LmqDispatch.
 
@@ -220,7 +220,8 @@ export class SpecialPuts {
     if (!enableLmqQuota || !enableMultiDispatch || names.length === 0) return undefined;
     this.#known ??= new Set([...this.#kinds.queues.all()].map(({ topic }) => topic).filter(isLightQueue));
     const known = this.#known;
-    // Unlike RocketMQ, which lets a message create any number of light queues while one place is left, each one counts.
+    // Each new light queue counts against the quota. Unlike Gantry, RocketMQ lets one message create any number of them
+    // as long as the quota is not reached.
     if (known.size + names.length <= maxLmqConsumeQueueNum) return undefined;
     const fresh = new Set(names.filter((name) => isLightQueue(name) && !known.has(name)));
     if (fresh.size === 0 || known.size + fresh.size <= maxLmqConsumeQueueNum) return undefined;

@@ -22,7 +22,7 @@ import type { MessageReader } from '../read/message-reader.ts';
 import { segmentAt } from '../segment/index.ts';
 import { Standing, type StandingDependencies } from './standing.ts';
 
-/** A move of the log waits this long for files that are being made. */
+/** Before an empty log is moved to another offset, files that are being made get this long to be finished. */
 const NEW_FILES_MS = 5000;
 
 export type ReplicationDependencies = StandingDependencies &

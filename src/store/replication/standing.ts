@@ -22,7 +22,7 @@ export interface StandingDependencies {
   readonly config: MessageStoreConfig;
 }
 
-/** An ordinary start of a group is over by this time, and so gives no warning. */
+/** A replica warns that it is waiting only after this time, by which an ordinary start of a group is over. */
 const QUIET_WAIT_MS = 5000;
 /**
  * A disk fault counts once it has lasted this long. A failed write is tried again after a second, so one failure causes

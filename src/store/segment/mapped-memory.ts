@@ -5,7 +5,8 @@
 //                            wrote ^     └ overlap ┘ reserved, mapped, waiting
 //
 // Panes overlap a little, so a record can cross a pane's end. If no prepared pane fits, the record goes to an ordinary
-// buffer and is written later. So a full disk gives an error, never a signal.
+// buffer and is written later. So a full disk gives an error, and never the signal SIGBUS, which a write to a mapped
+// page without a disk block would raise.
 //
 // If another program truncates a mapped file, touching the lost pages kills the process (SIGBUS). So the length is
 // checked before each mapping and each second, and a short file stops the log. RocketMQ's counterpart is
@@ -140,7 +141,7 @@ export class MappedMemory implements SegmentMemory {
     this.#panes = this.#panes.filter((pane) => pane.wanted);
   }
 
-  /** Prepares the next pane of the window, one at a time. */
+  /** Prepares the next pane, unless enough are ahead of the log's end. Panes are prepared one at a time. */
   #prepare(): void {
     const { mapper, clock, writable, lock } = this.#deps;
     if (this.#place === undefined || this.#off || clock.monotonic() < this.#notBefore) return;

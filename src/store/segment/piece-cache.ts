@@ -1,6 +1,6 @@
-// Caches single records for readers whose records lie far apart, because a whole block would bring them mostly the
-// bytes of others. The pieces are listed under the block in which they begin, so the list shows when so much of a block
-// is wanted that it should be read whole.
+// Caches single records, called pieces, for readers whose records lie far apart. A whole block would hold mostly bytes
+// that these readers don't need. The pieces are listed under the block in which they begin, so the list shows when so
+// much of a block is wanted that it should be read whole.
 
 import type { GantryError } from '../../common/index.ts';
 import type { ReadLane } from './read-lane.ts';

@@ -8,8 +8,8 @@
 //      ╱ │  ╱    │   ╱
 //   ─────┴───────┴──────── log
 //
-// The number of stretches is limited. Beyond the limit, a step stays inside its stretch and adds to the stretch's
-// `slack`.
+// The number of stretches is limited. Beyond the limit, a step back in time begins no new stretch, and raises the
+// `slack` of the present one instead.
 
 /**
  * There can be very many steps back of up to a second, because a Java broker with DLedger reads the clock before it
@@ -51,7 +51,8 @@ export class TimeOrder {
     this.from = saved.from;
     this.#to = saved.to;
     this.#stretches = saved.stretches.map(([start, oldest, newest, slack]) => ({ start, oldest, newest, slack }));
-    // A stretch with slack is not continued, so that it expires with its records.
+    // After a start, new records join a stretch with slack only if no more stretches are allowed. So the slack goes
+    // away when that stretch's records expire.
     const last = this.#stretches.at(-1);
     if (last?.slack === 0 || this.#stretches.length >= MAX_STRETCHES) this.#open = last;
   }

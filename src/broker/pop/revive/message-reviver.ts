@@ -75,7 +75,10 @@ export class MessageReviver {
     return config.configManagerVersion === 'v2' && popTime < this.#startMs && offsets.query(group, topic, queueId) >= 0;
   }
 
-  /** Without enableSlaveActingMaster, another name is an earlier name of this broker. */
+  /**
+   * Without enableSlaveActingMaster, no other broker sends check points here. So a different broker name can only be an
+   * earlier name of this broker.
+   */
   #isForeign(ck: PopCheckPoint): boolean {
     const { config } = this.#state.deps;
     return config.enableSlaveActingMaster && ck.brokerName !== config.brokerName;

@@ -152,7 +152,8 @@ export class RetryPut {
     const again: PopCheckPoint = {
       ...ck,
       bitMap: 0,
-      // Acknowledgements refer to a check point by its start offset. So it stays the same while some may still come.
+      // Acknowledgements refer to a check point by its start offset. So the start offset stays the same while
+      // acknowledgements may still come.
       startOffset: failed ? startOffset : ck.startOffset,
       num: messages.length,
       offsetDiffs: messages.map((offset) => offset - (failed ? startOffset : ck.startOffset)),

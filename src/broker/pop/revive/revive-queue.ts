@@ -264,7 +264,8 @@ export class ReviveQueue {
     for (const point of entry.points) {
       if (point.pending.length === 0) continue;
       if (point.reviveMs > this.#knownMs) {
-        // The time is far in the future, for whatever reason. It goes back into the timer, so that others don't wait.
+        // This check point is due far in the future, for whatever reason. It goes back into the timer, so that it holds
+        // up no others.
         if (point.reviveMs <= farMs || !this.#putLater(point, [...point.pending], false, puts)) return false;
         continue;
       }
