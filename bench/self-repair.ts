@@ -1,12 +1,12 @@
-// What self-repair costs the sends: node dist/bench/self-repair.js [--dir /where] [--seconds 3] [--rounds 5] [--size 1024]
+// What self-repair costs the sends: node dist/bench/self-repair.js [--dir /where] [--ms 100] [--rounds 60] [--size 1024]
 //
-// A store in this process takes messages as fast as it can, with and without checksums and the background pass, in turn.
+// Two stores in this process take messages as fast as they can, in short turns. One has checksums and the background pass.
 // There is no network, so a send costs less than in a broker, and the share of self-repair is at its largest.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { setImmediate as turn } from 'node:timers/promises';
+import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { hostField } from '../src/message/index.ts';
 import { MessageStore, PutMessageStatus, PutRequest, PutResult } from '../src/store/index.ts';
@@ -14,16 +14,16 @@ import { MessageStore, PutMessageStatus, PutRequest, PutResult } from '../src/st
 const { values } = parseArgs({
   options: {
     dir: { type: 'string', default: tmpdir() },
-    seconds: { type: 'string', default: '3' },
-    rounds: { type: 'string', default: '5' },
+    ms: { type: 'string', default: '100' },
+    rounds: { type: 'string', default: '60' },
     size: { type: 'string', default: '1024' },
   },
 });
 
-interface Figures {
-  rate: number;
-  cpuMicros: number;
-  checkedBytes: number;
+interface Side {
+  name: string;
+  store: MessageStore;
+  rates: number[];
 }
 
 async function send(store: MessageStore, ms: number): Promise<number> {
@@ -39,7 +39,7 @@ async function send(store: MessageStore, ms: number): Promise<number> {
   request.propertiesEnd = properties.length;
   const result = new PutResult();
   let sent = 0;
-  for (const end = performance.now() + ms; performance.now() < end; await turn()) {
+  for (const end = performance.now() + ms; performance.now() < end; await (store.pressed ? delay(1) : turn())) {
     for (let i = 0; i < 64 && !store.pressed; i++) {
       request.queueId = sent & 7;
       properties.write(String(sent), 9, 'latin1');
@@ -50,38 +50,31 @@ async function send(store: MessageStore, ms: number): Promise<number> {
   return sent;
 }
 
-async function measure(isOn: boolean): Promise<Figures> {
-  const storePathRootDir = mkdtempSync(join(values.dir, 'gantry-self-repair-'));
-  const store = await MessageStore.open({ storePathRootDir, gantryCheckPauseMillis: 0 }, isOn ? { repair: {} } : {});
-  try {
-    // The pass begins after a second, and needs bytes that are durable.
-    await send(store, 1000);
-    await store.flushLog();
-    const [cpu, began, before] = [process.cpuUsage(), performance.now(), store.figures.repair?.checkedBytes ?? 0];
-    const sent = await send(store, Number(values.seconds) * 1000);
-    const { user, system } = process.cpuUsage(cpu);
-    const checkedBytes = (store.figures.repair?.checkedBytes ?? 0) - before;
-    return { rate: (1000 * sent) / (performance.now() - began), cpuMicros: (user + system) / sent, checkedBytes };
-  } finally {
-    await store.close();
-    rmSync(storePathRootDir, { recursive: true });
+const base = mkdtempSync(join(values.dir, 'gantry-self-repair-'));
+const open = async (isOn: boolean): Promise<Side> => {
+  const config = { storePathRootDir: join(base, isOn ? 'on' : 'off'), gantryCheckPauseMillis: 0 };
+  return { name: isOn ? 'on' : 'off', store: await MessageStore.open(config, isOn ? { repair: {} } : {}), rates: [] };
+};
+const [off, on] = [await open(false), await open(true)];
+try {
+  for (const { store } of [off, on]) await send(store, 500);
+  for (let round = 0; round < Number(values.rounds); round++) {
+    for (const { store, rates } of round % 2 === 0 ? [off, on] : [on, off]) {
+      // Each slice begins with nothing unsynced, so that it pays for no earlier one. The pass runs in its own side's.
+      await Promise.all([off.store.flushLog(), on.store.flushLog()]);
+      on.store.config.gantryCheckBytesPerSecond = store === on.store ? off.store.config.gantryCheckBytesPerSecond : 0;
+      const began = performance.now();
+      rates.push((1000 * (await send(store, Number(values.ms)))) / (performance.now() - began));
+    }
   }
-}
-
-const runs: Record<'off' | 'on', Figures[]> = { off: [], on: [] };
-for (let round = 0; round < Number(values.rounds); round++) {
-  for (const kind of round % 2 === 0 ? (['off', 'on'] as const) : (['on', 'off'] as const)) {
-    runs[kind].push(await measure(kind === 'on'));
-  }
-}
-const median = (kind: 'off' | 'on', figure: keyof Figures): number =>
-  runs[kind].map((run) => run[figure]).sort((a, b) => a - b)[runs[kind].length >> 1]!;
-for (const kind of ['off', 'on'] as const) {
-  const [rate, cpu, mib] = [median(kind, 'rate'), median(kind, 'cpuMicros'), median(kind, 'checkedBytes') / 2 ** 20];
+  const median = (numbers: number[]): number => numbers.toSorted((a, b) => a - b)[numbers.length >> 1]!;
+  for (const { name, rates } of [off, on]) console.log(`self-repair ${name}: ${median(rates).toFixed(0)} sends/s`);
+  const ratio = median(on.rates.map((rate, i) => rate / off.rates[i]!));
+  const checked = on.store.figures.repair!.checkedBytes / 2 ** 20;
   console.log(
-    `self-repair ${kind}: ${rate.toFixed(0)} sends/s, ${cpu.toFixed(2)} µs of CPU each, ${mib.toFixed(0)} MiB checked`,
+    `sends with self-repair: ${(100 * ratio).toFixed(1)} % of those without; the pass read ${checked.toFixed(0)} MiB`,
   );
+} finally {
+  await Promise.all([off.store.close(), on.store.close()]);
+  rmSync(base, { recursive: true });
 }
-console.log(
-  `sends with self-repair: ${((100 * median('on', 'rate')) / median('off', 'rate')).toFixed(1)} % of those without`,
-);

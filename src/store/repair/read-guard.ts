@@ -160,14 +160,15 @@ export class RepairingGuard implements ReadGuard {
   async #mendRecord(offset: number, size: number): Promise<boolean> {
     const [log, mender] = [this.#log, this.#mender];
     const file = segmentAt(log.files, offset);
-    if (file === undefined || size <= 0 || offset + size > Math.min(log.committed, file.end)) return false;
+    if (file === undefined || log.isClosed || size <= 0 || offset + size > Math.min(log.committed, file.end))
+      return false;
     const before = mender.book.mended.log;
     const frame = file.base >= log.entriesFrom ? Math.max(file.base, offset - ENTRY_HEAD_BYTES) : offset;
     const start = mender.sums.blockOf(frame);
     const bytes = await mender.read(file, start, Math.min(log.committed, mender.sums.blockEnd(offset + size - 1)));
     const bad = mender.badBlocks(start, bytes);
     if (bad.length > 0 && (await this.#mendAll(bad))) return true;
-    if (!log.files.includes(file)) return false;
+    if (log.isClosed || !log.files.includes(file)) return false;
     const reader = new LogReader();
     reader.setWindow(bytes.subarray(frame - start), frame, offset + size - frame, file.end);
     // The reader may have had its bytes before another repair ended.
