@@ -1,9 +1,10 @@
-// Dispatch sets a group's filter bits in a message's ext unit if the group's expression matches. A pull can then skip
-// other messages unread (docs/formats/consume-queue.md). As in RocketMQ's BloomFilter, the hash is Guava's murmur3_128.
+// If a message matches a group's expression, dispatch sets that group's filter bits in the message's extended
+// ConsumeQueue unit. A pull can then skip the other messages without reading them (docs/formats/consume-queue.md). As
+// in RocketMQ's BloomFilter, the hash is Guava's murmur3_128.
 
 import { GantryError } from '../common/index.ts';
 
-/** The positions of one group and topic, among `bitNum`. */
+/** Says which of a message's `bitNum` filter bits belong to one group and topic. */
 export interface BloomFilterData {
   readonly bitNum: number;
   readonly bitPos: readonly number[];

@@ -11,7 +11,9 @@ import { type HeaderView, MAX_RANGES } from './header-view.ts';
 import type { ExtFields } from './types.ts';
 
 const FIXED_LENGTH = 2 + 1 + 2 + 4 + 4 + 4 + 4;
-/** Codes that do not fit into 16 bits arrive without their upper half; no other request has these numbers. */
+/**
+ * The codes of pop requests do not fit into 16 bits, and arrive cut to this range. No other request has a code in it.
+ */
 const TRUNCATED_FROM = 3442;
 const TRUNCATED_TO = 3543;
 const TRUNCATED_BASE = 200050 - TRUNCATED_FROM;

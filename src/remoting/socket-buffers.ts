@@ -18,7 +18,7 @@ interface Koffi {
   errno(): number;
 }
 
-/** A size of 0 stays with the system. The first failure is logged, and no later socket is changed. */
+/** A size of 0 keeps the system's default. The first failure is logged, and no later socket is changed. */
 export function bufferSizes(sendBytes: number, receiveBytes: number): SocketTuner {
   let set: ((fd: number) => void) | undefined;
   let hasFailed = false;

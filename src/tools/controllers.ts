@@ -11,8 +11,8 @@ import type { Cluster } from './cluster.ts';
 import { CommandFailure, failureLine } from './exit.ts';
 
 /**
- * Returns each group of controllers with the sync state sets of `names`. Without names, it takes those of the chosen
- * brokers. With both `given` and `names`, it needs no name server.
+ * Returns each group of controllers, with the sync state sets of the broker groups in `names`. The default for `names`
+ * is the groups of the chosen brokers. With both `given` and `names`, it needs no name server.
  */
 export async function findControllers(
   cluster: Cluster,
@@ -34,7 +34,8 @@ export async function findControllers(
     }),
   );
   const answered = asked.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-  // A group whose brokers are all away is of most interest, and any of the controllers may know it.
+  // Lost and stopped brokers are included, since a broker group that is completely down is of most interest. Any of the
+  // controllers may know it.
   const known = [...answered, ...brokers, ...lost, ...stopped].map(({ brokerName }) => brokerName);
   const wanted = names ?? [...new Set(known)].filter((name) => name !== '');
   if (addresses !== undefined) return [await askControllers(quick, addresses, wanted)];

@@ -1,5 +1,6 @@
 // Keeps the consumer offsets, which say how far each group has consumed each queue (config/consumerOffset.json). Every
-// pull commits, so a commit costs only two map lookups. The file is saved every few seconds if anything changed.
+// pull commits an offset, so a commit must be cheap: it takes two map lookups. The file is saved every few seconds if
+// anything changed.
 //
 // Two more tables exist in memory only. One says how far each group has pulled; it is written into the file for tools,
 // but never loaded. The other holds pending resets by an administrator: a reset overrides every commit until the next
@@ -36,8 +37,8 @@ export class GroupOffsets {
   /** Each queue is pulled next from this offset. */
   readonly pulled: Map<number, number> = new Map();
   /**
-   * Lower offsets to save where the committed ones are ahead of durable messages (I5). Undefined until this has
-   * happened.
+   * If a committed offset is ahead of what is durable, the lower offset from this map is saved in its place (I5). The
+   * map is undefined until it is first needed.
    */
   unsaved: Map<number, number> | undefined;
   /** The pending resets, or undefined if there are none. */
@@ -82,7 +83,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * Calls `listener` before each save, to update `unsaved`. It returns true if it holds offsets back for a later save.
+   * Calls `listener` before each save, to update `unsaved`. The listener returns true if it holds offsets back for a
+   * later save.
    */
   beforeEachSave(listener: () => boolean): void {
     this.#saveListeners.push(listener);
@@ -145,7 +147,8 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Does the same as `commit`, for a caller that keeps the entry. */
   commitTo(offsets: GroupOffsets, clientAddress: string, queueId: number, wanted: number): void {
-    // Larger numbers would be rounded, and a rounded Long.MAX_VALUE or MIN_VALUE is no i64 when it is read again.
+    // Offsets are limited to safe integers. Java's Long.MAX_VALUE or MIN_VALUE would be rounded, and the saved number
+    // would no longer fit into an i64.
     const offset = Math.max(Number.MIN_SAFE_INTEGER, Math.min(wanted, Number.MAX_SAFE_INTEGER));
     const before = offsets.committed.get(queueId);
     if (before === offset) return;
@@ -277,8 +280,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * Sends the clients that still know the offsets of a deleted topic to the start of its queues. Resets are not saved,
-   * so a new master must call this too. A queue that has got an offset since then needs no reset.
+   * Some clients may still know the offsets of a deleted topic. This resets them to the start of its queues. Resets are
+   * not saved, so a new master must call this too. A queue that has got an offset since the deletion needs no reset.
    */
   resetStaleClients(only?: string): void {
     for (const { group, topic, queueId } of this.starts.staleQueues()) {
@@ -446,7 +449,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * These generators yield undefined for entries that they skip, so that the consumer can pause between any two.
+   * These generators yield undefined for entries that they skip, so that the caller can pause between any two entries.
    * `light` includes groups named like light queues.
    */
   *#groupTopics(light: boolean): Generator<[string, string[]] | undefined> {

@@ -1,6 +1,6 @@
-// Handles requests about offsets for static topics: minimum, maximum, offset by time, and the group's offset. Only the
-// broker that leads a logic queue answers. For older parts on other brokers, it asks there. RocketMQ calls this
-// rewriteRequestForStaticTopic.
+// Handles requests about offsets for static topics: minimum, maximum, offset by time, and the group's offset.
+// topic-queue-mapping.ts explains logic queues and their parts. Only the broker with the newest part answers. If an
+// older part lies on another broker, it asks that broker. RocketMQ calls this rewriteRequestForStaticTopic.
 
 import {
   type ExtFields,
@@ -153,7 +153,8 @@ class StaticOffsets {
     const group = request.header.required('consumerGroup');
     answerLater(request, async (responder) => {
       for (const item of items.toReversed()) {
-        // The start of this part isn't decided. Unlike Gantry, RocketMQ computes with -1.
+        // The first offset of this part isn't decided yet, and is -1. Unlike Gantry, RocketMQ uses that -1 as if it
+        // were an offset.
         if (item.logicOffset < 0) continue;
         const offset = await this.#committed(queue, item, group, fields);
         if (offset < 0) continue;
@@ -184,8 +185,9 @@ class StaticOffsets {
   }
 
   /**
-   * Finds the offset for a time in the first part with a message of that time or later. Unlike Gantry, RocketMQ
-   * continues after finding one on another broker, and skips the first message of a part on this one.
+   * Finds the offset for a time in the first part with a message of that time or later. Unlike Gantry, RocketMQ goes on
+   * searching after it has found an offset on another broker. It also skips the first message of a part that lies on
+   * this broker.
    */
   #search(request: Request, { detail, items }: LogicQueue): void {
     const { header } = request;

@@ -19,8 +19,8 @@ import type { Duration, Resource, Timestamp } from './types.ts';
 import type { WireReader } from './wire-reader.ts';
 
 /**
- * One request may have this many messages, keys, properties and entries. Each is an object here, and can be two bytes
- * on the wire.
+ * One request may have this many messages, keys, properties and entries. The limit is needed because each becomes an
+ * object in memory, but may take only two bytes on the wire.
  */
 const MAX_PARTS = 200_000;
 

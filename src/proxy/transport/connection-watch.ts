@@ -15,7 +15,8 @@ export interface WatchOptions {
 /** `check` is called at this interval. */
 export const SWEEP_MS = 30_000;
 /**
- * A connection without calls waits at most this long for its client to wake up. RocketMQ's own ping comes equally late.
+ * An idle connection whose client does not answer a ping is kept for this much longer. RocketMQ's own ping comes
+ * equally late.
  */
 const MAX_STANDSTILL_MS = 2 * 3_600_000;
 /**
@@ -57,7 +58,7 @@ export class ConnectionWatch {
     return scarce > 0 ? `it held ${scarce} bytes for ${seconds} s without progress, while memory was short` : undefined;
   }
 
-  /** Returns the bytes that the connection adds to sums which are over their limit. */
+  /** Returns the bytes that this connection holds in those parts of the memory budget that are over their limit. */
   #scarceBytes(): number {
     const { unfinished, unsent } = this.#options.budget;
     const { unsentBytes, windows } = this.#connection;

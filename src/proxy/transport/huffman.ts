@@ -61,7 +61,7 @@ function buildTree(): Int16Array {
   return tree;
 }
 
-/** The shortest codes have five bits, so four complete at most one. */
+/** Returns an entry of STEPS. The shortest codes have five bits, so four bits complete at most one byte. */
 function stepOf(from: number, bits: number): number {
   let node = from;
   let completed = 0;

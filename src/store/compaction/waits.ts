@@ -31,8 +31,8 @@ export function nextTurn(clock: Clock): Promise<void> {
 }
 
 /**
- * Works as `saveDurably`, but asynchronous: writes and syncs a new file, which then replaces the old one. `keepsOld`
- * keeps that as `.bak`.
+ * Works as `saveDurably`, but asynchronous: writes and syncs a new file, which then replaces the old one. With
+ * `keepsOld`, the old file stays as `.bak`.
  */
 export async function saveLater(fs: FileSystem, path: string, text: string, keepsOld: boolean): Promise<void> {
   const bytes = Buffer.from(text, 'utf8');

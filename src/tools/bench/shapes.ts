@@ -2,7 +2,10 @@
 
 import type { Credentials, TlsDialer } from '../../remoting/index.ts';
 
-/** One topic has the name `topic`. Several have a number of four digits behind it. They must exist on every broker. */
+/**
+ * A single topic is named `topic`. If there are several, each name is `topic` and a number of four digits. The topics
+ * must exist on every broker.
+ */
 export interface Topics {
   topic: string;
   topics: number;
