@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { type Broker, brokerSnapshot, diagnose } from '../src/broker/index.ts';
 import { Group, stored } from '../src/broker/role/group.test.support.ts';
-import { DirectoryBucket, type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
+import { type RestoreOptions, restoreStore } from '../src/bucket/index.ts';
 import { SimpleConsumer, TransactionProducer } from '../src/client/index.ts';
 import { readNamesrvSettings } from '../src/common/config/index.ts';
 import { CollectingLogger, silentLogger, systemClock, systemRandom } from '../src/common/index.ts';
@@ -20,17 +20,18 @@ const BUCKET = { gantryBucket: 'file:///bucket' };
 const HOUR_MS = 3_600_000;
 const deps = { clock: systemClock, random: systemRandom, logger: silentLogger };
 
-/** Returns a new disk with a copy of the bucket that lies on the broker's disk, and a store restored from it. */
+/** Returns a new disk with a store that is restored from the broker's bucket. */
 async function restoredFrom(broker: Broker, root: string, options: RestoreOptions = {}): Promise<MemoryFileSystem> {
   const backup = broker.context.backup!;
   await until(async () => {
     await backup.uploader.uploadNow();
     return backup.uploader.status.behindBytes === 0;
   });
+  // The bucket stays as it is restored.
+  backup.uploader.stop();
   const fs = new MemoryFileSystem({ directories: [root] });
-  copyTree(broker.context.fs, fs, '/bucket');
   const logger = new CollectingLogger();
-  await restoreStore(new DirectoryBucket('/bucket', { ...deps, fs }), root, options, { ...deps, fs, logger });
+  await restoreStore(backup.bucket, root, options, { ...deps, fs, logger });
   assert.deepEqual([...logger.texts('warn'), ...logger.texts('error')], []);
   return fs;
 }
@@ -97,6 +98,7 @@ async function goesOn(t: TestContext, { config, storeConfig }: StartBrokerOption
 
   const disk = await restoredFrom(first.broker, '/gantry/store');
   assert.deepEqual((await checkStore(new StoreDirectory(disk, '/gantry/store'), { thorough: true })).faults, []);
+  copyTree(first.disk!, disk, '/bucket');
   await first.stop();
   const second = await startBroker({ ...options, disk });
   t.after(() => second.stop());

@@ -10,11 +10,11 @@ import { call, splitAddress, storedMessages } from '../probe.ts';
 import { indexesOf, indexOf, propertiesOf, range, received, sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
 import { JavaSession } from '../steps.ts';
-import type { RunningBroker, SystemKind } from '../system.ts';
+import type { BrokerOptions, RunningBroker, SystemKind } from '../system.ts';
 import { until } from '../wait.ts';
-import { Hand } from './pop.ts';
+import { all, Hand } from './pop.ts';
 
-const CONF = {
+export const CONF: NonNullable<BrokerOptions['conf']> = {
   enableConsumeQueueExt: true,
   mappedFileSizeConsumeQueueExt: 4096,
   mapperFileSizeBatchConsumeQueue: 460,
@@ -52,7 +52,7 @@ const GET_ALL_CONSUMER_OFFSET = 43;
 /** Indexes of the messages of a round begin there. */
 const firstOf = (round: number): number => round * 100;
 
-class Journey {
+export class Journey {
   readonly #env: Env;
   readonly #session: JavaSession;
   readonly #isKilled: boolean;
@@ -94,6 +94,17 @@ class Journey {
     assertAcknowledged(still, this.#sends);
     assert.equal(ofTopic(still, '%LMQ%a').length, 6 * (round + 1));
     this.#still = still;
+  }
+
+  /** A broker ends what the first round has left under way, and takes nearly nothing new. */
+  async end(broker: RunningBroker): Promise<void> {
+    assertSame(await this.#drainStill(broker.namesrvAddr), this.#still, `${broker.kind} reads what was there`);
+    await this.#compacted(broker.namesrvAddr, 0);
+    const held = this.#popped;
+    assert.deepEqual(await this.#hand!.change('AllPop', held, 1000), all(held.length));
+    await this.#popLite(broker, 1);
+    await this.#endTransactions(broker);
+    assert.deepEqual(indexesOf(await this.#hand!.pop('AllPop', held.length, PATIENCE_MS, LONG_MS)), indexesOf(held));
   }
 
   async #drainStill(namesrv: string): Promise<Drained> {
@@ -265,7 +276,7 @@ function fifo(round: number): number[] {
 }
 
 /** Offsets are saved now and then: what a kill would take is waited for. */
-async function offsetsSaved(broker: RunningBroker): Promise<void> {
+export async function offsetsSaved(broker: RunningBroker): Promise<void> {
   await until('all offsets are saved', async () => {
     const { body } = await call(broker.brokerAddr, GET_ALL_CONSUMER_OFFSET);
     // The file is missing for a moment during each save, between two renames.
@@ -273,6 +284,14 @@ async function offsetsSaved(broker: RunningBroker): Promise<void> {
     const saved = offsetsIn(file);
     return saved !== '' && saved === offsetsIn(body.toString('utf8'));
   });
+}
+
+/** Returns the offsets of the groups that pull, one line for each topic. */
+export async function offsetsOfGroups(broker: RunningBroker): Promise<string[]> {
+  const { body } = await call(broker.brokerAddr, GET_ALL_CONSUMER_OFFSET);
+  return offsetsIn(body.toString('utf8'))
+    .split('\n')
+    .filter((line) => /^All\w+@G-(Filter|Retry) /.test(line));
 }
 
 function offsetsIn(text: string): string {

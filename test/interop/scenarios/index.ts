@@ -2,6 +2,7 @@
 
 import type { Suite } from '../runner.ts';
 import { allKinds } from './all-kinds.ts';
+import { backup } from './backup.ts';
 import { bun } from './bun.ts';
 import { clientJava } from './client-java.ts';
 import { coldTier } from './cold-tier.ts';
@@ -62,6 +63,7 @@ export const suites: readonly Suite[] = [
   migration,
   severalFolders,
   allKinds,
+  backup,
   wire,
   javaProducer,
   javaConsumer,
