@@ -224,14 +224,16 @@ export class TransactionCheck {
       this.counts.setAside++;
       return { action: 'park', why: 'it does not tell whose it is' };
     }
-    const endMs = half.bornTimestamp + store.config.fileReservedTime * HOUR_MS + 1;
+    const { fileReservedTime, gantryBucketReservedHours } = store.config;
+    const hours = Math.max(fileReservedTime, config.gantryBucket ? gantryBucketReservedHours : 0);
+    const endMs = half.bornTimestamp + hours * HOUR_MS + 1;
     if (checks > 0 && (this.#isEarly || this.#askedEarly.has(half.physicalOffset))) {
       return { action: 'keep', group, immune: false, dueMs: now, endMs };
     }
     if (checks >= config.transactionCheckMax) {
       return { action: 'park', why: `it was asked about ${config.transactionCheckMax} times` };
     }
-    if (now >= endMs) return { action: 'park', why: `it is older than ${store.config.fileReservedTime} hours` };
+    if (now >= endMs) return { action: 'park', why: `it is older than ${hours} hours` };
     // The producer's clock may be ahead.
     const since = Math.min(half.bornTimestamp, half.storeTimestamp);
     const immunity = immunityOf(half, config.transactionTimeOut);

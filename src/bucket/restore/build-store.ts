@@ -48,7 +48,12 @@ export async function buildStore(
     attribute(topic, 'cleanup.policy') === 'COMPACTION' && !isBatchTopic(topic);
 
   // Retention is the broker's matter.
-  const config = { ...settings, fileReservedTime: 2 ** 31 - 1, cleanFileForciblyEnable: false };
+  const config = {
+    ...settings,
+    fileReservedTime: 2 ** 31 - 1,
+    gantryLocalReservedBytes: 0,
+    cleanFileForciblyEnable: false,
+  };
   const store = await MessageStore.open(config, {
     fs,
     clock,
