@@ -182,7 +182,9 @@ export class LogDraft {
     const smallStart = small.pieces[0]?.start ?? at;
     const merges = small.pieces.length + 1 >= smallPieces || limit - smallStart >= smallBytes;
     const start = merges ? smallStart : at;
-    const verify = store.watermarks.wrote - start > FRESH_BYTES ? Verify.BODY_CRC : Verify.STRUCTURE;
+    // With self-repair, the store checks what it reads from the disk.
+    const isChecked = store.config.gantrySelfRepair || store.watermarks.wrote - start <= FRESH_BYTES;
+    const verify = isChecked ? Verify.STRUCTURE : Verify.BODY_CRC;
     for (let length = Math.min(limit - start, pieceBytes); ; ) {
       const buffer = this.#bufferFor(length);
       const bytes = buffer.subarray(0, length);
