@@ -240,6 +240,9 @@ export class Broker {
     const undo: Array<() => Promise<unknown>> = [() => client.close(), () => server.close(0)];
     try {
       refuseHalfChangedStore(deps.fs, options.storeConfig.storePathRootDir);
+      const backups = config.gantryBucket === '' ? undefined : await import('./backup/broker-backup.ts');
+      // An address that can't be used must prevent the start before the store is touched.
+      if (deps.bucket === undefined) backups?.bucketOf({ ...deps, config }).close();
       const access = await protectBroker(server, {
         ...deps,
         clock: peerClock,
@@ -276,7 +279,6 @@ export class Broker {
         invoke,
         nameServers: () => registration?.knownAt() ?? [],
       };
-      const backups = config.gantryBucket === '' ? undefined : await import('./backup/broker-backup.ts');
       const context = createBrokerContext({
         ...deps,
         config: shared,

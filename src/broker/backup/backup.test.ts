@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type MemoryBucket, newestManifest, restoreStore, verifyBucket } from '../../bucket/index.ts';
 import { readBrokerSettings, readNamesrvSettings } from '../../common/config/index.ts';
-import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
+import { type GantryError, silentLogger, systemClock, systemRandom } from '../../common/index.ts';
 import { Controller } from '../../controller/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { RemotingServer, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import type { Broker } from '../broker.ts';
+import { Broker } from '../broker.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
@@ -193,6 +193,17 @@ test('a compacted topic keeps its keys in a restore, although their messages hav
     ['a', 'b', 'c'],
   );
   assert.doesNotMatch(JSON.stringify(group.logger.lines), /keys may be missing/);
+});
+
+test('an address that is no bucket prevents the start before the store is touched', async () => {
+  const fs = new MemoryFileSystem({ clock: systemClock });
+  const config = { listenPort: 0, gantryBucket: 's3://id:secret@name/prefix' };
+  const start = Broker.start({ config, storeConfig: { storePathRootDir: '/store' }, host: '127.0.0.1', deps: { fs } });
+  await assert.rejects(
+    start,
+    ({ code, message }: GantryError) => code === 'CONFIG_VALUE' && !message.includes('secret'),
+  );
+  assert.equal(fs.stat('/store'), undefined);
 });
 
 test('credentials in the address of a bucket are never listed', () => {
