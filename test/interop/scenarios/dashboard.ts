@@ -317,7 +317,7 @@ async function underAcl(visit: Visit): Promise<void> {
 async function failover({ dir, open, after }: Visit): Promise<void> {
   writeFileSync(join(dir, 'broker.conf'), `brokerName=broker-a\ngantryBucket=${pathToFileURL(join(dir, 'bucket'))}\n`);
   const words =
-    'start -c broker.conf --host 127.0.0.1 --brokers 2 --replicas 3 --port 0 --namesrv-port 0 --proxy-port 0 --json'.split(
+    'start -c broker.conf --store store --host 127.0.0.1 --brokers 2 --replicas 3 --port 0 --namesrv-port 0 --proxy-port 0 --json'.split(
       ' ',
     );
   const gantry = Child.client('Gantry', process.execPath, [join(ROOT, 'dist/lib/gantry.js'), ...words], {
@@ -367,14 +367,14 @@ async function failover({ dir, open, after }: Visit): Promise<void> {
     .waitFor();
   await page.getByRole('link', { name: 'Show the cluster' }).click();
   await see(page, 'leader');
-  await pictures('whole', 'overview', 'messages', 'topic?name=orders');
+  await pictures('whole', 'messages');
 
   // A master that is frozen stays away until the scenario ends it, so there is time to look.
   const address = await tiles('master').getByRole('link').textContent();
   const { pid } = members.find((member) => member.address === address)!;
   process.kill(pid, 'SIGSTOP');
   try {
-    await tiles('unknown').getByText(address!).waitFor();
+    await tiles('unknown').getByText(address!, { exact: true }).waitFor();
     await checkLayout(page, 'electing-cluster');
     await tiles('master').waitFor();
     await page.locator('.notice').getByText(address!).first().waitFor();
