@@ -95,7 +95,9 @@ export function withMissingSettings(page: string): string {
   const all = tables.flatMap(({ settings }) => settings);
   const explained = all.filter(({ unneeded }) => typeof unneeded === 'string');
   const lines = [
-    `${count('missing')} of RocketMQ's settings have no effect yet.`,
+    count('missing') === 0
+      ? "Each of RocketMQ's settings works, or cannot apply."
+      : `${count('missing')} of RocketMQ's settings have no effect yet.`,
     ...tables.flatMap(missingOf),
     '',
     '### Settings that cannot apply',
