@@ -18,6 +18,7 @@ import {
   SeldomWarning,
   type Timer,
 } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
 import type { GetRequest, KeyQuery, MessageStore, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
 import {
   ByteCache,
@@ -32,7 +33,7 @@ import {
   recordAt,
   type SectionDependencies,
 } from './cold/index.ts';
-import { BucketDamage, type BucketLog, epochOf, type Manifest } from './format/index.ts';
+import { BucketDamage, type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
 import { type ExpiryDependencies, expire, nextExpired, sweep } from './repack/index.ts';
 import type { Bucket } from './target/index.ts';
 import type { Uploader } from './upload/index.ts';
@@ -50,6 +51,7 @@ const COMPARED_BYTES = 64;
 export interface ColdTierDependencies {
   readonly bucket: Bucket;
   readonly store: MessageStore;
+  readonly fs: FileSystem;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow'>;
   readonly clock: Clock;
   readonly random: Random;
@@ -72,7 +74,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly #seldom: SeldomWarning;
   /**
    * It is `unknown` until the bucket has answered. Meanwhile it may hold anything, and so readers wait. It is `none` if
-   * the bucket is empty or holds another store's log.
+   * the bucket is empty or holds another store's log, and this store has never had a backup.
    */
   #catalog: Catalog | 'unknown' | 'none' = 'unknown';
   #refreshing: Promise<void> | undefined;
@@ -267,10 +269,19 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   async #load(): Promise<void> {
-    const { bucket, clock, logger } = this.#deps;
+    const { bucket, clock, fs, logger, store } = this.#deps;
     this.#refreshedAt = clock.monotonic();
     const log = await this.#deps.log();
     if (log === undefined || !(await this.#isOurs(log))) {
+      // A mount that is missing or a wrong prefix looks like this, too. Consumers must not pass over what it hides.
+      if (store.watermarks.minimum > 0 && readStoreNote(fs, store.config.storePathRootDir) !== undefined) {
+        this.#catalog = 'unknown';
+        throw new GantryError(
+          'BUCKET',
+          `${bucket.url} does not hold the backup that this store has had. Check gantryBucket and its mount; ` +
+            'to give the old messages up, remove gantry/bucket.json and its .bak from the store',
+        );
+      }
       this.#catalog = 'none';
       return;
     }

@@ -62,6 +62,7 @@ export class BrokerBackup {
       bucket: this.bucket,
       uploader: this.uploader,
       store,
+      fs,
       clock: withWallTime(peerClock, clock),
       random,
       logger,

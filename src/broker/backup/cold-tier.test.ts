@@ -144,6 +144,25 @@ test('a consumer waits while the bucket is away or an object is damaged, even ac
   }
 });
 
+test('a consumer waits if the bucket looks empty, as before its mount', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T');
+  await world.fill('T', 100);
+  await world.freeze();
+  await world.broker.stop();
+  const objects = new Map(world.bucket.objects);
+  world.bucket.objects.clear();
+  world.bucket.outage = 'full';
+  await world.restart();
+  const { code, remark } = await world.pull('T', 5);
+  assert.equal(code, ResponseCode.SYSTEM_ERROR);
+  assert.match(remark ?? '', /does not hold the backup that this store has had/);
+  for (const [key, bytes] of objects) world.bucket.objects.set(key, bytes);
+  // The first pull may join a look at the empty bucket.
+  await world.group.until(async () => (await world.pull('T', 5)).code === ResponseCode.SUCCESS);
+  assert.deepEqual(await world.numbers('T'), range(0, 100));
+});
+
 test('files wait for their upload, until a full disk forces them out, which is said', async (t) => {
   const world = await ColdWorld.start(t);
   const { store } = world.broker.context;
