@@ -8,6 +8,7 @@ import {
   type StoreDirectory,
   type StoreSettings,
 } from '../offline/index.ts';
+import { RESTORE_STATE } from '../store/index.ts';
 import type { Remark } from './output/findings.ts';
 import { openStore, type StoreOptions } from './store/open.ts';
 
@@ -19,6 +20,10 @@ const DISK_MARGIN = 0.05;
 
 export async function diagnoseStore(directory: string, options: StoreOptions): Promise<Remark[]> {
   const store = await openStore(directory, options);
+  if (store.fs.stat(`${store.root}/${RESTORE_STATE}`) !== undefined) {
+    const advice = 'Run the same "gantry restore" again, unless it is still running.';
+    return [{ id: 'half-restored', severity: 'error', text: 'The store is only half restored.', advice }];
+  }
   const inspection = inspectStore(store);
   const settings = { ...defaultSettings(store.root), ...store.given };
   return [

@@ -118,6 +118,8 @@ function printRestored(root: string, { url }: Bucket, restored: Restored): void 
     ]),
   );
   if (Object.keys(restored.settings).length > 0) printSettings('The broker needs these settings:', restored.settings);
+  print(`Give the broker this gantryBucket only if the old broker is gone for good, since it takes the backup over. Give it
+the old gantryBucketReservedHours too, since it removes from the bucket what is older than that.`);
   if (takeOver === undefined) return;
   print(`The bucket has newer messages, so this store is not backed up there. Give the broker a new prefix, or set
 gantryBucketTakeOver=${takeOver} to give those messages up.`);
