@@ -13,7 +13,7 @@ export type BackupDependencies = TableDependencies &
 
 /** A stop waits this long for its last upload. */
 const LAST_UPLOAD_MS = 5000;
-/** With the settings that are `fixed`, these decide what a start makes of a store's files. */
+/** With the settings that are `fixed`, these decide what a start makes of a store's files, and what it keeps. */
 const LAYOUT_SETTINGS = [
   'storeType',
   'enableControllerMode',
@@ -25,6 +25,8 @@ const LAYOUT_SETTINGS = [
   'transRocksDBEnable',
   'popConsumerKVServiceInit',
   'popConsumerKVServiceEnable',
+  'fileReservedTime',
+  'gantryBucketReservedHours',
 ];
 
 export class BrokerBackup {

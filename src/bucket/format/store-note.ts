@@ -7,6 +7,8 @@ export interface StoreNote {
   readonly storeId: string;
   /** The writer that this store was last, or the writer of the newest manifest when it was restored. */
   readonly writer: string;
+  /** The address under which this store has written the backup, if it has. */
+  readonly url?: string | undefined;
 }
 
 /** Returns undefined if there is no such file, or it can't be read. The logs are then compared without its help. */
@@ -15,14 +17,18 @@ export function readStoreNote(fs: FileSystem, root: string): StoreNote | undefin
   try {
     const json: unknown = JSON.parse(Buffer.from(bytes ?? []).toString());
     if (!isRecord(json) || typeof json['storeId'] !== 'string' || typeof json['writer'] !== 'string') return undefined;
-    return { storeId: json['storeId'], writer: json['writer'] };
+    return {
+      storeId: json['storeId'],
+      writer: json['writer'],
+      url: typeof json['url'] === 'string' ? json['url'] : undefined,
+    };
   } catch {
     return undefined;
   }
 }
 
 /** @throws GantryError IO, DISK_FULL */
-export function saveStoreNote(fs: FileSystem, root: string, { storeId, writer }: StoreNote): void {
+export function saveStoreNote(fs: FileSystem, root: string, { storeId, writer, url }: StoreNote): void {
   makeDirectoryDurably(fs, `${root}/gantry`);
-  saveDurably(fs, `${root}/gantry/bucket.json`, JSON.stringify({ version: 1, storeId, writer }));
+  saveDurably(fs, `${root}/gantry/bucket.json`, JSON.stringify({ version: 1, storeId, writer, url }));
 }

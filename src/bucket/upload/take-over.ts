@@ -78,6 +78,7 @@ export async function takeOver(
   const look = async (onDamage: (damage: BucketDamage) => void) => {
     const log = await BucketLog.open(bucket, onDamage);
     check();
+    if (log === undefined) refuseIfVanished(deps);
     return log && { head: log.manifest, ...(await judge(deps, log, deposed)) };
   };
   const first = await look(() => {});
@@ -91,6 +92,10 @@ export async function takeOver(
   const { minimum, committed } = store.watermarks;
   const empty = { writer, start: minimum, end: minimum, gaps: [], log: [] };
   if (found === undefined) {
+    const before = readStoreNote(deps.fs, store.config.storePathRootDir);
+    if (before !== undefined) {
+      logger.warn(`a new backup begins in ${bucket.url} at ${minimum}; what only the earlier one has is out of reach`);
+    }
     const storeId = Array.from({ length: 4 }, () => random.int(0x10000).toString(16).padStart(4, '0')).join('');
     return { ...empty, storeId, forks: [], progress: NO_PROGRESS };
   }
@@ -119,6 +124,17 @@ export async function takeOver(
     compacted: head.compacted && { ...head.compacted, covers: Math.min(head.compacted.covers, parent.end) },
     progress: await progressWithin(deps, head, parent.end),
   };
+}
+
+/** A directory that is not mounted looks like an empty bucket, and a new backup there would lie on the local disk. */
+function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): void {
+  const note = readStoreNote(fs, store.config.storePathRootDir);
+  if (note?.url !== bucket.url || config.gantryBucketTakeOver === epochOf(note.writer)) return;
+  throw new Refusal(
+    'the backup that this store has written there is gone',
+    'Check that the directory is mounted, or the endpoint is right. To begin a new backup there, set ' +
+      `gantryBucketTakeOver=${epochOf(note.writer)}.`,
+  );
 }
 
 /** @throws Refusal */

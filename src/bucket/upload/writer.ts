@@ -150,7 +150,7 @@ export class Writer {
       throw new Deposed('somebody has removed objects of the backup');
     }
     this.#check();
-    if (this.manifest === undefined) saveStoreNote(fs, store.config.storePathRootDir, manifest);
+    if (this.manifest === undefined) saveStoreNote(fs, store.config.storePathRootDir, { ...manifest, url: bucket.url });
     this.#isInDoubt = false;
     this.manifest = manifest;
     if (isFull) this.#fullAtMs = clock.monotonic();

@@ -25,6 +25,12 @@ class Quiet {
   readonly lines = new CollectingLogger();
   readonly logger = withFindings(this.lines, this.clock);
   readonly replica = new Replica({ now: () => this.clock.now(), later: queueMicrotask }, '/store', false, 1 << 20);
+  readonly config = {
+    brokerClusterName: 'C',
+    brokerName: 'b',
+    gantryBucketMaxLagMillis: 10_000,
+    gantryBucketTakeOver: 0,
+  };
   readonly uploader: Uploader;
 
   constructor(sizes?: UploadSizes) {
@@ -39,7 +45,7 @@ class Quiet {
         fs: new MemoryFileSystem({ clock }),
         random: new SeededRandom(1),
       },
-      config: { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 10_000, gantryBucketTakeOver: 0 },
+      config: this.config,
       term: () => 0,
       tables: () => replica.tables(),
       settings: {},
@@ -173,13 +179,16 @@ test('damage on the disk waits a minute for a repair, and then keeps no later me
   assert.match((await verifyBucket(q.bucket))!.problems[0]!.text, /damaged before its upload, at 192/);
 });
 
-test('a prefix that is emptied under a running master is named, and filled again', async () => {
+test('a prefix that is emptied under a running master is named, and filled again only on request', async () => {
   const q = new Quiet();
   await q.pass(10_000, 1000, () => q.send());
   q.bucket.objects.clear();
   q.send();
   await q.pass(20_000, 1000);
   assert.match(JSON.stringify(q.lines.lines), /somebody has removed objects of the backup/);
+  assert.deepEqual([q.findings, q.keys('manifests/')], [['backup-refused'], []]);
+  q.config.gantryBucketTakeOver = 1;
+  await q.pass(30_000, 1000);
   const report = await verifyBucket(q.bucket);
   assert.deepEqual([report?.problems, report?.manifest.start, report?.manifest.end], [[], 0, q.replica.end]);
 });
