@@ -31,11 +31,14 @@ interface Saved extends Durable {
   sequence: number;
   /** The six values of the checkpoint that is written next, in the order of its file. */
   checkpoint: number[];
+  keepsSums?: true;
 }
 
 export class DurableMark {
   /** What the file said when it was loaded; undefined if it does not belong to the checkpoint. */
   readonly found: Durable | undefined;
+  /** Whether the log's checksums were kept in step with it. A release that has none saves the mark without this. */
+  keepsSums = false;
   readonly #fs: FileSystem;
   readonly #clock: Clock;
   readonly #path: string;
@@ -75,7 +78,9 @@ export class DurableMark {
       if (fits && (found === undefined || saved.sequence > found.sequence)) found = saved;
     }
     const last = { flushed: found?.flushed ?? 0, newest: found?.newest ?? 0 };
-    return new DurableMark(fs, clock, folder, newest?.sequence ?? 0, last);
+    const mark = new DurableMark(fs, clock, folder, newest?.sequence ?? 0, last);
+    mark.keepsSums = found?.keepsSums === true;
+    return mark;
   }
 
   /** From now on, saves use the position and the newest store time of the running log. */
@@ -147,6 +152,7 @@ export class DurableMark {
       this.#last = { flushed: Math.min(flushed, this.#cap), newest: Math.max(newest, this.#clock.now()) };
     }
     const saved: Saved = { version: 1, sequence: this.#sequence + 1, ...this.#last, checkpoint: [...checkpoint] };
+    if (this.keepsSums) saved.keepsSums = true;
     const text = JSON.stringify(saved).padEnd(SLOT_BYTES - 10);
     const body = Buffer.from(`${text}\n`, 'latin1');
     return Buffer.concat([Buffer.from(`${sum(body)} `, 'latin1'), body]);

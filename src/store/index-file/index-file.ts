@@ -53,6 +53,7 @@ export interface IndexUnit {
 /**
  * Yields the units of a key hash with times in [begin, end], newest first.
  * @param onDamage called with the reason if the walk ends early.
+ * @param allowed is lowered by each unit. If it falls below 0, the walk has ended early.
  * @throws GantryError IO when the file cannot be read.
  */
 export async function* walkChain(
@@ -62,6 +63,7 @@ export async function* walkChain(
   begin: number,
   end: number,
   onDamage: (what: string) => void,
+  allowed: { units: number } = { units: Number.POSITIVE_INFINITY },
 ): AsyncGenerator<IndexUnit, void, void> {
   const { layout, header } = file;
   const bound = file.damaged ? layout.units : header.indexCount;
@@ -72,7 +74,7 @@ export async function* walkChain(
     let unit = await reader.slot(slot);
     if (unit <= 0) return;
     if (unit >= bound) return onDamage(`slot ${slot} points to unit ${unit} of ${bound - 1}`);
-    for (;;) {
+    while (allowed.units-- > 0) {
       if (!reader.has(unit)) await reader.read(unit);
       const at = reader.position(unit);
       const hash = reader.view.getInt32(at);

@@ -12,6 +12,13 @@ import { UNIT_BYTES } from './index-format.ts';
 /** At most this many lost keys are kept, which takes about 10 MB. */
 export const MAX_LOST_KEYS = 100_000;
 
+/**
+ * A key that millions of messages share has a chain of millions. So one look-up, and all of one comparison, follow at
+ * most this many units. A key that is not reached by then counts as found.
+ */
+const MAX_CHAIN_UNITS = 1000;
+const MAX_WALKED_UNITS = 10_000;
+
 export interface ExpectedKey extends IndexUnit {
   readonly hash: number;
 }
@@ -41,11 +48,18 @@ export class LostKeys {
 
 /** `keys` are in the order of the log, and their units must have been written. @throws GantryError IO. */
 export async function keysNotIn(fs: FileSystem, file: IndexFile, keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
+  let left = MAX_WALKED_UNITS;
   const isFound = async ({ hash, physicalOffset }: ExpectedKey): Promise<boolean> => {
-    for await (const unit of walkChain(fs, file, hash, 0, Number.MAX_SAFE_INTEGER, () => {})) {
-      if (unit.physicalOffset === physicalOffset) return true;
+    const allowed = { units: Math.min(MAX_CHAIN_UNITS, left) };
+    if (allowed.units <= 0) return true;
+    left -= allowed.units;
+    let isThere = false;
+    for await (const unit of walkChain(fs, file, hash, 0, Number.MAX_SAFE_INTEGER, () => {}, allowed)) {
+      isThere = unit.physicalOffset === physicalOffset;
+      if (isThere) break;
     }
-    return false;
+    left += allowed.units - 1;
+    return isThere || allowed.units < 0;
   };
   const handle = fs.open(file.path, 'read');
   const doubtful = await withoutUnit(handle, file, keys).finally(() => handle.close());

@@ -96,7 +96,7 @@ export class DamageCheck {
     const limit = checked.to > checked.from ? checked.from : Number.POSITIVE_INFINITY;
     if (from >= limit) return;
     // The sums come first, as they also show damage that a record's own checks miss.
-    if (mends) await mendBlocks(mender, files, from, limit);
+    if (mends) await mendBlocks(mender, files, from, limit, this.#durable?.flushed ?? Number.POSITIVE_INFINITY);
     let first = await this.#findFirst(from, limit);
     while (mends && first !== undefined && (await mendRuns(mender, (await this.#survey(from, first)).runs))) {
       this.records = records;

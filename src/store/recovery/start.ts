@@ -210,12 +210,14 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
  * Removes the sums from `end` on, and those that another broker may have made wrong. The latter must go before this
  * start writes a checkpoint, after which the store counts as Gantry's again.
  */
-function cutSums({ fs, root, mender }: FoundStore, end: number): void {
+function cutSums({ fs, root, checkpoint, mender }: FoundStore, end: number): void {
+  if (checkpoint.mark !== undefined && mender === undefined) checkpoint.mark.keepsSums = false;
   if (mender === undefined) return removeSums(fs, root);
   const offset = Math.min(end, mender.trustedEnd);
   if (offset < Number.POSITIVE_INFINITY) mender.sums.cut(offset);
   mender.book.close(({ start }) => start >= end);
   mender.trustedEnd = Number.POSITIVE_INFINITY;
+  if (checkpoint.mark !== undefined) checkpoint.mark.keepsSums = true;
 }
 
 /**

@@ -68,18 +68,27 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: durable !== undefined, deleted, logger });
   // A Java broker may have added records without a change of the offset in the checkpoint.
   if (durable === undefined) bounds.times = undefined;
-  const saved = { ...deps, clean, files, checkpoint, deleted, durable, bounds, mender: menderOf(deps, files, durable) };
+  const saved = {
+    ...deps,
+    clean,
+    files,
+    checkpoint,
+    deleted,
+    durable,
+    bounds,
+    mender: menderOf(deps, files, durable !== undefined && checkpoint.mark?.keepsSums === true),
+  };
   if (files.length === 0) checkLogIsNotMissing({ ...saved, logFolder: deps.folders.name });
   return saved;
 }
 
 /** Sums that exist are kept in step with the log, even if the program that opens the store has not asked for them. */
-function menderOf(deps: StartDependencies, files: SegmentFile[], durable: Durable | undefined): Mender | undefined {
+function menderOf(deps: StartDependencies, files: SegmentFile[], wereKept: boolean): Mender | undefined {
   const { fs, root, config, repair } = deps;
   if (!config.gantrySelfRepair || (repair === undefined && fs.stat(sumsFolder(root)) === undefined)) return undefined;
   const sums = new SumTable(fs, root, config.mappedFileSizeCommitLog);
   const mender = new Mender({ ...deps, files, sums, sources: repair?.sources });
-  if (durable === undefined) mender.trustedEnd = trustedEnd(sums, files);
+  if (!wereKept) mender.trustedEnd = trustedEnd(sums, files);
   return mender;
 }
 

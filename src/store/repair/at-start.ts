@@ -39,20 +39,26 @@ export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): numbe
   return 0;
 }
 
-/** Compares [from, to) of the log with its sums, and mends what differs, as far as a source has it. */
+/**
+ * Compares [from, to) of the log with its sums, and mends what differs, as far as a source has it. No byte from
+ * `durableTo` on is put back: a cut lowers that mark first, so an interrupted one may have left the sums of cut bytes.
+ */
 export async function mendBlocks(
   mender: Mender,
   files: readonly SegmentFile[],
   from: number,
   to: number,
+  durableTo: number,
 ): Promise<void> {
   const { sums } = mender;
-  const limit = Math.min(to, sums.savedEnd(), mender.trustedEnd);
+  const limit = Math.min(to, durableTo, sums.savedEnd(), mender.trustedEnd);
   for (let start = sums.blockOf(from); start < limit; ) {
     const file = segmentAt(files, start);
     if (file === undefined) return;
     const end = Math.min(file.end, start + STEP_BYTES, sums.blockEnd(limit - 1));
-    for (const place of mender.badBlocks(start, await mender.read(file, start, end))) await mender.mend(place);
+    for (const place of mender.badBlocks(start, await mender.read(file, start, end))) {
+      if (place.start + (sums.get(place.start)?.used ?? 0) <= durableTo) await mender.mend(place);
+    }
     start = end;
   }
 }

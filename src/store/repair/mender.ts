@@ -9,14 +9,14 @@
 
 import { type Clock, errorText, GantryError, type Logger, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { headBytesAt, Verify } from '../../message/index.ts';
+import { BLANK_BYTES, headBytesAt, Verify } from '../../message/index.ts';
 import { frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { DamageBook, keyOf, type Place } from './damage-book.ts';
 import { contradicts, framesOf, isSameRecord, WITNESS_BYTES } from './history.ts';
 import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
-import { type BlockSum, fitsSum, isZeros, Rest, type SumTable } from './sum-table.ts';
+import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable } from './sum-table.ts';
 
 /** A place that could not be mended, and a source that has failed to answer, are left alone for this long. */
 export const RETRY_MS = 10_000;
@@ -176,6 +176,10 @@ export class Mender {
       await this.#write(place, lookAgain, [[start, whole]]);
       this.#tell(lookAgain(), place, origin, kept);
     };
+    if (fitsSum(sum, ours) && !this.#followsFiller(lookAgain(), start)) {
+      this.sums.drop(start, end);
+      return undefined;
+    }
     if (fitsSum(sum, ours))
       return await putBack(ours, 'zeros, as they lie behind the last record of the file').then(() => undefined);
     return await this.#fromSources(async (source) => {
@@ -190,6 +194,16 @@ export class Mender {
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
       return undefined;
     });
+  }
+
+  /** Tells whether the filler that the sums name is really there. Without it, the rest of a block may hold records. */
+  #followsFiller(file: SegmentFile, block: number): boolean {
+    for (let at = block; at >= file.base; at -= BLOCK_BYTES) {
+      const sum = this.sums.get(at);
+      if (sum === undefined) return false;
+      if (sum.used > 0) return at + sum.used - BLANK_BYTES >= file.base && isFiller(file, at + sum.used - BLANK_BYTES);
+    }
+    return false;
   }
 
   /** Returns why the records stay damaged, or undefined if they are sound now. */

@@ -318,6 +318,51 @@ for (const isNoticed of [true, false]) {
   });
 }
 
+/** Returns a function that puts the present sums back, as a program leaves them that does not know of them. */
+function sumsOf({ fs }: World): () => void {
+  const folder = '/s/gantry/sums';
+  const files = fs.list(folder).map((name) => [`${folder}/${name}`, readWhole(fs, `${folder}/${name}`)!] as const);
+  return () => {
+    fs.makeDirectory(folder);
+    for (const [path, bytes] of files) writeWhole(fs, path, bytes);
+  };
+}
+
+test('the sums of a cut that a kill has interrupted do not bring its bytes back', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  const putBack = sumsOf(world);
+  await world.open(NO_PASS);
+  await world.store.truncateTo(world.places[450]!);
+  await world.store.close();
+  putBack();
+  await world.open();
+  await world.pass();
+  assert.deepEqual([world.store.watermarks.wrote, world.findings], [world.places[450], []]);
+});
+
+for (const gantrySelfRepair of [false, true]) {
+  const how = gantrySelfRepair ? 'although the sums seem kept' : 'after a run without sums';
+  test(`records that stand where a filler was are not overwritten with zeros, ${how}`, async (t) => {
+    const world = new World(t);
+    await world.open(NO_PASS);
+    await world.put(30);
+    const filler = world.store.watermarks.wrote;
+    world.store.put(putRequest('Long', 'x'.repeat(190_000)), new PutResult());
+    await world.store.close();
+    const putBack = sumsOf(world);
+    await world.open({ ...NO_PASS, gantrySelfRepair });
+    assert.ok(await world.store.truncateTo(filler));
+    await world.put(200);
+    await world.store.close();
+    putBack();
+    const before = world.log();
+    await world.open();
+    await world.pass();
+    assert.deepEqual([world.log(), world.figures.mended.log], [before, 0]);
+  });
+}
+
 for (const hasSums of [true, false]) {
   test(`a power cut at any step of a repair ${hasSums ? 'with' : 'without'} sums leaves nothing wrong`, async (t) => {
     const world = new World(t);
