@@ -17,7 +17,11 @@ export function openBucket(url: string, access: BucketAccess, deps: BucketDepend
   if (url.startsWith('s3://')) return new S3Bucket(url, access, deps);
   const directory = directoryOf(url);
   if (directory !== undefined) return new DirectoryBucket(directory, deps);
-  throw new GantryError('CONFIG_VALUE', 'the address of a bucket is s3://NAME/PREFIX or file:///DIRECTORY');
+  const forms = 's3://NAME/PREFIX, or file:///DIRECTORY with three slashes and a whole path';
+  throw new GantryError(
+    'CONFIG_VALUE',
+    `the address of a bucket (gantryBucket, --from) is ${forms}, without quotes, # or ?`,
+  );
 }
 
 function directoryOf(url: string): string | undefined {

@@ -84,7 +84,10 @@ export class CredentialsSource {
     if ((fs.stat(path)?.size ?? 0) > MAX_FILE_BYTES) throw new Error(`${path} is larger than 1 MiB`);
     const bytes = readWhole(fs, path);
     if (bytes === undefined) throw new Error(`${path} does not exist`);
-    const text = Buffer.from(bytes).toString().trim();
+    // PowerShell writes UTF-16, and begins it with these two bytes.
+    const text = Buffer.from(bytes)
+      .toString(bytes[0] === 0xff && bytes[1] === 0xfe ? 'utf16le' : 'utf8')
+      .trim();
     const profile = env['AWS_PROFILE'] || 'default';
     const isJson = text.startsWith('{');
     const loaded = isJson ? fromJson(text) : fromProfile(text, profile);

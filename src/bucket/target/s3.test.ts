@@ -118,7 +118,11 @@ test('a file of credentials is read again when they are refused or expire', asyn
   await assert.rejects(bucket.list(''), { fault: 'refusing', message: /\/run\/keys does not exist/ });
   s3.keys.set('id', 'hush one');
   const profile = 'aws_access_key_id = id\r\naws_secret_access_key = hush\r\naws_session_token = one';
-  writeWhole(fs, '/run/keys', `[backup]\r\n${profile}\r\n[default]\r\naws_access_key_id = other`);
+  writeWhole(
+    fs,
+    '/run/keys',
+    Buffer.from(`\ufeff[backup]\r\n${profile}\r\n[default]\r\naws_access_key_id = other`, 'utf16le'),
+  );
   await bucket.put('a', BYTES);
 
   const renew = (SessionToken: string): void => {
