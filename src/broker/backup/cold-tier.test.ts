@@ -163,6 +163,26 @@ test('a consumer waits if the bucket looks empty, as before its mount', async (t
   assert.deepEqual(await world.numbers('T'), range(0, 100));
 });
 
+test('a mistyped prefix begins no backup that hides the old messages, unless that is asked for', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T');
+  await world.fill('T', 100);
+  await world.freeze();
+  await world.broker.stop();
+  world.bucket.objects.clear();
+  Object.assign(world.bucket, { url: 'memory://mistyped' });
+  await world.restart();
+  const upload = (): Promise<void> => world.broker.context.backup!.uploader.uploadNow();
+  await assert.rejects(upload(), /old messages are in memory:\/\/bucket/);
+  assert.equal(world.bucket.objects.size, 0);
+  assert.equal((await world.pull('T', 5)).code, ResponseCode.SYSTEM_ERROR);
+
+  await world.restart({ config: { gantryBucketTakeOver: 1 } });
+  await upload();
+  assert.equal(world.broker.context.backup!.uploader.status.epoch, 2);
+  await world.group.until(async () => (await world.pull('T', 5)).code === ResponseCode.PULL_OFFSET_MOVED);
+});
+
 test('files wait for their upload, until a full disk forces them out, which is said', async (t) => {
   const world = await ColdWorld.start(t);
   const { store } = world.broker.context;

@@ -7,7 +7,7 @@ export interface StoreNote {
   readonly storeId: string;
   /** The writer that this store was last, or the writer of the newest manifest when it was restored. */
   readonly writer: string;
-  /** The address under which this store has written the backup, if it has. */
+  /** The address under which this store has written the backup, or at which a restore has left older messages. */
   readonly url?: string | undefined;
 }
 

@@ -33,7 +33,7 @@ export async function writeTables(deps: WriteDependencies, root: string, plan: R
   }
   seedStore(deps, root, plan.end, queueEndsOf(plan));
   markAsCopy(fs, root);
-  saveStoreNote(fs, root, plan.newest);
+  saveStoreNote(fs, root, { ...plan.newest, url: plan.leavesOlder ? plan.log.bucket.url : undefined });
   return unknown;
 }
 

@@ -82,8 +82,11 @@ export async function takeOver(
     return log && { head: log.manifest, ...(await judge(deps, log, deposed)) };
   };
   const first = await look(() => {});
-  // The manifest's epoch counts too, in case somebody has removed the claims.
-  const epochs = [await latestWriter(bucket), first?.head.writer].map((id) => (id === undefined ? 0 : epochOf(id)));
+  const note = readStoreNote(deps.fs, store.config.storePathRootDir);
+  // The manifest's epoch counts too, in case somebody has removed the claims. A new backup counts on from the store's
+  // last epoch, so that a gantryBucketTakeOver which is left in the settings never fits again.
+  const writers = [await latestWriter(bucket), (first?.head ?? note)?.writer];
+  const epochs = writers.map((id) => (id === undefined ? 0 : epochOf(id)));
   const writer = writerId(Math.max(...epochs) + 1, random.fraction());
   check();
   const claim = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };
@@ -92,8 +95,7 @@ export async function takeOver(
   const { minimum, committed } = store.watermarks;
   const empty = { writer, start: minimum, end: minimum, gaps: [], log: [] };
   if (found === undefined) {
-    const before = readStoreNote(deps.fs, store.config.storePathRootDir);
-    if (before !== undefined) {
+    if (note !== undefined) {
       logger.warn(`a new backup begins in ${bucket.url} at ${minimum}; what only the earlier one has is out of reach`);
     }
     const storeId = Array.from({ length: 4 }, () => random.int(0x10000).toString(16).padStart(4, '0')).join('');
@@ -126,14 +128,25 @@ export async function takeOver(
   };
 }
 
-/** A directory that is not mounted looks like an empty bucket, and a new backup there would lie on the local disk. */
+/**
+ * A directory that is not mounted looks like an empty bucket, and a new backup there would lie on the local disk. An
+ * empty bucket at another address may be a typing mistake. A new backup there does harm once files have left the disk,
+ * because consumers and timers would pass over the messages that only the earlier backup has.
+ */
 function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): void {
   const note = readStoreNote(fs, store.config.storePathRootDir);
-  if (note?.url !== bucket.url || config.gantryBucketTakeOver === epochOf(note.writer)) return;
+  if (note?.url === undefined || config.gantryBucketTakeOver === epochOf(note.writer)) return;
+  const setting = `set gantryBucketTakeOver=${epochOf(note.writer)}.`;
+  if (note.url === bucket.url) {
+    throw new Refusal(
+      'the backup that this store has written there is gone',
+      `Check that the directory is mounted, or the endpoint is right. To begin a new backup there, ${setting}`,
+    );
+  }
+  if (store.watermarks.minimum === 0) return;
   throw new Refusal(
-    'the backup that this store has written there is gone',
-    'Check that the directory is mounted, or the endpoint is right. To begin a new backup there, set ' +
-      `gantryBucketTakeOver=${epochOf(note.writer)}.`,
+    `it is empty, and this store's old messages are in ${note.url}`,
+    `Check gantryBucket. To begin a new backup there, which puts those messages out of reach, ${setting}`,
   );
 }
 
