@@ -35,6 +35,13 @@ test('a further setting goes only to the servers that know it', () => {
   assert.deepEqual(kinds, ['broker', 'broker', 'broker']);
 });
 
+test('each group has a prefix of its own in the bucket', () => {
+  const wish = { hosts: ['a1', 'a2', 'b1', 'b2'], replicas: 2, settings: { gantryBucket: 's3://all/mq/' } };
+  const buckets = serversOf('broker', wish).map(({ settings }) => settings['gantryBucket']);
+  const [a, b] = ['s3://all/mq', 's3://all/mq/brokers/broker-b'];
+  assert.deepEqual(buckets, [a, a, b, b]);
+});
+
 test('whatever weakens the cluster is said', () => {
   const warnings = (change: Partial<ClusterWish>): string => planCluster({ ...WISH, ...change }).warnings.join('\n');
   assert.equal(warnings({}), '');

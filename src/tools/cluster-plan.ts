@@ -12,6 +12,7 @@ import {
   weakenedSettings,
 } from '../common/config/index.ts';
 import { formatAddress, isWildcard } from './advertised-address.ts';
+import { folderOf } from './container/layout.ts';
 import { CommandFailure, ExitCode } from './exit.ts';
 
 export interface ClusterWish {
@@ -74,7 +75,7 @@ export function planCluster(wish: ClusterWish): ClusterPlan {
   const server = (kind: ServerKind, host: string, own: SettingTexts): PlannedServer => {
     const listen = wish.listen ?? host;
     const place = kind === 'proxy' ? {} : { bindAddress: listen, listenPort: String(ports[kind]) };
-    const given = Object.entries(wish.settings).filter(([key]) => keysOf(kind).includes(key));
+    const given = Object.entries(wish.settings).filter(([key]) => keysOf(kind).includes(key) && key !== 'gantryBucket');
     const shared = { ...accessSettings(kind, wish), ...metricsSettings(kind, ports.metrics) };
     return {
       kind,
@@ -95,7 +96,7 @@ export function planCluster(wish: ClusterWish): ClusterPlan {
     ),
     ...hosts.flatMap((host, at) => [
       server('broker', host, {
-        brokerName: `broker-${GROUP_LETTERS[Math.floor(at / replicas)]}`,
+        ...groupSettings(Math.floor(at / replicas), wish.settings),
         brokerIP1: host,
         haListenPort: String(ports.broker + 1),
         storePathRootDir: `${store}/broker`,
@@ -111,6 +112,13 @@ export function planCluster(wish: ClusterWish): ClusterPlan {
     ]),
   ];
   return { servers, namesrvAddr, warnings: warningsOf(wish, controllers) };
+}
+
+/** A prefix of a bucket takes the backup of only one group. The others lie below it, as with `--brokers`. */
+function groupSettings(index: number, settings: SettingTexts): SettingTexts {
+  const brokerName = `broker-${GROUP_LETTERS[index]}`;
+  const bucket = settings['gantryBucket']?.trim().replace(/\/+$/, '');
+  return { brokerName, ...(bucket ? { gantryBucket: folderOf(bucket, brokerName, index) } : {}) };
 }
 
 function checkMachines({ hosts, listen, replicas }: ClusterWish, controllers: readonly string[]): void {
