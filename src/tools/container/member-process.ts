@@ -20,6 +20,9 @@ export interface MemberLife {
 
 export type Launch = (spec: MemberSpec, household: Household, log: (line: LogLine) => void) => MemberLife;
 
+/** The reason of a process that Ctrl-C has hit while it was loading its program. Later it ignores that signal. */
+export const INTERRUPTED = 'it was ended by SIGINT';
+
 /** This much is kept of what a member writes to stderr. Only Node and native libraries write there. */
 const MAX_STDERR_CHARS = 8192;
 /** Matches the line of a crash report that names the cause. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
-import type { MemberLife } from './member-process.ts';
+import { INTERRUPTED, type MemberLife } from './member-process.ts';
 import type { LogLine, MemberFacts, MemberSpec } from './messages.ts';
 import { Supervisor } from './supervisor.ts';
 
@@ -64,6 +64,14 @@ async function running() {
   await world.started;
   return world;
 }
+
+test('a Ctrl-C that hits a member while it loads does not fail the start', async () => {
+  const { lives, started } = begin();
+  await lives[0]!.serve();
+  await lives[1]!.end(INTERRUPTED);
+  await lives[2]!.serve();
+  assert.equal((await started).length, 2);
+});
 
 test('a member that ends is started again on its port, and the other is left alone', async () => {
   const { clock, lives, logger, supervisor } = await running();

@@ -6,7 +6,7 @@
 import { type Clock, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
 import type { MemberLine } from '../banner.ts';
 import type { StopState } from '../stop-watch.ts';
-import { type Launch, type MemberLife, MemberProcess } from './member-process.ts';
+import { INTERRUPTED, type Launch, type MemberLife, MemberProcess } from './member-process.ts';
 import type { Household, LogLine, MemberFacts, MemberMetrics, MemberSpec } from './messages.ts';
 
 export interface SupervisorDependencies {
@@ -146,7 +146,9 @@ export class Supervisor {
     const facts = await life.ready;
     if (facts === undefined) {
       member.life = undefined;
-      return (await life.ended) ?? 'it was stopped';
+      const reason = (await life.ended) ?? 'it was stopped';
+      // That is no fault of the member. The start goes on, and the command then stops in order, as after a later Ctrl-C.
+      return reason === INTERRUPTED && !member.isLeaving ? this.#launch(member, log) : reason;
     }
     const readyAt = clock.monotonic();
     member.spec = { ...member.spec, overrides: [...member.spec.overrides, ...facts.chosenPorts] };
