@@ -5,7 +5,7 @@ import { homedir } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Settings } from '../common/config/index.ts';
 import { splitEntries, systemClock } from '../common/index.ts';
-import { checkLayout, planLayout } from './container/index.ts';
+import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
 import { ExitCode } from './exit.ts';
 import { checkListening, listenHost, openBroker, planBroker, takeStore } from './open-broker.ts';
 import { run } from './run-server.ts';
@@ -67,6 +67,7 @@ export async function startBroker(options: BrokerOptions, environment: Environme
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
   const plan = await planBroker(settings, listenHost(settings), options, hostBrokerName());
+  settings.warnings.push(...warningsOfLoneBroker(plan.store));
   if (
     splitEntries(settings.text('namesrvAddr') ?? '').length === 0 &&
     settings.value('fetchNamesrvAddrByAddressServer') !== true

@@ -1,6 +1,14 @@
 export { BrokerContainer, configPaths } from './broker-container.ts';
 export { brokerSpecs, inherit, innerUser, planLayout } from './brokers.ts';
-export { checkLayout, holdsMessages, type Layout, readLayout, removeLayout, writeLayout } from './layout.ts';
+export {
+  checkLayout,
+  holdsMessages,
+  type Layout,
+  readLayout,
+  removeLayout,
+  warningsOfLoneBroker,
+  writeLayout,
+} from './layout.ts';
 export { metricsOfMembers } from './member-metrics.ts';
 export { type Claims, checkBroker, checkMemory, memberSettings, memoryLimit } from './member-settings.ts';
 export type { MemberFacts, MemberSpec } from './messages.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { after, test } from 'node:test';
 import { configPaths } from './broker-container.ts';
 import { planLayout } from './brokers.ts';
-import { brokerNames, checkLayout, writeLayout } from './layout.ts';
+import { brokerNames, checkLayout, furtherStores, warningsOfLoneBroker, writeLayout } from './layout.ts';
 import { checkMemory } from './member-settings.ts';
 
 const base = fs.mkdtempSync(`${tmpdir()}/gantry-layout-`);
@@ -48,6 +48,24 @@ test('a layout that is lost or damaged hides no messages', () => {
   }
   fs.rmSync(`${store}/gantry/layout.json`);
   assert.throws(() => checkLayout(store, layoutOf('a')), /nobody would serve the messages/);
+});
+
+test('a broker that runs alone in a store of several is told what it leaves out', () => {
+  const store = storeWith({ b: 91, c: 0 });
+  assert.deepEqual(furtherStores(store), [`${store}/brokers/b`]);
+  assert.match(warningsOfLoneBroker(store).join(), /does not serve the messages in \S+brokers\/b;/);
+  assert.deepEqual(warningsOfLoneBroker(`${store}/brokers/b`), []);
+  fs.mkdirSync(`${store}/replicas/a-1`, { recursive: true });
+  for (const folder of [store, `${store}/brokers/b`, `${store}/replicas/a-1`]) {
+    assert.match(warningsOfLoneBroker(folder).join(), /one of several replicas/);
+  }
+});
+
+test('a broker with replicas keeps its name', () => {
+  const store = storeWith({ b: 91, c: 0 });
+  fs.mkdirSync(`${store}/replicas`);
+  fs.renameSync(`${store}/brokers/b`, `${store}/replicas/a-1`);
+  assert.throws(() => checkLayout(store, { brokers: ['new'], replicas: 2 }), /not of new; set brokerName=a$/);
 });
 
 test('auto never chooses fewer brokers than the store has, and too many are refused', () => {

@@ -81,7 +81,6 @@ export function brokerNames(first: string, count: number, before: Layout | undef
  */
 export function checkLayout(store: string, wanted: Layout): string[] {
   const before = readLayout(store);
-  const further = [...foldersIn(`${store}/brokers`), ...foldersIn(`${store}/replicas`)];
   // More replicas copy what there is. With fewer, one that is left out could be the only one with the newest messages.
   const copies = foldersIn(`${store}/replicas`).filter(holdsMessages);
   const replicas = Math.max(before?.replicas ?? 1, ...copies.map((path) => Number(/-(\d)$/.exec(path)?.[1] ?? 0) + 1));
@@ -94,7 +93,14 @@ export function checkLayout(store: string, wanted: Layout): string[] {
   }
   const isOf = (folder: string, name: string): boolean =>
     folder === `${store}/brokers/${name}` || folder.replace(/-\d+$/, '') === `${store}/replicas/${name}`;
-  const orphans = further.filter((folder) => !wanted.brokers.some((name) => isOf(folder, name))).filter(holdsMessages);
+  const orphans = furtherStores(store).filter((folder) => !wanted.brokers.some((name) => isOf(folder, name)));
+  const first = before?.brokers[0];
+  if (first !== undefined && orphans.some((folder) => isOf(folder, first))) {
+    throw new GantryError(
+      'CONFIG_VALUE',
+      `the replicas in ${store} are those of ${first}, not of ${wanted.brokers[0]}; set brokerName=${first}`,
+    );
+  }
   if (orphans.length > 0) {
     const last = before?.brokers.findLastIndex((name) => orphans.some((folder) => isOf(folder, name))) ?? -1;
     const more = last < wanted.brokers.length ? 'with the brokers of the last time' : `with --brokers ${last + 1}`;
@@ -108,6 +114,26 @@ export function checkLayout(store: string, wanted: Layout): string[] {
     .map((name, i) => (wanted.brokers.includes(name) ? folderOf(store, name, i) : store))
     .filter((folder) => !fs.existsSync(folder))
     .map((folder) => `${folder} was there at the last start and is missing now, so its broker begins without it`);
+}
+
+/** Returns the folders of the further brokers and replicas that hold messages. */
+export function furtherStores(store: string): string[] {
+  return [...foldersIn(`${store}/brokers`), ...foldersIn(`${store}/replicas`)].filter(holdsMessages);
+}
+
+/** Returns the warnings for a broker that is started by itself, in a folder that `gantry start` has laid out. */
+export function warningsOfLoneBroker(folder: string): string[] {
+  const store = /^(.*)[/\\](brokers|replicas)[/\\][^/\\]+$/.exec(folder)?.[1] ?? folder;
+  if (!fs.existsSync(layoutPath(store))) return [];
+  if (foldersIn(`${store}/replicas`).length > 0) {
+    return [
+      `${folder} is one of several replicas: it may lack the newest messages, and those that it takes alone can be ` +
+        'lost when the group runs again. Use gantry start --replicas, or dissolve the group (docs/replicas.md)',
+    ];
+  }
+  const others = furtherStores(folder);
+  if (others.length === 0) return [];
+  return [`this broker does not serve the messages in ${others.join(', ')}; gantry start --brokers serves all`];
 }
 
 function foldersIn(path: string): string[] {

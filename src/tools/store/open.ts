@@ -6,9 +6,10 @@ import { bytesText } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { defaultSettings, StoreDirectory, type StoreSettings, type Progress as Update } from '../../offline/index.ts';
 import { allFolders } from '../../store/index.ts';
+import { furtherStores } from '../container/layout.ts';
 import { CommandFailure } from '../exit.ts';
 import { resolvedFolderSettings, resolveFolders } from '../log-folders.ts';
-import { Progress } from '../output/index.ts';
+import { Progress, safeText } from '../output/index.ts';
 
 const NUMBERS = ['maxHashSlotNum', 'maxIndexNum', 'timerPrecisionMs'] as const;
 
@@ -30,6 +31,7 @@ export async function openStore(directory: string, options: StoreOptions): Promi
 
 export async function openDirectory(directory: string, options: StoreOptions): Promise<StoreDirectory> {
   const given = await givenSettings(directory, options);
+  sayWhatIsLeftOut(directory);
   const { mappedFileSizeCommitLog: stated, ...others } = given;
   const store = new StoreDirectory(nodeFileSystem, directory, others);
   if (
@@ -50,6 +52,14 @@ export async function openDirectory(directory: string, options: StoreOptions): P
     );
   }
   return store.reread(given);
+}
+
+/** What a command finds in the first broker's store must not be taken for all that `gantry start` keeps there. */
+function sayWhatIsLeftOut(directory: string): void {
+  const others = existsSync(`${directory}/gantry/layout.json`) ? furtherStores(directory) : [];
+  if (others.length === 0) return;
+  const text = `this covers one broker; repeat it for the other stores in this folder: ${others.join(', ')}`;
+  process.stderr.write(`gantry: ${safeText(text)}\n`);
 }
 
 export async function givenSettings(directory: string, options: StoreOptions): Promise<Partial<StoreSettings>> {
