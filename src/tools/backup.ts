@@ -14,8 +14,9 @@ import { quietLogger } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import { figure, printRows } from './commands/cluster-command.ts';
 import { CommandFailure } from './exit.ts';
+import { furtherBackupsText } from './further-backups.ts';
 import { facts, Progress, print, printJson, safeText } from './output/index.ts';
-import { bucketOf } from './store/restore.ts';
+import { bucketOf, sourceOptions } from './store/restore.ts';
 
 interface BucketOptions {
   from?: string;
@@ -38,6 +39,7 @@ export function backupStatus(options: BucketOptions & ClusterOptions): Promise<v
     if (manifest === undefined) throw noBackup(bucket);
     if (options.json) printJson(summaryOf(bucket, manifest));
     else print(factsOf(bucket, manifest));
+    await nameFurtherBackups(bucket, 'status', options);
   });
 }
 
@@ -58,10 +60,17 @@ export function verifyBackup(options: BucketOptions): Promise<void> {
       const checked = `${countOf(pieces, 'piece')} and ${countOf(manifests, 'manifest')}`;
       if (problemCount === 0) print(options.quick ? `All is there: ${checked}.` : `All is sound: ${checked}.`);
     }
+    await nameFurtherBackups(bucket, 'verify', options);
     if (problemCount === 0) return;
     const advice = 'while the broker has its log, a new prefix in gantryBucket gives it a sound backup';
     throw new CommandFailure(`the backup has ${countOf(problemCount, 'fault')}; ${advice}`);
   });
+}
+
+async function nameFurtherBackups(bucket: Bucket, command: string, options: BucketOptions): Promise<void> {
+  const commandFor = (folder: string): string => `gantry backup ${command} ${sourceOptions(bucket, folder, options)}`;
+  const text = await furtherBackupsText(bucket, commandFor);
+  if (text !== undefined) process.stderr.write(`warning: ${safeText(text)}\n`);
 }
 
 async function statusOfBrokers(cluster: Cluster): Promise<void> {

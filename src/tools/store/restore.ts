@@ -18,6 +18,7 @@ import {
 import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
 import { RESTORE_STATE } from '../../store/index.ts';
 import { CommandFailure } from '../exit.ts';
+import { furtherBackupsText } from '../further-backups.ts';
 import { facts, Progress, print, printJson, safeText } from '../output/index.ts';
 import { brokerSettings } from '../server-settings.ts';
 import { lockStore } from '../store-lock.ts';
@@ -44,6 +45,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
   const lock = lockStore(root);
   const bar = new Progress('fetching', bytesText);
   const warnings: string[] = [];
+  const logger = loggerOf(bar, warnings);
   // The clock's timers let a process end, so a pause between two attempts would.
   const stayAlive = setInterval(() => {}, 60_000);
   try {
@@ -54,13 +56,19 @@ export async function restore(directory: string, options: RestoreCommandOptions)
       {
         fs: nodeFileSystem,
         clock: systemClock,
-        logger: loggerOf(bar, warnings),
+        logger,
         progress: (done, total) => bar.update(done, total),
       },
     );
     bar.end();
+    if (!options.json) printRestored(root, bucket, restored);
+    const further = await furtherBackupsText(
+      bucket,
+      (folder) =>
+        `gantry restore ${sourceOptions(bucket, folder, options)}${pointOptions(options)} "${root}/${folder}"`,
+    );
+    if (further !== undefined) logger.warn(further);
     if (options.json) printJson({ directory: root, ...restored, requests: bucket.counts, warnings });
-    else printRestored(root, bucket, restored);
   } catch (error) {
     bar.end();
     if (!(error instanceof GantryError) || !existsSync(`${root}/${RESTORE_STATE}`)) throw error;
@@ -86,6 +94,15 @@ export function bucketOf({ from, configFile }: RestoreCommandOptions): Bucket {
     credentialsFile: text('gantryBucketCredentialsFile'),
   };
   return openBucket(url, access, { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: process.env });
+}
+
+/** Returns the options by which a command reaches the backup in `folder` of the bucket. */
+export function sourceOptions({ url }: Bucket, folder: string, { configFile }: RestoreCommandOptions): string {
+  return `${configFile === undefined ? '' : `-c "${configFile}" `}--from "${url}/${folder}"`;
+}
+
+function pointOptions({ until, recent }: RestoreCommandOptions): string {
+  return `${until === undefined ? '' : ` --until ${timeText(until)}`}${recent ? ' --recent' : ''}`;
 }
 
 /** Of what the store says while it is built, only its progress is shown. */
