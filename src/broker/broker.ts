@@ -52,6 +52,7 @@ import {
 import { layoutOf, OpenTables } from '../tables/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import { TopicRoutes } from './assignment/topic-routes.ts';
+import { warnOfBucket } from './backup/bucket-warnings.ts';
 import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 import { type BrokerContext, createBrokerContext } from './broker-context.ts';
 import { type ConfigManager, saveInTurn } from './config-manager.ts';
@@ -309,6 +310,7 @@ export class Broker {
       });
       undo.push(() => context.pop.close());
       undo.push(async () => context.backup?.close());
+      warnOfBucket(context);
       loadTables(context);
       undo.push(async () => context.timer.release());
       await context.timer.load();

@@ -206,6 +206,24 @@ test('an address that is no bucket prevents the start before the store is touche
   assert.equal(fs.stat('/store'), undefined);
 });
 
+test('a bucket inside the store is a finding, and one beside it is not', async () => {
+  for (const [gantryBucket, ids] of [
+    ['file:///store/backup/', ['backup-in-store']],
+    ['file:///store-backup', []],
+  ] as const) {
+    const fs = new MemoryFileSystem({ clock: systemClock });
+    const broker = await Broker.start({
+      config: { listenPort: 0, gantryBucket },
+      storeConfig: { storePathRootDir: '/store' },
+      host: '127.0.0.1',
+      deps: { fs, logger: silentLogger },
+    });
+    const found = findingsOf(broker).map(({ id }) => id);
+    await broker.stop();
+    assert.deepEqual(found, ids);
+  }
+});
+
 test('credentials in the address of a bucket are never listed', () => {
   const text = 'gantryBucket=s3://id:se/cret@name/prefix\ngantryBucketEndpoint=https://id:secret@host?token=secret';
   const settings = readBrokerSettings({ file: { path: 'broker.conf', text } });

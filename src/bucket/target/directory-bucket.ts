@@ -202,7 +202,7 @@ export class DirectoryBucket implements Bucket {
   async #requireRoot(): Promise<void> {
     const wasSeen = this.#rootWasSeen;
     if ((await this.#files.stat(this.#root)) !== undefined) this.#rootWasSeen = true;
-    else if (wasSeen) throw new Error('the directory is gone. Is its disk still mounted?');
+    else if (wasSeen) throw new Error('the directory is gone; check that its disk is still mounted');
   }
 }
 
