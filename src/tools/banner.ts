@@ -68,7 +68,10 @@ export function banner(facts: ServerFacts, gantry: string): string {
     if (broker.whyUnregistered !== undefined) add('unregistered', broker.whyUnregistered);
   }
   if (facts.masterPid !== undefined) add('failover', `to see one, end the master: kill -9 ${facts.masterPid}`);
-  if (grpc !== undefined) add('gRPC', `RocketMQ 5 clients connect to ${grpc}`);
+  if (grpc !== undefined) {
+    const target = grpc.replace(/^(0\.0\.0\.0|\[::\]):(\d+)$/, 'port $2 of this machine');
+    add('gRPC', `RocketMQ 5 clients connect to ${target}`);
+  }
   if (facts.dashboard !== undefined) {
     const { url, password } = facts.dashboard;
     add('dashboard', password === undefined ? url : `${url} (for changes, log in with ${password})`);
