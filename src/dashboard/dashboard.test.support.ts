@@ -10,7 +10,7 @@ import { MemoryFileSystem } from '../io/index.ts';
 import { RemotingClient, RequestCode, Tls } from '../remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../testing/index.ts';
 import type { Reads, Writes } from './api.ts';
-import { type ClusterReach, Dashboard, type PortOptions } from './index.ts';
+import { type ClusterReach, Dashboard, type PortOptions } from './server/dashboard.ts';
 
 export const PASSWORD = 'open sesame';
 type Values = Record<string, unknown>;

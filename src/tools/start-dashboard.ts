@@ -67,7 +67,7 @@ async function open(
   logger: Logger,
 ): Promise<DashboardFacts | undefined> {
   if (settings.value('gantryDashboardEnable') !== true) return undefined;
-  const { Dashboard } = await import('../dashboard/index.ts');
+  const Dashboard = await (await import('../dashboard/index.ts')).loadDashboard();
   const isPortGiven = settings.isGiven('gantryDashboardPort');
   const chosen = environment['GANTRY_DASHBOARD_PASSWORD'];
   const password = chosen || randomBytes(8).toString('hex');
