@@ -11,6 +11,9 @@ import { LogIndex } from './log-index.ts';
 import type { Manifest, Piece } from './manifest.ts';
 import { epochOf, manifestKey, pieceKey } from './names.ts';
 
+/** From this length on, a read within one piece returns a part of the GET's own buffer, which is two blocks longer at most. */
+const IN_PLACE_BYTES = 1024 * 1024;
+
 /** Returns the physical offset up to which two manifests of one bucket describe the same log. */
 export function sharedEnd(older: Manifest, newer: Manifest): number {
   const since = newer.forks.filter(({ epoch }) => epoch > epochOf(older.writer));
@@ -72,7 +75,6 @@ export class BucketLog {
    * @throws BucketError, BucketDamage, and GantryError REMOVED if the bucket does not have the range (any more).
    */
   async read(from: number, to: number, into?: Uint8Array): Promise<Uint8Array> {
-    const target = into?.subarray(0, to - from) ?? Buffer.allocUnsafe(to - from);
     for (let missed = ''; ; ) {
       const manifest = this.#manifest;
       if (!this.has(from, to)) {
@@ -80,8 +82,7 @@ export class BucketLog {
         throw new GantryError('REMOVED', `${has}${manifest.gaps.length > 0 ? ' with gaps' : ''}, not ${from} to ${to}`);
       }
       try {
-        await this.#readWith(manifest, from, target);
-        return target;
+        return await this.#readWith(manifest, from, to, into);
       } catch (error) {
         // The writer removes pieces that it has merged. One that a newer manifest names too is lost.
         if (!(error instanceof BucketDamage && error.isMissing) || error.key === missed) throw error;
@@ -110,9 +111,9 @@ export class BucketLog {
     return piece.start + at;
   }
 
-  async #readWith(manifest: Manifest, from: number, target: Uint8Array): Promise<void> {
+  async #readWith(manifest: Manifest, from: number, to: number, into: Uint8Array | undefined): Promise<Uint8Array> {
     const { url } = this.bucket;
-    const to = from + target.length;
+    let target = into?.subarray(0, to - from);
     let at = from;
     for await (const piece of this.#index.pieces(manifest.log, from, to)) {
       if (piece.start > at) break;
@@ -122,12 +123,17 @@ export class BucketLog {
         const key = pieceKey(piece, manifest.fileSize);
         const range = blockRange(at - piece.start, storedEnd - piece.start, piece.stored);
         const answer = await getNeeded(this.bucket, key, range);
+        // `takeBlocks` checks a block before it moves it, and moves it only towards the front, over what it has passed.
+        if (at === from && storedEnd === to && to - from >= IN_PLACE_BYTES) target ??= answer.subarray(0, to - from);
+        target ??= Buffer.allocUnsafe(to - from);
         const fault = takeBlocks(key, range, answer, at - piece.start, target.subarray(at - from, storedEnd - from));
         if (fault !== undefined) throw new BucketDamage(url, key, fault);
       }
+      target ??= Buffer.allocUnsafe(to - from);
       target.fill(0, storedEnd - from, end - from);
       at = end;
     }
     if (at < to) throw new BucketDamage(url, manifestKey(manifest), `names no piece for the physical offset ${at}`);
+    return target ?? Buffer.alloc(0);
   }
 }
