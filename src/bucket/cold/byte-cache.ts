@@ -1,7 +1,10 @@
-// Keeps what was fetched from the bucket, up to a limit in bytes. What was used longest ago goes first.
+// Keeps what was fetched from the bucket, up to a limit in bytes. What its reader has finished with goes first,
+// and then what was used longest ago.
 
 /** An entry is charged this much beyond its bytes, so that tiny ones can't pile up. */
 const ENTRY_BYTES = 512;
+/** Finished entries may keep this share of the cache, since another reader may be close behind. */
+const FINISHED_SHARE = 1 / 16;
 
 export interface Sized {
   readonly byteLength: number;
@@ -12,6 +15,9 @@ export class ByteCache {
   readonly #limit: () => number;
   /** The entry that was used last comes last. */
   readonly #entries = new Map<string, Sized>();
+  /** The entry that was finished last comes last. */
+  readonly #finished = new Set<string>();
+  #finishedBytes = 0;
   readonly #loading = new Map<string, Promise<unknown>>();
 
   constructor(limit: () => number) {
@@ -24,6 +30,7 @@ export class ByteCache {
     if (value === undefined) return undefined;
     this.#entries.delete(key);
     this.#entries.set(key, value);
+    if (this.#finished.delete(key)) this.#finishedBytes -= value.byteLength;
     return value as T;
   }
 
@@ -31,13 +38,26 @@ export class ByteCache {
     return this.#entries.has(key);
   }
 
+  /** Lets an entry go before the others when room is needed, unless it is used again. */
+  finish(key: string): void {
+    const value = this.#entries.get(key);
+    if (value === undefined || this.#finished.has(key)) return;
+    this.#finished.add(key);
+    this.#finishedBytes += value.byteLength;
+  }
+
   /** The newest entry stays even if it exceeds the limit alone, since its reader would fetch it again for each pull. */
   set(key: string, value: Sized): void {
     this.#remove(key);
     this.#entries.set(key, value);
     this.bytes += value.byteLength + ENTRY_BYTES;
+    const limit = this.#limit();
+    for (const finished of this.#finished) {
+      if (this.bytes <= limit || this.#finishedBytes <= limit * FINISHED_SHARE) break;
+      this.#remove(finished);
+    }
     for (const oldest of this.#entries.keys()) {
-      if (this.bytes <= this.#limit() || oldest === key) break;
+      if (this.bytes <= limit || oldest === key) break;
       this.#remove(oldest);
     }
   }
@@ -68,5 +88,6 @@ export class ByteCache {
     if (value === undefined) return;
     this.#entries.delete(key);
     this.bytes -= value.byteLength + ENTRY_BYTES;
+    if (this.#finished.delete(key)) this.#finishedBytes -= value.byteLength;
   }
 }

@@ -20,6 +20,8 @@ interface Place {
   /** The extract has the queue offsets from here on. */
   readonly from: number;
   readonly end: number;
+  /** The key of the extract that follows, if the queue is read in a row. */
+  nextKey: string | undefined;
 }
 
 /** The unit `at` is the first one that a reader wants. */
@@ -42,9 +44,12 @@ export class QueueReads {
   /** The offset must lie in [queue.first, queue.end). */
   async read(catalog: Catalog, queue: ColdQueue, request: GetRequest): Promise<OlderRun> {
     const { offset, filter } = request;
+    const { cache } = this.#deps;
     const place = this.#places.get(queue.id);
     if (place !== undefined && offset >= place.from && offset < place.end) {
-      const extract = this.#deps.cache.get<Extract>(place.key);
+      // What was read ahead counts as used. It would otherwise be the oldest entry, and go just before its turn.
+      if (place.nextKey !== undefined) cache.get(place.nextKey);
+      const extract = cache.get<Extract>(place.key);
       if (extract !== undefined) return runOf(extract, request);
     }
     const spot = await this.#find(catalog, queue, offset);
@@ -58,33 +63,38 @@ export class QueueReads {
     const key = Windows.keyOf(section, window, queue);
     // Revives and look-ups of times want one message, for which a window is too much. `maxBytes` tells them from a
     // consumer that takes one message after the other.
-    if (request.maxBytes <= 1 && !this.#deps.cache.has(key)) {
+    if (request.maxBytes <= 1 && !cache.has(key)) {
       const bytes = await section.record(units, at);
       return { records: [{ bytes, queueOffset: units.queueOffset(at), count: units.count(at) }], next: units.end(at) };
     }
-    const loading = this.#windows.extract(section, window, queue, catalog.queuesOf(queue.topic));
     const isInRow = place?.end === offset;
-    const extract = await loading;
+    // This leaves room for the extracts of the topic's slower queues, each of which would cost a whole window again.
+    if (isInRow) cache.finish(place.key);
+    const extract = await this.#windows.extract(section, window, queue, catalog.queuesOf(queue.topic));
     const [from, end] = [extract.units.queueOffset(0), extract.units.end(extract.units.length - 1)];
     if (this.#places.size >= MAX_PLACES) this.#places.clear();
-    this.#places.set(queue.id, {
-      folder: chainOf(catalog, queue, offset).folder,
-      section: section.number,
-      key,
-      from,
-      end,
-    });
+    const { folder } = chainOf(catalog, queue, offset);
+    const reached: Place = { folder, section: section.number, key, from, end, nextKey: undefined };
+    this.#places.set(queue.id, reached);
     // A failure here is met again by the read that wants these records, and is reported there.
-    if (isInRow && filter.all) this.#readAhead(catalog, queue, end).catch(() => {});
+    if (isInRow && filter.all) this.#readAhead(catalog, queue, reached, section, window).catch(() => {});
     return runOf(extract, request);
   }
 
-  async #readAhead(catalog: Catalog, queue: ColdQueue, offset: number): Promise<void> {
-    if (offset >= queue.end || !this.#windows.isIdle) return;
-    const spot = await this.#find(catalog, queue, offset);
+  /**
+   * Fetches the window behind the one that a queue has reached. If another queue of the topic is one step behind, that
+   * is left to it. A queue that runs away then has to wait for its GETs, which keeps the queues close enough together
+   * to share them.
+   */
+  async #readAhead(catalog: Catalog, queue: ColdQueue, place: Place, section: Section, window: number): Promise<void> {
+    if (place.end >= queue.end || !this.#windows.isIdle) return;
+    const spot = await this.#find(catalog, queue, place.end);
     if (spot === undefined) return;
-    const window = spot.section.head.windows.findIndex((end) => spot.units.at(spot.at) < end);
-    await this.#windows.extract(spot.section, window, queue, catalog.queuesOf(queue.topic));
+    const next = spot.section.head.windows.findIndex((end) => spot.units.at(spot.at) < end);
+    place.nextKey = Windows.keyOf(spot.section, next, queue);
+    const siblings = catalog.queuesOf(queue.topic);
+    if (siblings.some((other) => this.#places.get(other.id)?.nextKey === Windows.keyOf(section, window, other))) return;
+    await this.#windows.extract(spot.section, next, queue, siblings);
   }
 
   /** Finds the first unit with a message at `offset` or behind it. */
