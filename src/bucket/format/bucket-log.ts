@@ -11,7 +11,7 @@ import { LogIndex } from './log-index.ts';
 import type { Manifest, Piece } from './manifest.ts';
 import { epochOf, manifestKey, pieceKey } from './names.ts';
 
-/** From this length on, a read within one piece returns a part of the GET's own buffer, which is two blocks longer at most. */
+/** From this length on, a read within one piece returns a part of the GET's own buffer, which is little longer. */
 const IN_PLACE_BYTES = 1024 * 1024;
 
 /** Returns the physical offset up to which two manifests of one bucket describe the same log. */
