@@ -2,7 +2,8 @@
 //
 // Two brokers run side by side, one with gantryBucket and one without, and are loaded in turn: as fast as they can, at a
 // fixed 20,000 sends a second for the latency, and at 100 MB a second to see whether the upload keeps up. A run should
-// be at least as long as a round of the upload, which is 7 s. The bucket lies on the same disk as the stores.
+// be at least as long as a round of the upload, which is 7 s. The bucket lies on the same disk as the stores,
+// unless --bucket-dir names another place.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,6 +23,7 @@ import { type DrivenFigures, drive, type SendOptions } from './drive.ts';
 const { values } = parseArgs({
   options: {
     dir: { type: 'string', default: tmpdir() },
+    'bucket-dir': { type: 'string' },
     seconds: { type: 'string', default: '7' },
     rounds: { type: 'string', default: '1' },
     size: { type: 'string', default: '1024' },
@@ -31,7 +33,8 @@ const TOPIC = 'BackedUp';
 const QUEUES = 8;
 const LARGE_BYTES = 16_384;
 const base = mkdtempSync(join(values.dir, 'gantry-backup-'));
-const bucket = new DirectoryBucket(join(base, 'bucket'), {
+const bucketDir = mkdtempSync(join(values['bucket-dir'] ?? values.dir, 'gantry-bucket-'));
+const bucket = new DirectoryBucket(bucketDir, {
   fs: nodeFileSystem,
   clock: systemClock,
   random: systemRandom,
@@ -72,7 +75,7 @@ function median(runs: readonly DrivenFigures[], figure: (run: DrivenFigures) => 
 try {
   const system = new GantrySystem(new Ports(), base);
   const off = await start(system, 'off', {});
-  const on = await start(system, 'on', { gantryBucket: pathToFileURL(join(base, 'bucket')).href });
+  const on = await start(system, 'on', { gantryBucket: pathToFileURL(bucketDir).href });
   const compare = async (shape: Partial<SendOptions>, figures: Record<string, (run: DrivenFigures) => number>) => {
     const runs: Record<'off' | 'on', DrivenFigures[]> = { off: [], on: [] };
     for (let round = 0; round < Number(values.rounds); round++) {
@@ -106,5 +109,5 @@ try {
 } finally {
   bucket.close();
   await world.close();
-  rmSync(base, { recursive: true, force: true });
+  for (const dir of [base, bucketDir]) rmSync(dir, { recursive: true, force: true });
 }

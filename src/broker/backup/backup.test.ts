@@ -12,6 +12,7 @@ import { Broker } from '../broker.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
+import { ColdWorld, range } from './cold-world.test.support.ts';
 
 /** Rounds run only when a test asks for one. */
 const ON = { gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS };
@@ -230,4 +231,18 @@ test('credentials in the address of a bucket are never listed', () => {
   const listed = new Map(settings.entries());
   assert.equal(listed.get('gantryBucket'), 's3://(hidden)@name/prefix');
   assert.equal(listed.get('gantryBucketEndpoint'), 'https://(hidden)@host?(hidden)');
+});
+
+test('a piece and a section that are made in many steps hold every message and key', async (t) => {
+  const world = await ColdWorld.start(t, { store: { mappedFileSizeCommitLog: 3 * 1024 * 1024, maxIndexNum: 40_000 } });
+  await world.setTopic('T', '', 2);
+  for (let n = 0; n < 5; n++) {
+    await world.fill('T', 900);
+    await world.fill('T', 10, { queueId: 1 });
+  }
+  await world.freeze();
+  assert.deepEqual((await verifyBucket(world.bucket))?.problems, []);
+  assert.deepEqual(await world.numbers('T'), range(0, 4500));
+  assert.deepEqual(await world.numbers('T', { queueId: 1 }), range(0, 50));
+  for (const n of [100, 2000, 4499]) assert.deepEqual(await world.byKey('T', `k${n}`), [n]);
 });

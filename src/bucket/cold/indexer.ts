@@ -17,14 +17,16 @@ import {
   type TopicSeeds,
   topicSeeds,
 } from '../../store/index.ts';
-import { BucketDamage, type BucketLog, type Piece } from '../format/index.ts';
+import { BucketDamage, type BucketLog, type Piece, withPauses } from '../format/index.ts';
 import type { Catalog } from './catalog.ts';
 import { SectionBuilder } from './section-builder.ts';
 
 /** A section ends with the piece that brings it to this length. */
 const SECTION_BYTES = 64 * 1024 * 1024;
 /** Other work gets a turn after this many records. */
-const RECORDS_PER_TURN = 2048;
+const RECORDS_PER_TURN = 256;
+/** A busy broker may store more than that in one turn. So the turns are longer while a further file waits. */
+const RECORDS_PER_TURN_BEHIND = 2048;
 /** A unit has six bytes for its queue offset. */
 const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
 
@@ -57,6 +59,7 @@ class FileIndexer {
   readonly #deps: IndexerDependencies;
   readonly #draft: Catalog;
   readonly #end: number;
+  readonly #isBehind: boolean;
   readonly #reader = new LogReader();
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
@@ -69,6 +72,7 @@ class FileIndexer {
     this.#deps = deps;
     this.#draft = draft;
     this.#end = draft.log.to + deps.log.manifest.fileSize;
+    this.#isBehind = deps.log.manifest.end >= this.#end + deps.log.manifest.fileSize;
     this.#builder = new SectionBuilder(draft.log.to, false);
   }
 
@@ -90,7 +94,8 @@ class FileIndexer {
 
   async #endSection(to: number): Promise<void> {
     const draft = this.#draft;
-    const [key, object] = this.#builder.finish(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
+    const steps = this.#builder.finishInSteps(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
+    const [key, object] = await withPauses(steps, () => (this.#isBehind ? undefined : this.#deps.pause()));
     this.#builder = new SectionBuilder(to, false);
     await this.#deps.log.bucket.put(key, object);
   }
@@ -123,7 +128,8 @@ class FileIndexer {
 
   #scanSome(bytes: Uint8Array, base: number): void {
     const reader = this.#reader;
-    for (let n = 0; n < RECORDS_PER_TURN && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
+    const records = this.#isBehind ? RECORDS_PER_TURN_BEHIND : RECORDS_PER_TURN;
+    for (let n = 0; n < records && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
       const found = reader.next(Verify.STRUCTURE, this.#record);
       if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
       else if (found !== Found.FILE_END) {

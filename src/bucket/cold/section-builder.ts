@@ -3,7 +3,7 @@
 import { javaHashUtf8, viewOf } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import { keyHash, type RecordProperties, type TopicSeeds } from '../../store/index.ts';
-import { addSums, objectBytes } from '../format/index.ts';
+import { addSums, atOnce, objectBytes, type Steps } from '../format/index.ts';
 import { type Chain, type ColdQueue, extendChain } from './catalog.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
@@ -26,6 +26,8 @@ const MAX_KEYS = 512 * 1024;
 const MIN_WINDOW_BYTES = 1024 * 1024;
 /** The records of a repacked topic are fetched this many bytes at a time. */
 const PACKED_WINDOW_BYTES = 2 * 1024 * 1024;
+/** This many units or keys are sorted in one step. */
+const STEP_ENTRIES = 4096;
 const MAX_WIDE = 2 ** 48 - 1;
 const SPACE = 0x20;
 
@@ -157,17 +159,22 @@ export class SectionBuilder {
     if (at - (this.#windows.at(-1) ?? 0) >= minBytes) this.#windows.push(at);
   }
 
+  /** Does `finishInSteps` without a pause. */
+  finish(...args: Parameters<SectionBuilder['finishInSteps']>): [key: string, object: Uint8Array] {
+    return atOnce(this.finishInSteps(...args));
+  }
+
   /**
    * Adds the section to a chain, and returns the object to store. The directory gets all `queues`, also those without a unit here, each with its `endOf`.
    * Their units follow one another in that order. Units of other queues are left out.
    */
-  finish(
+  *finishInSteps(
     chain: Chain,
     token: string,
     to: number,
     queues: readonly ColdQueue[],
     endOf: (queue: ColdQueue) => number,
-  ): [key: string, object: Uint8Array] {
+  ): Steps<[key: string, object: Uint8Array]> {
     // Searches by time need times that rise from section to section, so an empty one takes that of the one before it.
     if (this.isEmpty) this.#oldest = this.#newest = chain.newest;
     const key = extendChain(chain, token, to, this.#newest);
@@ -189,10 +196,10 @@ export class SectionBuilder {
     object.writeUInt32BE(json.length, 0);
     json.copy(object, 4);
     this.#writeDirectory(object.subarray(layout.directory), queues, endOf);
-    const places = this.#writeUnits(viewOf(object.subarray(layout.units)));
-    this.#writeKeys(viewOf(object.subarray(layout.slots)), viewOf(object.subarray(layout.keys)), places);
+    const places = yield* this.#writeUnits(viewOf(object.subarray(layout.units)));
+    yield* this.#writeKeys(viewOf(object.subarray(layout.slots)), viewOf(object.subarray(layout.keys)), places);
     this.#records.bytes.copy(object, layout.records, 0, this.#records.length);
-    return [key, addSums(key, object, layout.end)];
+    return [key, yield* addSums(key, object, layout.end)];
   }
 
   #writeDirectory(target: Buffer, queues: readonly ColdQueue[], endOf: (queue: ColdQueue) => number): void {
@@ -214,34 +221,49 @@ export class SectionBuilder {
   }
 
   /** Returns the new place of each unit. */
-  #writeUnits(target: DataView): Uint32Array {
+  *#writeUnits(target: DataView): Steps<Uint32Array> {
     const runs = [...this.#runs.values()];
     const source = this.#units.view;
     const places = new Uint32Array(this.#units.length / UNIT_BYTES);
-    for (let i = 0; i < places.length; i++) {
-      const place = runs[this.#owners.view.getUint32(4 * i)]!.next++;
-      places[i] = place;
-      for (let k = 0; k < UNIT_BYTES; k += 4)
-        target.setInt32(place * UNIT_BYTES + k, source.getInt32(i * UNIT_BYTES + k));
-    }
+    yield* inRanges(places.length, (from, to) => {
+      for (let i = from; i < to; i++) {
+        const place = runs[this.#owners.view.getUint32(4 * i)]!.next++;
+        places[i] = place;
+        for (let k = 0; k < UNIT_BYTES; k += 4)
+          target.setInt32(place * UNIT_BYTES + k, source.getInt32(i * UNIT_BYTES + k));
+      }
+    });
     return places;
   }
 
   /** Sorts the keys by slot. Within a slot they stay in the order of the log. */
-  #writeKeys(slots: DataView, target: DataView, places: Uint32Array): void {
-    const { view, length } = this.#keys;
+  *#writeKeys(slots: DataView, target: DataView, places: Uint32Array): Steps<void> {
+    const { view } = this.#keys;
+    const count = this.#keys.length / KEY_BYTES;
     const next = new Uint32Array(SLOTS + 1);
-    for (let at = 0; at < length; at += KEY_BYTES) next[slotOf(view.getUint32(at)) + 1]!++;
+    yield* inRanges(count, (from, to) => {
+      for (let i = from; i < to; i++) next[slotOf(view.getUint32(i * KEY_BYTES)) + 1]!++;
+    });
     for (let slot = 1; slot <= SLOTS; slot++) {
       next[slot]! += next[slot - 1]!;
       slots.setUint32(4 * slot, next[slot]!);
     }
-    for (let at = 0; at < length; at += KEY_BYTES) {
-      const hash = view.getUint32(at);
-      const to = next[slotOf(hash)]!++ * KEY_BYTES;
-      target.setUint32(to, hash);
-      target.setUint32(to + 4, places[view.getUint32(at + 4)]!);
-    }
+    yield* inRanges(count, (from, to) => {
+      for (let i = from; i < to; i++) {
+        const hash = view.getUint32(i * KEY_BYTES);
+        const at = next[slotOf(hash)]!++ * KEY_BYTES;
+        target.setUint32(at, hash);
+        target.setUint32(at + 4, places[view.getUint32(i * KEY_BYTES + 4)]!);
+      }
+    });
+  }
+}
+
+/** Goes through the numbers below `count`, with one call of `work` in each step. */
+function* inRanges(count: number, work: (from: number, to: number) => void): Steps<void> {
+  for (let from = 0; from < count; from += STEP_ENTRIES) {
+    if (from > 0) yield;
+    work(from, Math.min(count, from + STEP_ENTRIES));
   }
 }
 

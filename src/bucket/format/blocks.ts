@@ -6,10 +6,12 @@
 
 import { crc32, viewOf } from '../../common/index.ts';
 import type { ByteRange } from '../target/index.ts';
+import type { Steps } from './steps.ts';
 
 export const BLOCK_BYTES: number = 32 * 1024;
 const SUM_BYTES = 4;
 const STRIDE = BLOCK_BYTES + SUM_BYTES;
+const BLOCKS_PER_STEP = 8;
 
 /** Returns the length of the object that holds this many bytes of the log. */
 export function objectBytes(logBytes: number): number {
@@ -17,7 +19,7 @@ export function objectBytes(logBytes: number): number {
 }
 
 /** Turns the first `length` bytes of `buffer` into the object `key`, in place. The buffer must have room for it. */
-export function addSums(key: string, buffer: Uint8Array, length: number): Uint8Array {
+export function* addSums(key: string, buffer: Uint8Array, length: number): Steps<Uint8Array> {
   const view = viewOf(buffer);
   const seed = crc32(Buffer.from(key));
   // The last block moves first, so that none is overwritten before it has moved.
@@ -27,6 +29,7 @@ export function addSums(key: string, buffer: Uint8Array, length: number): Uint8A
     const to = block * STRIDE;
     buffer.copyWithin(to, from, from + size);
     view.setUint32(to + size, (crc32(buffer, to, to + size) + seed + block) >>> 0);
+    if (block > 0 && block % BLOCKS_PER_STEP === 0) yield;
   }
   return buffer.subarray(0, objectBytes(length));
 }

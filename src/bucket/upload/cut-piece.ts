@@ -3,6 +3,7 @@
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, type Verify } from '../../message/index.ts';
 import { Found, LogReader, recordStarts } from '../../store/index.ts';
+import { atOnce, type Steps } from '../format/index.ts';
 
 export interface Cut {
   /** These three are physical offsets. The piece's object has the bytes up to `storedEnd`. */
@@ -25,18 +26,28 @@ export interface Window {
 
 /** A size field that claims more is damaged, since no setting lets a record grow so long. */
 const MAX_RECORD_BYTES = 512 * 1024 * 1024;
+const STEP_BYTES = 128 * 1024;
 
 /**
  * Returns the cut, or the number of bytes that the window needs for its first record. Damaged bytes go into the piece
  * as they are, so that they don't keep the records behind them out of the bucket.
  */
-export function cutPiece({ bytes, start, fileEnd, limit }: Window, verify: Verify): Cut | number {
+export function cutPiece(window: Window, verify: Verify): Cut | number {
+  return atOnce(cutInSteps(window, verify));
+}
+
+export function* cutInSteps({ bytes, start, fileEnd, limit }: Window, verify: Verify): Steps<Cut | number> {
   const [reader, record] = [new LogReader(), new RecordView()];
   const windowEnd = start + bytes.length;
   const cut: Cut = { end: start, storedEnd: start, last: start, newestMs: 0, damage: undefined };
   reader.setWindow(bytes, start, bytes.length, fileEnd);
+  let stepEnd = start + STEP_BYTES;
   while (reader.position < windowEnd) {
     const at = reader.position;
+    if (at >= stepEnd) {
+      stepEnd = at + STEP_BYTES;
+      yield;
+    }
     const found = reader.next(verify, record);
     if (found === Found.RECORD) {
       cut.last = at;

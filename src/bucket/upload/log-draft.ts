@@ -12,8 +12,10 @@ import {
   type Piece,
   pageKey,
   pieceKey,
+  withPauses,
 } from '../format/index.ts';
-import { cutPiece } from './cut-piece.ts';
+import { cutInSteps } from './cut-piece.ts';
+import { loopShare } from './loop-share.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
 
 /** With the one that is being read, the pieces take 32 MiB of memory. */
@@ -175,7 +177,7 @@ export class LogDraft {
 
   /** Reads the piece that follows `at`. If it is time to merge the small pieces, it begins where they do. */
   async #prepare(at: number, logLimit: number, small: Small): Promise<Prepared> {
-    const { logger, store } = this.#deps;
+    const { clock, logger, store } = this.#deps;
     const { pieceBytes, smallBytes, smallPieces } = this.#sizes;
     const fileEnd = at - (at % this.#fileSize) + this.#fileSize;
     const limit = Math.min(logLimit, fileEnd);
@@ -190,8 +192,9 @@ export class LogDraft {
       const bytes = buffer.subarray(0, length);
       this.#check();
       this.readTo = Math.max(this.readTo, start + length);
-      await readLocal(store, start, bytes, (damage) => this.#takesDamage(damage));
-      const cut = cutPiece({ bytes, start, fileEnd, limit }, verify);
+      await readLocal(store, start, bytes, (damage) => this.#takesDamage(damage), this.#pause);
+      const share = loopShare(clock);
+      const cut = await withPauses(cutInSteps({ bytes, start, fileEnd, limit }, verify), share);
       if (typeof cut === 'number') {
         length = cut;
         continue;
@@ -215,9 +218,15 @@ export class LogDraft {
         crc: crc32On(before.crc, bytes.subarray(0, stored)),
       };
       const key = pieceKey(piece, this.#fileSize);
-      return { piece, key, buffer, object: addSums(key, buffer, stored), small: after || NO_SMALL };
+      const object = await withPauses(addSums(key, buffer, stored), share);
+      return { piece, key, buffer, object, small: after || NO_SMALL };
     }
   }
+
+  readonly #pause = async (): Promise<void> => {
+    await new Promise<void>((resolve) => this.#deps.clock.soon(resolve));
+    this.#check();
+  };
 
   #takesDamage({ message }: GantryError): boolean {
     const { clock, logger } = this.#deps;

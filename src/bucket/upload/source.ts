@@ -32,7 +32,10 @@ export interface UploadSizes {
   readonly pageEntries: number;
 }
 
-/** The store copies or checks one read in one step, during which no send is answered. */
+/**
+ * The store copies or checks one read in one step, during which no send is answered. Reads end at multiples of this:
+ * the store checks whole blocks, and needs another read from the disk for each block of which only a part is wanted.
+ */
 const READ_BYTES = 1024 * 1024;
 
 export const DEFAULT_SIZES: UploadSizes = {
@@ -69,6 +72,7 @@ export interface UploadDependencies {
 
 /**
  * Fills `target` with written bytes of the local log. `takesDamage` is asked about bytes that fail the store's checks.
+ * `pause` is awaited between two copies from memory, which give other work no turn by themselves.
  * @throws GantryError IO, REMOVED, STORE_DAMAGED
  */
 export async function readLocal(
@@ -76,8 +80,11 @@ export async function readLocal(
   offset: number,
   target: Uint8Array,
   takesDamage?: (damage: GantryError) => boolean,
+  pause?: () => Promise<void>,
 ): Promise<void> {
-  for (let at = 0; at < target.length; ) {
+  for (let at = 0, copied = -1; at < target.length; ) {
+    if (copied > 0) await pause?.();
+    const end = at + READ_BYTES - ((offset + at) % READ_BYTES);
     const count = await new Promise<number>((resolve, reject) => {
       const done = (error: GantryError | undefined, length: number): void => {
         if (error === undefined || (error.code === 'STORE_DAMAGED' && length > 0 && takesDamage?.(error)))
@@ -85,7 +92,7 @@ export async function readLocal(
         else reject(error);
       };
       // The upload must keep up with the senders, so it does not share the budget of reads of old messages.
-      const copied = store.readRaw(offset + at, target.subarray(at, at + READ_BYTES), done, false);
+      copied = store.readRaw(offset + at, target.subarray(at, end), done, false);
       if (copied >= 0) resolve(copied);
     });
     if (count === 0) throw new GantryError('REMOVED', `the log ends at ${offset + at}`);
