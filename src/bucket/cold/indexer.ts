@@ -23,10 +23,10 @@ import { SectionBuilder } from './section-builder.ts';
 
 /** A section ends with the piece that brings it to this length. */
 const SECTION_BYTES = 64 * 1024 * 1024;
-/** Other work gets a turn after this many records. */
-const RECORDS_PER_TURN = 256;
-/** A busy broker may store more than that in one turn. So the turns are longer while a further file waits. */
-const RECORDS_PER_TURN_BEHIND = 2048;
+/** Other work gets a turn after this many records, and after the check of one GET with this many bytes. */
+const GENTLE = { records: 256, getBytes: 1024 * 1024 };
+/** That may be too slow for a busy broker or a distant bucket. So this applies while a further file waits. */
+const HURRIED = { records: 2048, getBytes: Number.POSITIVE_INFINITY };
 /** A unit has six bytes for its queue offset. */
 const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
 
@@ -59,7 +59,7 @@ class FileIndexer {
   readonly #deps: IndexerDependencies;
   readonly #draft: Catalog;
   readonly #end: number;
-  readonly #isBehind: boolean;
+  readonly #pace: typeof GENTLE;
   readonly #reader = new LogReader();
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
@@ -72,7 +72,7 @@ class FileIndexer {
     this.#deps = deps;
     this.#draft = draft;
     this.#end = draft.log.to + deps.log.manifest.fileSize;
-    this.#isBehind = deps.log.manifest.end >= this.#end + deps.log.manifest.fileSize;
+    this.#pace = deps.log.manifest.end < this.#end + deps.log.manifest.fileSize ? GENTLE : HURRIED;
     this.#builder = new SectionBuilder(draft.log.to, false);
   }
 
@@ -95,7 +95,7 @@ class FileIndexer {
   async #endSection(to: number): Promise<void> {
     const draft = this.#draft;
     const steps = this.#builder.finishInSteps(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
-    const [key, object] = await withPauses(steps, () => (this.#isBehind ? undefined : this.#deps.pause()));
+    const [key, object] = await withPauses(steps, () => (this.#pace === GENTLE ? this.#deps.pause() : undefined));
     this.#builder = new SectionBuilder(to, false);
     await this.#deps.log.bucket.put(key, object);
   }
@@ -104,7 +104,11 @@ class FileIndexer {
     const { log, logger, localMinimum } = this.#deps;
     if (this.#buffer.length < stored) this.#buffer = Buffer.allocUnsafeSlow(stored);
     try {
-      return await log.read(start, start + stored, this.#buffer);
+      const { getBytes } = this.#pace;
+      for (let at = 0; at < stored; at += getBytes) {
+        await log.read(start + at, start + Math.min(stored, at + getBytes), this.#buffer.subarray(at));
+      }
+      return this.#buffer.subarray(0, stored);
     } catch (error) {
       // While the disk has the file, it is the only sound copy and must stay. Afterwards waiting would save nothing.
       if (!(error instanceof BucketDamage) || start >= localMinimum) throw error;
@@ -128,7 +132,7 @@ class FileIndexer {
 
   #scanSome(bytes: Uint8Array, base: number): void {
     const reader = this.#reader;
-    const records = this.#isBehind ? RECORDS_PER_TURN_BEHIND : RECORDS_PER_TURN;
+    const { records } = this.#pace;
     for (let n = 0; n < records && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
       const found = reader.next(Verify.STRUCTURE, this.#record);
       if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
