@@ -200,9 +200,8 @@ export const javaConsumer: Suite = {
       name: 'pull consumer: offsets, and every status of a pull',
       async run(env) {
         const topic = 'ConsumerPull';
-        await produce(env, topic, 4, { prefix: 'create', queue: 0 }).catch(() =>
-          produce(env, topic, 4, { prefix: 'create' }),
-        );
+        // One message creates the topic. Of several, a client that renews its route could send two to the same queue.
+        await produce(env, topic, 1, { prefix: 'create' });
         await produce(env, topic, 30, { queue: 1, tags: 'TagA,TagB' });
         const rows = await env.java.run('pull', {
           namesrv: env.broker.namesrvAddr,
@@ -213,7 +212,7 @@ export const javaConsumer: Suite = {
         const step = (name: string) => rows.find((row) => row['step'] === name) ?? {};
         const max = Number(step('offsets')['max']);
         assert.equal(step('offsets')['min'], 0);
-        assert.ok(max === 30 || max === 31);
+        assert.ok(max === 30 || max === 31, `the queue ends at ${max}`);
         const outcome = (name: string) => [step(name)['status'], step(name)['next'], step(name)['count']];
         assert.deepEqual(outcome('all'), ['FOUND', max, max]);
         assert.deepEqual(outcome('tag'), ['FOUND', max, 15]);
