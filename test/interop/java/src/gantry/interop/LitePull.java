@@ -1,14 +1,12 @@
 package gantry.interop;
 
 import java.util.ArrayList;
-import java.util.Collection;
 import java.util.List;
 import java.util.Map;
 import org.apache.rocketmq.client.consumer.DefaultLitePullConsumer;
 import org.apache.rocketmq.client.consumer.MessageSelector;
 import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
-import org.apache.rocketmq.common.message.MessageQueue;
 
 /** A lite pull consumer, subscribed or (with {@code --assign true}) assigned; ends after {@code --count} messages. */
 final class LitePull {
@@ -33,11 +31,9 @@ final class LitePull {
         }
         consumer.start();
         if (assign) {
-            Collection<MessageQueue> queues = consumer.fetchMessageQueues(topic);
-            consumer.assign(queues);
-            for (MessageQueue queue : queues) {
-                consumer.seekToBegin(queue);
-            }
+            // The new group begins at the first offset. A seek would race with the pulls that assign() starts, and this
+            // client then delivers some messages twice.
+            consumer.assign(consumer.fetchMessageQueues(topic));
         }
         int count = args.number("count", 1);
         long deadline = System.currentTimeMillis() + args.number("timeout-ms", 60_000);
