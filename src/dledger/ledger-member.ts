@@ -85,6 +85,7 @@ export class LedgerMember {
       others: this.#others,
       ask: (to, request, done) => this.#send(to, LedgerRequest.VOTE, request, done),
       observe: (term) => this.#election.observe(term),
+      hasLeader: () => this.leaderId !== undefined,
     });
     this.#election = new Election(
       {

@@ -20,9 +20,12 @@ export interface ProbationHost {
   /** Sends a request for a vote. */
   ask(to: string, request: Packet, done: Reply): void;
   observe(term: number): void;
+  hasLeader(): boolean;
 }
 
 const ASK_TICKS = TICKS_PER_SECOND / 4;
+/** An election that nothing holds up is over in this time. */
+const ELECTION_TICKS = 5 * TICKS_PER_SECOND;
 
 export class Probation {
   readonly #host: ProbationHost;
@@ -31,8 +34,11 @@ export class Probation {
   readonly #heard = new Set<string>();
   /** Members whose log was not newer than ours at some time since our start. */
   readonly #notAhead = new Set<string>();
+  /** Members that did not answer the last question. */
+  readonly #silent = new Set<string>();
   readonly #asked = new Set<string>();
   #ticks = 0;
+  #ticksWithoutLeader = 0;
 
   constructor(host: ProbationHost) {
     const { length } = host.others;
@@ -49,16 +55,27 @@ export class Probation {
     return this.isOver || this.#heard.size >= this.#needed;
   }
 
+  /**
+   * Lists the members whose silence holds this one up. A member that has heard from all can still be held up: if the
+   * leader dies before this member has caught up, it can't check a candidate against the leader's log, and won't vote.
+   */
+  get #awaited(): string[] {
+    if (!this.mayAcknowledge) return this.#host.others.filter((id) => !this.#heard.has(id));
+    return this.isOver || this.#ticksWithoutLeader < ELECTION_TICKS ? [] : [...this.#silent];
+  }
+
   tick(): void {
     const { standing, ledger, others } = this.#host;
+    this.#ticksWithoutLeader = this.#host.hasLeader() ? 0 : this.#ticksWithoutLeader + 1;
     if (standing.trust === 'current' || this.#ticks++ % ASK_TICKS !== 0) return;
     // A majority of members that have never stored anything is a new group, which may begin without the rest.
     const isNewGroup = ledger.endIndex < 0 && this.#notAhead.size === this.#heard.size;
     if (isNewGroup && standing.isWaitOver && 2 * (this.#heard.size + 1) > others.length + 1) {
       return standing.becomeCurrent();
     }
-    if (this.mayAcknowledge) standing.endWaiting();
-    else standing.sayWaiting(`the members ${others.filter((id) => !this.#heard.has(id)).join(', ')}`);
+    const awaited = this.#awaited;
+    if (awaited.length === 0) standing.endWaiting();
+    else standing.sayWaiting(`the members ${awaited.join(', ')}`);
     for (const id of others) if (!this.#notAhead.has(id)) this.#survey(id);
   }
 
@@ -109,7 +126,9 @@ export class Probation {
   /** Tells `done` whether the member has answered that its log is no newer than one with this last entry. */
   #compare(id: string, ledgerEndIndex: number, ledgerEndTerm: number, done: (isNotAhead: boolean) => void): void {
     this.#host.ask(id, { term: -1, ledgerEndIndex, ledgerEndTerm }, ({ voteResult, term = -1 }) => {
-      if (voteResult !== undefined) {
+      if (voteResult === undefined) this.#silent.add(id);
+      else {
+        this.#silent.delete(id);
         this.#host.observe(term);
         this.#heard.add(id);
       }

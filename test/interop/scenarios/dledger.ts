@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync, renameSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { LedgerCode, LedgerRequest } from '../../../src/dledger/protocol.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { call } from '../probe.ts';
@@ -48,6 +48,16 @@ class Group {
     });
   }
 
+  /**
+   * Waits until a member that has returned counts in elections. Gantry on Java's files does so only once it has caught
+   * up, and notes that in `gantry/replica`. If the leader died before, the group would wait for it, as it must.
+   */
+  async untilCounts(member: Member): Promise<void> {
+    await this.untilSameLogs();
+    const { kind, storeDir } = member.broker;
+    if (kind === 'gantry') await until(`${member.addr} has caught up`, () => existsSync(`${storeDir}/gantry/replica`));
+  }
+
   /** Java does not erase what it cuts, so the files are compared up to the end of the last entry. */
   async untilSameLogs(): Promise<void> {
     await until('all members have the same entries, byte for byte', () => {
@@ -84,6 +94,7 @@ function leadersKilled(name: string, kinds: readonly SystemKind[], swaps: boolea
         const killed = await group.sender.killMaster();
         await group.sender.send();
         await killed.start((killed.broker.kind === 'java') === swaps ? 'gantry' : 'java');
+        await group.untilCounts(killed);
       }
       await group.sender.assertNothingLost(env);
       await group.untilSameLogs();

@@ -1,17 +1,40 @@
 // Backups of a store, and ways to get one back.
 
-import { type MemoryFileSystem, readWhole, writeWhole } from '../../../src/io/index.ts';
+import type { MemoryFileSystem } from '../../../src/io/index.ts';
+import type { MemoryFileHandle } from '../../../src/io/memory-file-handle.ts';
+import type { SparseBytes } from '../../../src/io/memory-node.ts';
 import { ROOT } from '../engine.ts';
 
 const ORIGIN_FILE = `${ROOT}/gantry/replica`;
 
-/** The content of each file by its path. An empty backup stands for a new disk. */
-export type Backup = ReadonlyMap<string, Uint8Array>;
+const PAGE = 4096;
+
+/**
+ * The content of each file by its path. An empty backup stands for a new disk. Holes stay holes, because DLedger's
+ * index is a file of 160 MiB that is nearly empty.
+ */
+export type Backup = ReadonlyMap<string, SparseBytes>;
+
+function contentOf(fs: MemoryFileSystem, path: string): SparseBytes {
+  const file = fs.open(path, 'read') as MemoryFileHandle;
+  file.close();
+  return file.node.seen.clone();
+}
+
+function writeSparse(fs: MemoryFileSystem, path: string, content: SparseBytes): void {
+  const file = fs.open(path, 'create');
+  const page = new Uint8Array(PAGE);
+  file.truncateSync(content.length);
+  for (let at = 0; at < content.length; at += PAGE) {
+    if (content.hasPage(at)) file.writeSync(page, 0, content.read(page, 0, PAGE, at), at);
+  }
+  file.close();
+}
 
 export function backupOf(fs: MemoryFileSystem, folder: string = ROOT): Backup {
   const paths = fs.list(folder).map((name) => `${folder}/${name}`);
   return new Map(
-    paths.flatMap((path) => (fs.stat(path)!.isDirectory ? [...backupOf(fs, path)] : [[path, readWhole(fs, path)!]])),
+    paths.flatMap((path) => (fs.stat(path)!.isDirectory ? [...backupOf(fs, path)] : [[path, contentOf(fs, path)]])),
   );
 }
 
@@ -23,7 +46,7 @@ export function restore(fs: MemoryFileSystem, backup: Backup, how: 'copy' | 'sna
   fs.makeDirectory(`${ROOT}/gantry`);
   for (const [path, bytes] of backup) {
     fs.makeDirectory(path.slice(0, path.lastIndexOf('/')));
-    writeWhole(fs, path, bytes);
+    writeSparse(fs, path, bytes);
   }
   if (keepsOrigin) fs.rename('/origin', ORIGIN_FILE);
   fs.settle();

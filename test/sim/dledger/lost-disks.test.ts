@@ -34,6 +34,26 @@ for (const [how, config] of [
   });
 }
 
+test('a restored member whose leader dies before it has caught up says whom it waits for', async () => {
+  const { group, leader, follower, other } = await setUp(WAIT);
+  const backup = backupOf(follower.fs);
+  follower.crash('kill');
+  const sent = await send(group, leader, 5);
+  restore(follower.fs, backup, 'copy');
+  // It can hear from both others, but stores none of the entries that it lacks.
+  await follower.start();
+  follower.fs.fail({ operation: 'write', path: '/data/', times: Number.POSITIVE_INFINITY });
+  await group.until('it knows the leader', () => follower.member!.leaderId === leader.id);
+  await group.step(20);
+  leader.crash('kill');
+  await group.step(LONG_STEPS);
+  assert.equal(other.member!.leaderId, undefined);
+  assert.match(follower.warnings.join(), new RegExp(`waits for the members ${leader.id}\\b`));
+  await leader.start();
+  await group.master();
+  assert.ok(sent.every(isAcknowledged));
+});
+
 test('a restored member does not help a deposed leader whose successor it has forgotten', async () => {
   const { group, leader, follower, other } = await setUp(WAIT);
   const backups = new Map([follower, other].map((node) => [node, backupOf(node.fs)]));
