@@ -41,6 +41,8 @@ final class Consume {
         consumer.setMqClientApiTimeout(15_000);
         consumer.setPollNameServerInterval(args.number("route-ms", 1000));
         consumer.setPersistConsumerOffsetInterval(500);
+        // A message is printed before its listener returns. Without this wait, a stop right after that would not commit it.
+        consumer.setAwaitTerminationMillisWhenShutdown(15_000);
         consumer.setConsumeThreadMin(4);
         consumer.setConsumeThreadMax(4);
         if (args.flag("pop")) {
