@@ -21,7 +21,9 @@ final class Produce {
     }
 
     static void run(Args args) throws Exception {
-        DefaultMQProducer producer = producer(args);
+        // A changed route, such as that of a topic which the first send has created, restarts the turn over the queues at a random one.
+        // Scenarios count on an even spread, so only a slow producer, which outlives changes of brokers, renews its route often.
+        DefaultMQProducer producer = producer(args, args.number("pause-ms", 0) > 0 ? 1000 : 30_000);
         Messages messages = new Messages(args);
         int count = args.number("count", 1);
         int start = args.number("start", 0);
@@ -99,6 +101,10 @@ final class Produce {
     }
 
     static DefaultMQProducer producer(Args args) throws Exception {
+        return producer(args, 1000);
+    }
+
+    private static DefaultMQProducer producer(Args args, int routeMs) throws Exception {
         DefaultMQProducer producer = new DefaultMQProducer(args.text("group", "interop-producer"), args.signer());
         producer.setEnableTrace(args.flag("trace"));
         producer.setNamesrvAddr(args.need("namesrv"));
@@ -108,7 +114,7 @@ final class Produce {
         producer.setCompressMsgBodyOverHowmuch(args.number("compress-over", 4096));
         producer.setCompressType(CompressionType.of(args.text("compress-type", "ZLIB")));
         producer.setMqClientApiTimeout(15_000);
-        producer.setPollNameServerInterval(1000);
+        producer.setPollNameServerInterval(routeMs);
         producer.setAutoBatch(args.flag("auto-batch"));
         producer.start();
         return producer;
