@@ -42,6 +42,11 @@ const SMALL_NAMESRV_HEAP = ['-Xms64m', '-Xmx128m', '-XX:+UseSerialGC', '-XX:Tier
  * metrics, and another compares all 37 MB of the timer wheel at each flush.
  */
 const QUIET = { transactionMetricFlushInterval: 300, timerFlushIntervalMs: 20_000 };
+/**
+ * With its defaults a broker refuses sends that have waited for 200 ms, or that come while one append takes a second.
+ * Both happen on a busy test machine, and an asynchronous producer does not try again.
+ */
+const PATIENT = { brokerFastFailureEnable: false, osPageCacheBusyTimeOutMills: 60_000 };
 
 const START_LIMIT_MS = 180_000;
 const UPDATE_BROKER_CONFIG = 25;
@@ -96,7 +101,7 @@ export class JavaSystem implements System {
       brokerName,
       port,
       namesrvAddr,
-      conf: { haListenPort: port + 1, ...(options.plain ? {} : QUIET), ...options.conf },
+      conf: { haListenPort: port + 1, ...(options.plain ? {} : { ...QUIET, ...PATIENT }), ...options.conf },
     });
     const brokerAddr = `127.0.0.1:${port}`;
     const grpcPort = options.grpcPort === 0 ? await this.#ports.take() : options.grpcPort;

@@ -560,8 +560,6 @@ export const clientJava: Suite = {
       transactionOpBatchInterval: 100,
       recallMessageEnable: true,
       useServerSideResetOffset: false,
-      // On a busy machine a send may wait.
-      waitTimeMillsInSendQueue: 5000,
       traceTopicEnable: true,
       enablePropertyFilter: true,
     },

@@ -107,8 +107,7 @@ async function thereAndBack(env: Env, first: SystemKind, second: SystemKind): Pr
   const afterTwo = await drainKinds(env, two);
   assertContains(afterTwo, afterOne, `${second} appends`);
   assertAcknowledged(afterTwo, sends);
-  // A broker that was busy may have refused some; nothing is there that was not sent.
-  assert.ok(afterTwo.size <= 2 * FILL, `${afterTwo.size} messages`);
+  assert.equal(afterTwo.size, 2 * FILL);
   await two.stop();
 
   const three = await env.startBroker(first, restarted);
