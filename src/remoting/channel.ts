@@ -4,9 +4,8 @@
 import type { Socket } from 'node:net';
 import { errorText, GantryError, guarded, reportBroken } from '../common/index.ts';
 import { addressText, hostBytes, plainIp } from './address.ts';
-import { encodeBinaryFrame } from './binary-header.ts';
 import { ChannelOutput } from './channel-output.ts';
-import { FLAG_ONEWAY, FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode, SerializeType } from './codes.ts';
+import { FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode } from './codes.ts';
 import { CHUNK_BYTES, type ConnectionHub } from './connection-hub.ts';
 import type { Diversion, FrameHandler, ServedChannel } from './dispatcher.ts';
 import { decodeFrame } from './frame.ts';
@@ -15,9 +14,9 @@ import type { FrameWriter } from './frame-writer.ts';
 import { InputBacklog } from './input-backlog.ts';
 import { KeptBody } from './kept-body.ts';
 import type { Claim, Claimant } from './memory-budget.ts';
-import { PendingCalls } from './pending-calls.ts';
+import { OutgoingRequests, type RequestChannel, type RequestOptions } from './outgoing-requests.ts';
+import { invokeOn } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
-import { type Credentials, signedFields } from './signing.ts';
 import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
@@ -26,23 +25,18 @@ import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback } from
 /** A peer that does not end its side after we ended ours is cut off after this long. */
 const LINGER_MS = 5_000;
 
-export interface ChannelOptions {
-  hub: ConnectionHub;
+export interface ChannelOptions extends RequestOptions {
   socket: Socket;
   handler: FrameHandler;
   /** Looks at the first bytes of an accepted connection. */
   preamble?: Preamble | undefined;
-  /** How the headers of our own requests are encoded. The default is JSON. */
-  serializeType?: SerializeType;
   /** Decides by its first byte whether an accepted connection is encrypted. */
   tls?: Tls | undefined;
   /** Sees each request before its handler does. */
   divert?: Diversion | undefined;
-  /** Signs our own requests. */
-  credentials?: Credentials | undefined;
 }
 
-export class SocketChannel implements ServedChannel {
+export class SocketChannel implements ServedChannel, RequestChannel {
   readonly id: number;
   readonly localAddress: string;
   /** The LanguageCode number of the last request frame. */
@@ -54,13 +48,11 @@ export class SocketChannel implements ServedChannel {
   readonly #handler: FrameHandler;
   readonly #reader: FrameReader;
   #output: ChannelOutput;
-  readonly #serializeType: SerializeType;
   #remoteAddress: string;
   #remoteHost: Uint8Array;
   #preamble: Preamble | undefined;
   /** Set until the first byte behind the preamble has come. */
   #tls: Tls | undefined;
-  readonly #credentials: Credentials | undefined;
 
   #open = true;
   #gone = false;
@@ -91,7 +83,7 @@ export class SocketChannel implements ServedChannel {
   #activeAt: number;
 
   inFlight = 0;
-  readonly #calls: PendingCalls;
+  readonly #requests: OutgoingRequests;
   readonly #closeListeners: Array<() => void> = [];
   readonly #sink: FrameSink = (buffer, start, end) => this.#frame(buffer, start, end);
 
@@ -103,9 +95,7 @@ export class SocketChannel implements ServedChannel {
     this.#preamble = options.preamble;
     this.#tls = options.tls;
     this.divert = options.divert;
-    this.#credentials = options.credentials;
-    this.#serializeType = options.serializeType ?? SerializeType.JSON;
-    this.#calls = new PendingCalls(hub.clock, () => this.#remoteAddress);
+    this.#requests = new OutgoingRequests(this, options);
     const claimant: Claimant = { granted: () => this.#queueInput(), evicted: (reason) => this.#fault(reason) };
     this.#reader = new FrameReader(hub.limits.frameLimit, hub.frameSlabs, (size) => hub.budget?.claim(size, claimant));
     this.#backlog = new InputBacklog(hub);
@@ -339,7 +329,7 @@ export class SocketChannel implements ServedChannel {
     const { header, layouts } = this.#hub;
     const bodyStart = decodeFrame(buffer, start, end, header, layouts);
     if ((header.flag & FLAG_RESPONSE) !== 0) {
-      this.#calls.answer(header, buffer, bodyStart, end);
+      this.#requests.pending.answer(header, buffer, bodyStart, end);
     } else {
       this.languageCode = header.languageCode;
       this.version = header.version;
@@ -424,9 +414,19 @@ export class SocketChannel implements ServedChannel {
     ext: ExtFields | null | undefined,
     body: Uint8Array | null | undefined,
   ): void {
-    if (!this.#open) return;
+    if (this.#open) this.writeFrame(code, opaque, FLAG_RESPONSE, remark, ext, body);
+  }
+
+  writeFrame(
+    code: number,
+    opaque: number,
+    flag: number,
+    remark: string | null | undefined,
+    ext: ExtFields | null | undefined,
+    body: Uint8Array | null | undefined,
+  ): void {
     const writer = this.output;
-    writer.begin(code, opaque);
+    writer.begin(code, opaque, flag);
     if (ext) writer.fields(ext);
     writer.endHeader(remark);
     this.#output.endFrame(body);
@@ -485,16 +485,11 @@ export class SocketChannel implements ServedChannel {
   // Our own requests
 
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void {
-    if (this.#open) this.#writeRequest(code, this.#calls.nextOpaque(), FLAG_ONEWAY, ext, body);
+    this.#requests.sendOneway(code, ext, body);
   }
 
   invoke(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number): Promise<RemotingResponse> {
-    return new Promise((resolve, reject) => {
-      this.request(code, ext, body, timeoutMs, (error, response) => {
-        if (error !== undefined) reject(error);
-        else resolve(response!);
-      });
-    });
+    return invokeOn(this, code, ext, body, timeoutMs);
   }
 
   request(
@@ -504,45 +499,7 @@ export class SocketChannel implements ServedChannel {
     timeoutMs: number,
     done: ResponseCallback,
   ): void {
-    const { callLimit } = this.#hub;
-    if (callLimit === undefined) this.#call(code, ext, body, timeoutMs, done);
-    else {
-      // The request may have to wait, and the caller may use its buffer again.
-      const copy = body && Buffer.from(body);
-      callLimit.run(code, timeoutMs, done, (leftMs, ended) => this.#call(code, ext, copy, leftMs, ended));
-    }
-  }
-
-  #call(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number, done: ResponseCallback): void {
-    const ended = this.#hub.limits.closesOnTimeout === true ? this.#closingOnTimeout(done) : done;
-    if (!this.#open) done(this.#calls.closedError(code), undefined);
-    else this.#writeRequest(code, this.#calls.add(code, timeoutMs, ended), 0, ext, body);
-  }
-
-  #closingOnTimeout(done: ResponseCallback): ResponseCallback {
-    return (error, response) => {
-      if (error?.code === 'REMOTING_TIMEOUT') this.close('a request got no answer in time');
-      done(error, response);
-    };
-  }
-
-  #writeRequest(
-    code: number,
-    opaque: number,
-    flag: number,
-    fields: ExtFields | null | undefined,
-    body: Uint8Array | null | undefined,
-  ): void {
-    const ext = this.#credentials === undefined ? fields : signedFields(this.#credentials, fields, body);
-    if (this.#serializeType === SerializeType.ROCKETMQ) {
-      this.send(encodeBinaryFrame(code, opaque, flag, ext, body));
-      return;
-    }
-    const writer = this.output;
-    writer.begin(code, opaque, flag);
-    if (ext) writer.fields(ext);
-    writer.endHeader();
-    this.#output.endFrame(body);
+    this.#requests.request(code, ext, body, timeoutMs, done);
   }
 
   // The end
@@ -613,7 +570,7 @@ export class SocketChannel implements ServedChannel {
     this.#gone = true;
     this.#output.abandon();
     guarded(this.#hub.logger, () => this.#reader.abandon())();
-    this.#calls.fail(earlyCloseText(this.#socket, this.#error));
+    this.#requests.pending.fail(earlyCloseText(this.#socket, this.#error));
     for (const fn of this.#closeListeners.splice(0)) fn();
     this.#hub.remove(this);
   }

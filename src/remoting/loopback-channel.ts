@@ -9,7 +9,7 @@ import type { FrameHandler, ServedChannel } from './dispatcher.ts';
 import { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
 import { KeptBody } from './kept-body.ts';
-import { PendingCalls } from './pending-calls.ts';
+import { invokeOn, PendingCalls } from './pending-calls.ts';
 import { SlabPool } from './slab-pool.ts';
 import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback } from './types.ts';
 
@@ -244,12 +244,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   }
 
   invoke(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number): Promise<RemotingResponse> {
-    return new Promise((resolve, reject) => {
-      this.request(code, ext, body, timeoutMs, (error, response) => {
-        if (error !== undefined) reject(error);
-        else resolve(response!);
-      });
-    });
+    return invokeOn(this, code, ext, body, timeoutMs);
   }
 
   request(
