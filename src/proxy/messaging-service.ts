@@ -130,8 +130,8 @@ export class MessagingService {
   }
 
   /**
-   * Serves the stream for a client's settings and commands. Refused settings get a status and a normal end. Unlike
-   * RocketMQ, we don't end it with a gRPC error, which makes Node and Python clients hang.
+   * Serves the stream for a client's settings and commands. If the settings are refused, the client gets a status, and
+   * the stream ends normally. RocketMQ ends it with a gRPC error, which makes Node and Python clients hang.
    */
   #telemetry(call: GrpcCall): void {
     const codec = codecOf<TelemetryCommand>('TelemetryCommand');

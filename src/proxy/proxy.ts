@@ -249,7 +249,7 @@ function listen(server: Server, host: string, port: number): Promise<number> {
   });
 }
 
-/** Returns the settings of a file as the proxy wants them. */
+/** Returns the proxy's settings: the given ones, and the defaults for all others. */
 export function proxyConfigOf(settings: Settings): ProxyConfig {
   return settings.fill(defaultProxyConfig());
 }

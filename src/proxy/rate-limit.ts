@@ -18,7 +18,7 @@ export class RateLimit {
     this.#countedAt = clock.monotonic();
   }
 
-  /** Counts one event, unless it is one too many. */
+  /** Counts one event and returns true, or returns false if the event would exceed the rate. */
   allows(): boolean {
     if (this.#perSecond <= 0) return true;
     const now = this.#clock.monotonic();

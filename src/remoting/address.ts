@@ -29,7 +29,7 @@ export function plainIp(ip: string): string {
 
 /**
  * Returns the 4 or 16 bytes of an IP address.
- * @throws GantryError ADDRESS if it is none.
+ * @throws GantryError ADDRESS if the text is not an IP address.
  */
 export function ipBytes(ip: string): Uint8Array {
   if (isIPv4(ip)) return Uint8Array.from(ip.split('.'), Number);

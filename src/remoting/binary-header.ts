@@ -12,7 +12,8 @@ import type { ExtFields } from './types.ts';
 
 const FIXED_LENGTH = 2 + 1 + 2 + 4 + 4 + 4 + 4;
 /**
- * The codes of pop requests do not fit into 16 bits, and arrive cut to this range. No other request has a code in it.
+ * The codes of pop requests do not fit into 16 bits. Without their upper bits they lie in this range, which no other
+ * request uses.
  */
 const TRUNCATED_FROM = 3442;
 const TRUNCATED_TO = 3543;
@@ -79,8 +80,8 @@ function decodeFields(buffer: Buffer, start: number, end: number, view: HeaderVi
 }
 
 /**
- * Parses the fields into an object. It is used if there are many, or if an absent value may override an earlier
- * duplicate.
+ * Parses the fields into an object instead of ranges. This slower way is needed if there are more than MAX_RANGES
+ * fields, or if a value is empty: an empty value removes an earlier field of the same name.
  */
 function parseFields(buffer: Buffer, start: number, end: number, view: HeaderView): void {
   const fields: Record<string, string> = {};

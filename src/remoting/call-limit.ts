@@ -3,13 +3,13 @@
 import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { ResponseCallback } from './types.ts';
 
-/** Sends a request that has this many ms left, and calls `done` exactly once. */
+/** Sends a request with the time-out `timeoutMs`, and calls `done` exactly once. */
 type Send = (timeoutMs: number, done: ResponseCallback) => void;
 
 export class CallLimit {
   readonly #clock: Clock;
   readonly #max: number;
-  /** Requests leave this set in the order in which they came, or when their time is over. */
+  /** The requests that wait to be sent, the oldest first. A request whose time is over is removed. */
   readonly #waiting = new Set<{ readonly begin: () => void; readonly timer: Timer }>();
   #open = 0;
   #isAdmitting = false;
@@ -19,7 +19,10 @@ export class CallLimit {
     this.#max = max;
   }
 
-  /** Sends a request at once, or when another has ended. The wait counts towards `timeoutMs`. */
+  /**
+   * Sends a request at once if the limit allows it, and otherwise when an open request has ended. The wait counts
+   * towards `timeoutMs`.
+   */
   run(code: number, timeoutMs: number, done: ResponseCallback, send: Send): void {
     const deadline = this.#clock.monotonic() + timeoutMs;
     const begin = (): void => {
@@ -40,7 +43,10 @@ export class CallLimit {
     this.#waiting.add(waiter);
   }
 
-  /** A request on a closed connection ends at once, which calls this method again. The flag prevents that recursion. */
+  /**
+   * Sends waiting requests while there is room. A request on a closed connection fails at once, and so calls this
+   * method again. `#isAdmitting` prevents that recursion.
+   */
   #admit(): void {
     if (this.#isAdmitting) return;
     this.#isAdmitting = true;

@@ -28,7 +28,7 @@ export function selfSignedCertificate(nowMs: number): KeyAndCertificate {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const name = der(SEQUENCE, der(SET, der(SEQUENCE, der(OID, COMMON_NAME), der(UTF8, Buffer.from('gantry')))));
   const algorithm = der(SEQUENCE, der(OID, ECDSA_SHA256));
-  // The first bit of the number is 0: it is positive.
+  // A serial number must be positive and have no leading zero byte, so its first two bits are set to 01.
   const serial = randomBytes(16);
   serial[0] = (serial[0]! & 0x7f) | 0x40;
   const day = 86_400_000;

@@ -9,9 +9,14 @@ import type { ChannelMeter } from './types.ts';
 
 /** Longer bodies and frames are handed to the socket as they are instead of being copied into the turn's buffer. */
 export const COPY_LIMIT: number = 32 * 1024;
-/** From this size on, a turn's first output is not copied if it comes with its buffer. Usually nothing follows it. */
+/**
+ * The first output of a turn is not copied if it has at least this many bytes and lies in a pooled buffer. Usually no
+ * further output follows it in that turn, so a copy would save no write.
+ */
 const OWN_PIECE_BYTES = 4 * 1024;
-/** Above this size the output buffer is queued as it is, because growing it would copy it again. */
+/**
+ * Above this size the output buffer is queued and a new one is begun, because growing it would copy its bytes again.
+ */
 const SEAL_BYTES = 256 * 1024;
 
 export class ChannelOutput {
@@ -23,13 +28,13 @@ export class ChannelOutput {
   readonly #direct: DirectWriter | undefined;
   readonly #onTaken: () => void;
   readonly #writer: FrameWriter;
-  /** This turn's output outside the writer's buffer, in order. It is sent before that buffer. */
+  /** The finished buffers of this turn's output, in order. They are sent before what the writer holds now. */
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
   #slabs: Buffer[] = [];
-  /** The number of bytes of answers that are still being made. */
+  /** The bytes of answers that wait for the disk. `Channel.reserveOutput` counts them. */
   #reserved = 0;
-  /** Bytes queued in socket and kernel at the last check. */
+  /** The bytes that Node's stream and libuv held at the last call of `isStalled`. */
   #queueSize = 0;
   /** When the peer last read something, or had nothing to read. */
   #progressAt = 0;
@@ -49,8 +54,8 @@ export class ChannelOutput {
   }
 
   /**
-   * Whether the peer should get no more for now. Answers that wait for the disk are not the peer's fault, so they
-   * count only while all connections together hold too much.
+   * Whether so much output waits that the peer should get no more for now. Answers that still wait for the disk are not
+   * held up by the peer. So they count only while the output of all connections together is over the memory budget.
    */
   get isBackedUp(): boolean {
     const { unsentBytes } = this;
@@ -112,7 +117,8 @@ export class ChannelOutput {
   }
 
   /**
-   * Writes the turn's output in one piece, or drops it if it can't be delivered. Returns whether anything was written.
+   * Writes the turn's output, or drops it if `isWanted` is false because the connection has gone. Returns whether
+   * anything was written.
    */
   flush(isWanted: boolean): boolean {
     assert(!this.#writer.isOpen, 'a frame is left unfinished at the end of a turn', this.#hub.logger);
@@ -154,6 +160,7 @@ export class ChannelOutput {
     this.#queue(bytes);
   }
 
+  /** Moves what the writer holds to the finished buffers, and leaves the writer empty. */
   #seal(): void {
     if (this.#writer.length === 0) return;
     const { bytes, slab } = this.#writer.take();
@@ -171,7 +178,9 @@ export class ChannelOutput {
     if (this.#hub.budget !== undefined) this.#hub.budget.unsent.bytes += bytes;
   }
 
-  /** Writes the writer's buffer past the stream. The stream gets only what the system did not take. */
+  /**
+   * Writes the writer's buffer straight to the socket's descriptor. The stream gets only what the system did not take.
+   */
   #writeDirectly(direct: DirectWriter): void {
     const writer = this.#writer;
     const { length } = writer;

@@ -1,5 +1,6 @@
-// This is one connection, of a client or a server. Incoming frames are handled in place, a limited number in each loop
-// turn. Answers to our own requests are matched by `opaque`. Output is in channel-output.ts.
+// This is one connection, of a client or a server. It handles incoming frames in the buffer that they were read to, a
+// limited number in each loop turn, and stops reading while the peer or the server can't keep up. channel-output.ts
+// collects the output, and outgoing-requests.ts sends our own requests.
 
 import type { Socket } from 'node:net';
 import { errorText, GantryError, guarded, reportBroken } from '../common/index.ts';
@@ -51,7 +52,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   #remoteAddress: string;
   #remoteHost: Uint8Array;
   #preamble: Preamble | undefined;
-  /** Set until the first byte behind the preamble has come. */
+  /** This is set until the first byte after a PROXY header has come. That byte tells whether the client uses TLS. */
   #tls: Tls | undefined;
 
   #open = true;
@@ -68,13 +69,19 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   #reading = true;
   readonly #backlog: InputBacklog;
   #inputQueued = false;
-  /** How many ms the socket's input was held by back-pressure, if that still lasts. The next read sets it to 0. */
+  /**
+   * For how many ms back-pressure has kept the socket from being read, or 0 if it has not or the pressure is over. The
+   * next read reports this time to its handlers, and resets it.
+   */
   #waitedMs = 0;
   /** True while a handler has paused the input after its request. */
   #held = false;
-  /** The number of held requests. They are answered even if the peer has ended its side. */
+  /**
+   * The number of requests that a handler has put aside with `Request.hold`. They are answered even if the peer has
+   * ended its side.
+   */
   #waiting = 0;
-  /** Frames that may still be handled in a hub turn, and that turn's number. */
+  /** This many more frames may be handled in the hub's turn number `#turn`. */
   #framesLeft = 0;
   #turn = -1;
 
@@ -153,7 +160,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
 
   // Input
 
-  /** Takes bytes that the socket has read; false if it should read no more for now. */
+  /** Takes bytes that the socket has read. Returns false if the socket should read no more for now. */
   input(buffer: Buffer, length: number): boolean {
     this.#hub.beginRead();
     if (this.#discardsInput || !this.#open) return true;
@@ -173,7 +180,10 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     return this.#reading;
   }
 
-  /** Works like `#consume`, for the first bytes after a hold that timed out. */
+  /**
+   * Works like `#consume`, for the first bytes that are read after back-pressure has held the input for its full time
+   * limit. The handlers learn through `hub.heldMs` how long these requests have waited.
+   */
   #consumeLate(buffer: Buffer, length: number): void {
     this.#hub.heldMs = this.#waitedMs;
     this.#waitedMs = 0;
@@ -184,7 +194,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     }
   }
 
-  /** Handles a new turn's share of input: first the rest of the last chunk, then the socket. */
+  /** Continues in a new turn: first with the bytes that are left from the last read, then by reading the socket. */
   continueInput(): void {
     this.#inputQueued = false;
     if (!this.#open || this.#discardsInput || this.#stopped) return;
@@ -214,7 +224,10 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#waiting++;
   }
 
-  /** Releases a held request. If it is handled now, the turn-end callbacks run even without socket input. */
+  /**
+   * Notes that a held request is handled or answered now. That may happen outside a read, so the end of a turn is
+   * scheduled here, at which the broker writes its log.
+   */
   releaseRequest(): void {
     this.#waiting--;
     this.#hub.wallClock = this.#hub.clock.now();
@@ -324,7 +337,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     if (!this.#stopped) this.#queueInput();
   }
 
-  /** Handles one frame; false if the next one must wait. */
+  /** Handles one frame. Returns false if the next frame must wait. */
   #frame(buffer: Buffer, start: number, end: number): boolean {
     const { header, layouts } = this.#hub;
     const bodyStart = decodeFrame(buffer, start, end, header, layouts);
@@ -447,8 +460,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
         if (this.#output.isBackedUp) this.#throttle();
       }
     } catch (error) {
-      // A broken invariant ends only this connection. It must not be thrown on: an early answer is written from a
-      // socket's callback, and other connections wait for their turn behind this one.
+      // A broken invariant ends only this connection. The error must not be rethrown: this method may run inside the
+      // read callback of another socket, and the hub flushes other connections after this one.
       if (!reportBroken(this.#hub.logger, error)) throw error;
       this.destroy();
     }
@@ -466,7 +479,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#hub.watcher?.();
   }
 
-  /** Called when a write has completed or failed, or reserved bytes were taken back. */
+  /** Called when a write has completed or failed, or when `reserveOutput` has released bytes. */
   #onTaken(): void {
     this.#hub.watcher?.();
     if (this.#throttled && this.#open && this.#output.hasDrained) {

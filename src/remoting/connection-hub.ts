@@ -1,5 +1,5 @@
-// Holds what all connections of one server (or one client) share: the loop turn, the output buffers, the limits, the
-// sweep.
+// Holds what all connections of one server (or one client) share: the loop turn, the output buffers, the limits, and
+// the sweep, which is a regular check for idle and stalled connections.
 //
 // Work is batched by loop turn. First sockets are read. Then the turn-end callbacks run (a broker writes its log
 // there). Then each connection writes its output. Input beyond a connection's share waits for the next turn.
@@ -19,8 +19,8 @@ export interface ConnectionLimits {
   /** At most this many frames of one connection are handled in one turn. The default is 256. */
   turnMessages: number;
   /**
-   * This lower limit applies while other connections send too, since they mostly wait for that turn to end. The default
-   * is 64.
+   * This lower limit replaces `turnMessages` while several connections are sending, because the others must wait while
+   * one is served. The default is 64.
    */
   sharedTurnMessages: number;
   /** We stop reading from a peer that has left this many bytes unread. The default is 8 MiB. */
@@ -57,14 +57,14 @@ export interface HubMember {
   sweep(now: number): void;
 }
 
-/** The number of bytes that one read of a socket takes at most, and the share of a connection in a turn. */
+/** One read of a socket takes at most this many bytes. After a full read, the connection waits for the next turn. */
 export const CHUNK_BYTES = 65_536;
 
-/** Turns count as shared for this long after the sending connection last changed. */
+/** After input from two different connections, `sharedTurnMessages` applies for this long. */
 const SHARED_MS = 100;
 /**
  * After this many reads in one turn, their answers are written before the next read. Their requests and sockets are
- * then still in the processor's cache, and one write to the log is already shared widely enough.
+ * then still in the processor's cache, and a larger batch would save little more on the write to the log.
  */
 const MAX_UNANSWERED_READS = 64;
 const SWEEP_MS = 5_000;
@@ -85,17 +85,17 @@ export class ConnectionHub {
   readonly slabs: SlabPool = new SlabPool(SLAB_BYTES_KEPT);
   /** The pool of buffers for long frames. */
   readonly frameSlabs: SlabPool;
-  /** A client has none: it reads only the answers that it has asked for. */
+  /** A client has no memory budget, because it reads only the answers that it has asked for. */
   readonly budget: MemoryBudget | undefined;
-  /** The header of the frame that is being handled; handlers never nest. */
+  /** The header of the frame that is being handled. One object is enough, because only one handler runs at a time. */
   readonly header: HeaderView = new HeaderView();
   readonly layouts: HeaderLayouts = new HeaderLayouts();
   /** All sockets read into this one buffer. */
   readonly chunk: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   readonly members: Set<HubMember> = new Set();
   /**
-   * The monotonic time at the start of the turn. Idle and stalled connections are found by it, even when the wall clock
-   * is set.
+   * The monotonic time at the start of the turn. Idle and stalled connections are measured by it, so that a change of
+   * the wall clock closes none.
    */
   now: number;
   /** The time by the wall clock at which the current input was read. Requests, and so messages, get this time. */
@@ -109,15 +109,15 @@ export class ConnectionHub {
   watcher: (() => void) | undefined;
 
   /**
-   * Returns true if the owner can't keep up. Connections that have used their share of a turn then wait for `ease`, and
-   * not just for the next turn.
+   * Returns true while there is back-pressure, for instance because the broker's store can't keep up. Connections that
+   * have used their share of a turn then wait for `ease`, and not just for the next turn.
    */
   pressed: () => boolean = () => false;
   /** Returns the ms after which held connections get one turn anyway. More than a second counts as a second. */
   holdLimitMs: () => number = () => MAX_HOLD_MS;
   /** For how many ms the current input was held, if the back-pressure still lasts. Otherwise it is 0. */
   heldMs = 0;
-  /** The number of connections that were held with it. */
+  /** The number of connections that were held during that time. */
   heldConnections = 0;
 
   readonly #seldom: SeldomWarning;
@@ -208,7 +208,9 @@ export class ConnectionHub {
     if (!this.#ending) this.wake();
   }
 
-  /** Queues a member that has used its share. It continues in the next turn, in queue order. */
+  /**
+   * Queues a member that has handled as much input as one turn allows. It continues in the next turn, in queue order.
+   */
   queueInput(member: HubMember): void {
     this.#input.push(member);
     this.wake();
@@ -220,8 +222,8 @@ export class ConnectionHub {
   }
 
   /**
-   * Returns whether connections that used their share must keep waiting. Such a wait has a time limit, so that a
-   * stalled owner gets the requests and can report its trouble in the answers.
+   * Returns whether back-pressure keeps the queued connections waiting. The wait has a time limit. So a broker whose
+   * store has stalled still gets the requests, and can tell their senders of the trouble.
    */
   #holds(): boolean {
     const pressed = this.pressed();
@@ -284,8 +286,8 @@ export class ConnectionHub {
   }
 
   /**
-   * Calls a turn-end callback. If it throws, the turn still ends. Otherwise its output would stay queued, and the loop
-   * would spin on the same throw.
+   * Calls a turn-end callback, and catches what it throws. An uncaught error would leave the turn's output queued, so
+   * that the turn would be scheduled again and again, each time with the same error.
    */
   #call(fn: (isEarly: boolean) => void, isEarly: boolean): void {
     try {

@@ -33,7 +33,7 @@ export class DirectWriter {
 
   /**
    * Writes as much of `bytes[0, length)` as the system takes at once, and returns that number. It never blocks and
-   * never throws. The stream must hold no unwritten bytes, or these would overtake them.
+   * never throws. The stream must hold no unwritten bytes, or the new bytes would overtake those.
    */
   write(bytes: Uint8Array, length: number): number {
     // The descriptor is asked for each time, because after a close its number may belong to any other file.

@@ -136,7 +136,7 @@ class FrameRequest implements Request {
 class DeferredResponder implements Responder {
   readonly channel: ServedChannel;
   readonly opaque: number;
-  /** Whether somebody waits for the answer. */
+  /** Whether the peer still waits for the answer. */
   #open: boolean;
   /** A long request is likely to be held in memory until it is answered, so it keeps its claim that long. */
   readonly #claim: Claim | undefined;
@@ -155,7 +155,7 @@ class DeferredResponder implements Responder {
     this.channel.respond(code, this.opaque, remark, ext, body);
   }
 
-  /** Ends this responder's part, because somebody else answers from now on. */
+  /** Stops counting the request as in flight, and frees its claim. This responder sends no answer afterwards. */
   protected giveUp(): void {
     if (!this.#open) return;
     this.#open = false;

@@ -6,10 +6,10 @@ import { GantryError } from '../common/index.ts';
 import type { Claim } from './memory-budget.ts';
 import type { SlabPool } from './slab-pool.ts';
 
-/** Gets a frame `buffer[start, end)` without its length; false makes the reader stop behind it. */
+/** Gets the frame `buffer[start, end)`, without its length field. If it returns false, the reader stops after it. */
 export type FrameSink = (buffer: Buffer, start: number, end: number) => boolean;
 
-/** The length field, and the header word that every frame has. */
+/** The size of the length field. It is also the smallest valid length, because every frame has a header word. */
 const LENGTH_BYTES = 4;
 
 /** Longer frames need a claim on the memory budget (memory-budget.ts), and are read into buffers of the pool. */
@@ -21,7 +21,7 @@ export class FrameReader {
   readonly #claimFor: ((bytes: number) => Claim | undefined) | undefined;
   /** The length field of the unfinished frame. */
   readonly #head = Buffer.alloc(LENGTH_BYTES);
-  /** The unfinished frame in a buffer of its full size, once that is known and granted. */
+  /** Holds the unfinished frame. It is allocated once the frame's size is known and any claim for it is granted. */
   #carry: Buffer | undefined;
   #carried = 0;
   /** The full size of the unfinished frame; 0 while its length is not complete. */
@@ -66,7 +66,8 @@ export class FrameReader {
 
   /** Lets the sink keep the frame's claim, which it must release. */
   takeClaim(): Claim | undefined {
-    // A request that was held may be handled again at any time, also while a later frame is half read.
+    // If a frame is half read, the claim belongs to that frame. The caller is then an earlier request that was held and
+    // is handled again, and it must not take the claim.
     if (this.#carried > 0) return undefined;
     const claim = this.#claim;
     this.#claim = undefined;

@@ -26,13 +26,14 @@ const FIXED_ROOM =
 const DIGITS_ROOM = 20;
 /** A remark is cut off after this many UTF-16 units. All of RocketMQ's remarks are shorter. */
 const MAX_REMARK = 16 * 1024;
-/** A part of an array is copied with `set` if it is longer than this. For fewer bytes a loop is faster. */
+/** A range of an array is copied with `set` if it is longer than this. For fewer bytes a loop is faster. */
 const SHORT = 64;
 /** A whole array is copied with `set` if it is longer than this. The limit is lower because no subarray is needed. */
 const SHORT_PIECE = 10;
 
 /**
- * Writes frames: `begin`, any number of fields, `endHeader`, the body, `endFrame`. Nothing is readable in between.
+ * Writes frames: `begin`, any number of fields, `endHeader`, the body, `endFrame`. The frame's bytes are valid only
+ * after `endFrame`.
  *
  * ```ts
  * writer.begin(ResponseCode.SUCCESS, request.opaque);

@@ -1,12 +1,14 @@
+// Delays the stop of a server, so that its clients can move to other servers first.
+
 import type { Settings } from '../common/config/index.ts';
 import type { Clock, Logger } from '../common/index.ts';
 
 /**
- * With enableShutdownGracefully, waits for shutdownWaitTimeSeconds, while clients find other servers. `onSecond` lets
- * the caller show that its stop has not stalled.
+ * With enableShutdownGracefully, waits for shutdownWaitTimeSeconds, while clients find other servers. `onSecond` is
+ * called every second, which lets the caller show that its stop has not stalled.
  *
- * Unlike RocketMQ, the server goes on serving and doesn't answer GO_AWAY. A client would only connect to the same port
- * again, and then fail its request.
+ * Unlike RocketMQ, the server goes on serving and doesn't answer GO_AWAY. After that answer, a client would connect to
+ * the same port again, and its request would fail there.
  */
 export async function waitForClientsToLeave(
   settings: Pick<Settings, 'value'>,

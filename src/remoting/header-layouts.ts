@@ -40,7 +40,7 @@ const MAX_OPAQUE_DIGITS = 10;
 
 /** The text of one header, and which of its bytes may differ. */
 export class HeaderLayout {
-  /** Data that the request handler caches for this layout. Cleared when another byte becomes free. */
+  /** Data that a request handler caches for this layout. It is cleared when another byte becomes free. */
   notes: object | undefined = undefined;
   /** The decoded values by field number, filled on demand. An entry is null if the value varies. */
   texts: Array<string | null | undefined> = [];
@@ -57,7 +57,7 @@ export class HeaderLayout {
   readonly #escaped: Uint8Array;
   readonly #opaqueStart: number;
   readonly #opaqueEnd: number;
-  /** It has a 1 for each byte that may become free. */
+  /** This has a 1 for each byte of the header that may become free. */
   readonly #values: Uint8Array;
   readonly #bytes: Uint8Array;
   readonly #freeBytes: Uint8Array;
@@ -132,7 +132,7 @@ export class HeaderLayout {
     return true;
   }
 
-  /** Frees the bytes in which this header differs; false if it differs in more than values. */
+  /** Marks the bytes in which this header differs as free. Returns false if it also differs outside of values. */
   free(buffer: Uint8Array, start: number): boolean {
     const bytes = this.#bytes;
     for (let i = 0; i < this.length; i++) {

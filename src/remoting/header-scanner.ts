@@ -73,8 +73,7 @@ const NULL = Buffer.from('null');
 const LANGUAGES = LANGUAGE_NAMES.map((name) => Buffer.from(name));
 
 /**
- * Decodes the JSON header `buffer[start, end)` into `view`; one that is like an earlier one in `layouts` is not scanned
- * again.
+ * Decodes the JSON header `buffer[start, end)` into `view`; a header that matches one of the `layouts` is not scanned.
  * @throws GantryError FRAME if it is not a header.
  */
 export function decodeJsonHeader(

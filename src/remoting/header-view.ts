@@ -11,7 +11,7 @@ import type { LocalFields } from './types.ts';
 export const MAX_RANGES = 64;
 
 const EMPTY = Buffer.alloc(0);
-/** A longer buffer is not kept beyond its frame. */
+/** The cached DataView is dropped after a frame if its buffer is longer than this, so that the buffer can be freed. */
 const KEPT_BYTES = 65_536;
 /** A number holds this many digits without losing precision. */
 const SAFE_DIGITS = 15;
@@ -34,7 +34,7 @@ export class HeaderView {
   count = 0;
   /** Each field has four numbers here: keyStart, keyEnd, valueStart and valueEnd, all counted from `base`. */
   ranges: Int32Array = new Int32Array(4 * MAX_RANGES);
-  /** It has a 1 for each field whose value needs unescaping. */
+  /** This has a 1 for each field whose value needs unescaping. */
   escaped: Uint8Array = new Uint8Array(MAX_RANGES);
   base = 0;
   /** The cached layout that this header matches, if any. */
@@ -84,7 +84,7 @@ export class HeaderView {
     this.remarkText = undefined;
   }
 
-  /** Lets go of the bytes, so that a kept view keeps no chunk alive. */
+  /** Drops the references to the frame's bytes, so that this long-lived object doesn't keep them in memory. */
   release(): void {
     this.buffer = EMPTY;
     if (this.count > 0) this.count = 0;
@@ -150,7 +150,8 @@ export class HeaderView {
   get(name: string): string | undefined {
     if (this.parsed !== undefined) {
       const value = this.parsed[name];
-      // Nothing that an object inherits is a string.
+      // A name such as `constructor` finds an inherited member. None of those is a string, so only other values need
+      // the check for an own property.
       if (typeof value === 'string' || value === undefined) return value;
       return value !== null && Object.hasOwn(this.parsed, name) ? String(value) : undefined;
     }

@@ -28,8 +28,8 @@ export interface LoopbackPeer {
 }
 
 /**
- * Hears once what became of a request, perhaps before `call` has returned. It runs in the middle of the server's work,
- * so it must neither throw nor call the server.
+ * Gets the outcome of a request exactly once, perhaps before `call` has returned. It runs in the middle of the server's
+ * work, so it must neither throw nor call the server.
  */
 export interface AnswerListener {
   answered(code: number, remark: string | undefined, ext: ExtFields, body: Uint8Array): void;
@@ -72,7 +72,10 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   #hasOutput = false;
   #open = true;
   #opaque = 0;
-  /** The turn of the last response. The peer sees it only after that turn. */
+  /**
+   * The turn of the last response. Over a socket, that response would be lost if the server closed the connection in
+   * the same turn, so `close` then tells the peer that it was dropped.
+   */
   #answeredIn = -1;
 
   constructor(hub: ConnectionHub, handler: FrameHandler, peer: LoopbackPeer) {
@@ -128,8 +131,8 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   }
 
   /**
-   * Works like `ask` without a promise, for callers that send thousands a second. The bytes of fields may change as
-   * soon as it returns.
+   * Works like `ask` without a promise, for callers that send thousands a second. A Buffer among the fields may be
+   * reused as soon as it returns.
    */
   call(code: number, ext: LocalFields, body: Uint8Array | undefined, listener: AnswerListener, flag = 0): void {
     if (!this.#open) {
@@ -151,7 +154,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     header.version = this.version;
     header.count = -1;
     header.parsed = ext;
-    // The turn commits what the request appends.
+    // This schedules the end of the turn, at which the broker writes what the request has appended to its log.
     this.#hub.wake();
     const bytes = bufferOf(body);
     this.#handler(this, header, bytes, 0, bytes.length);
@@ -202,7 +205,8 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
 
   send(bytes: Uint8Array, answered = 0, slab?: Buffer): void {
     this.inFlight -= answered;
-    // We own the slab now. Short frames without a slab lie in memory that will be reused.
+    // A slab is handed over for good, and long frames never change. Only short frames without a slab lie in memory that
+    // the caller will reuse, so their bodies are copied.
     this.#read(bufferOf(bytes), slab === undefined && bytes.length <= COPY_LIMIT);
   }
 
@@ -261,7 +265,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     const opaque = this.#asked.add(code, timeoutMs, done);
     this.#peer.asked(code, textsOf(ext ?? {}), body ?? NOTHING)?.then(
       (response) => this.#asked.settle(opaque, response),
-      // Then it is as if nobody answered.
+      // If the peer fails, the request times out, as it would without an answer.
       () => {},
     );
   }

@@ -4,11 +4,13 @@
 // Until the claim is granted, its bytes wait at the sender, held back by TCP or by HTTP/2's flow control. A claim is
 // granted in two cases:
 //
-// - It leaves at least as much free as it takes. So very long requests never crowd out shorter ones.
-// - It is the oldest of all claims. So every request gets its turn, also one that is longer than the whole budget.
+// - After it, at least as much of the budget stays free as it takes. So very long requests never crowd out shorter
+// ones. - It is the oldest of all claims. So every request gets its turn, also one that is longer than the whole
+// budget.
 //
 // Two kinds of bytes can't wait for a claim: answers that a peer has not read, and the first bytes of gRPC messages.
-// Each kind is added up, and when a sum is over the limit, every connection's share of it becomes small.
+// Each kind is added up over all connections. While such a sum is over the limit, a connection may hold only
+// MAX_TIGHT_BYTES of it.
 
 import { assert, type Clock, type Timer } from '../common/index.ts';
 import { SlabPool } from './slab-pool.ts';
@@ -16,12 +18,12 @@ import { SlabPool } from './slab-pool.ts';
 const MIB = 1024 * 1024;
 /** The default limit for the claims, and also for each of the two sums. */
 const MAX_BUDGET_BYTES = 48 * MIB;
-/** A single connection may add this many bytes to a sum that is over its limit. */
+/** While a sum is over its limit, each connection may hold only this many bytes of it. */
 const MAX_TIGHT_BYTES = 256 * 1024;
 
 /**
- * Granted claims are checked this often while others wait. Time is counted in checks, so that no peer is dropped
- * because our own event loop was busy.
+ * Granted claims are checked this often while others wait. A claim's time limits are counted in these checks and not by
+ * the clock. So no peer is dropped merely because our own event loop was blocked.
  */
 const CHECK_MS = 1_000;
 const MAX_SILENT_CHECKS = 3;
@@ -57,7 +59,10 @@ export class Claim {
     this.silentChecks = 0;
   }
 
-  /** Notes that the request is whole. If its answer takes long while others wait, the claim simply ends. */
+  /**
+   * Notes that the request is whole. From now on its connection is never closed for being slow. If the answer takes
+   * long while other claims wait, the claim is only released.
+   */
   arrived(): void {
     this.claimant = undefined;
   }
@@ -92,7 +97,7 @@ export class MemoryBudget {
   readonly slabs: SlabPool = new SlabPool(16 * MIB, 16 * MIB);
   /** Counts the bytes of answers that peers have not read. */
   readonly unsent: SharedSum;
-  /** Counts the room for the first bytes of gRPC messages, which a client may send without asking. */
+  /** Counts the memory for the first bytes of gRPC messages, which a client may send before a claim is granted. */
   readonly unfinished: SharedSum;
   readonly #clock: Clock;
   readonly #limit: number;

@@ -39,7 +39,8 @@ export class Preamble {
   }
 
   /**
-   * Takes the next bytes. Returns those from which frames begin, or undefined if more are needed to tell.
+   * Takes the next bytes. Returns the bytes after the PROXY header, or all of them if there is no such header. Returns
+   * undefined while the header is incomplete.
    * @throws GantryError FRAME for a PROXY header that cannot be read.
    */
   take(chunk: Buffer): Buffer | undefined {

@@ -127,9 +127,8 @@ export class RemotingServer {
   }
 
   /**
-   * Calls `fn` at the end of each loop turn that had input or output, before the turn's answers are written: the place
-   * to commit what a turn's requests have appended. It costs nothing beyond the call; `clock.soon` would cost a
-   * callback of its own.
+   * Calls `fn` at the end of each loop turn that had input or output, before the turn's answers are written: a broker
+   * writes its log there. Unlike `clock.soon`, this schedules no callback of its own.
    *
    * A turn with more than 64 reads also calls it after each 64, between two requests, and then writes the answers so
    * far. `isEarly` is true then, and further requests are handled before anything from `clock.soon` runs.
@@ -175,8 +174,9 @@ export class RemotingServer {
   }
 
   /**
-   * Serves a connection that somebody else accepted. Its first bytes may have been looked at, if they were put back.
-   * `divert` sees each of its requests that the guard has admitted.
+   * Serves a connection that another listener has accepted, such as the proxy's port. If the caller has read any bytes
+   * from the socket, it must have put them back with `unshift`. `divert` sees each of its requests that the guard has
+   * admitted.
    */
   adopt(socket: Socket, divert?: Diversion): Channel {
     const channel = this.#readByData(socket, divert);

@@ -32,14 +32,15 @@ export class TextMask {
   constructor(text: Uint8Array, free: Uint8Array) {
     const [textView, freeView] = [viewOf(text), viewOf(free)];
     const runAt = (at: number): number[] => [textView.getFloat64(at, true), textView.getFloat64(at + 8, true)];
-    // Doubles are equal exactly if their bytes are, except for zeros and NaN.
+    // Two doubles are equal exactly if their bytes are, except for zeros and NaN. So bytes that read as one of those
+    // form no run, and `every(Boolean)` excludes them.
     const isRun = (at: number): boolean =>
       at >= 0 && !free.subarray(at, at + RUN_BYTES).includes(0xff) && runAt(at).every(Boolean);
     const runStarts: number[] = [];
     const words: number[] = [];
     for (let at = 0; at < text.length; ) {
       const nextFree = free.indexOf(0xff, at);
-      // The last run before a free byte overlaps the one before it.
+      // If fewer than 16 fixed bytes are left before a free byte, the run begins earlier and overlaps its predecessor.
       const run = Math.min(at, (nextFree < 0 ? text.length : nextFree) - RUN_BYTES);
       if (nextFree !== at && isRun(run)) {
         runStarts.push(run);
@@ -74,7 +75,10 @@ export class TextMask {
   }
 }
 
-/** Sets the high bit of each byte that is too low or a backslash. A byte behind it may get one by mistake. */
+/**
+ * Sets the high bit of each byte that is below MIN_PLAIN or is a backslash. Later bytes of the word may be marked by
+ * mistake. That is harmless, because a header that doesn't match is simply scanned.
+ */
 function notPlain(four: number): number {
   const b = four ^ BACKSLASHES;
   return (((four - MIN_PLAIN) & ~four) | ((b - LOW_BITS) & ~b)) & HIGH_BITS;

@@ -37,7 +37,7 @@ export function failureText(error: Error & { code?: string | undefined }): strin
 /**
  * Returns why a TLS connection has ended before the server's first answer, or undefined for any other connection. In
  * TLS 1.3 a server checks the client's certificate only after the client has finished its side of the handshake, and
- * Node's servers then close the connection without a word.
+ * Node's servers then close the connection without an alert.
  */
 export function earlyCloseText(socket: Socket, error: Error | undefined): string | undefined {
   if (!('encrypted' in socket) || socket.bytesRead > 0) return undefined;

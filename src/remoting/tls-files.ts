@@ -30,7 +30,7 @@ export interface LoadedTls {
   readonly context: SecureContext;
 }
 
-/** New connections make us look at the files, but not more often than this. */
+/** The files are read again when a new connection needs them, but at most once in this time. */
 const RELOAD_MS = 1_000;
 const CERTIFICATES = /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/g;
 /** The bytes that `openssl x509 -addtrust serverAuth -addtrust clientAuth` appends to a certificate. */
@@ -47,8 +47,9 @@ export function certificatesIn(pem: string): X509Certificate[] {
 }
 
 /**
- * Java trusts each certificate of a trust file by itself. OpenSSL follows a chain up to a root, unless a certificate on
- * the way is marked as trusted. So we mark them: Node's servers don't take the option allowPartialTrustChain.
+ * Marks a certificate of a trust file as trusted for TLS. Java trusts each such certificate, even an intermediate one.
+ * OpenSSL demands a chain up to a root, unless a certificate on the way has this mark. The option
+ * allowPartialTrustChain would do the same, but Node's servers don't take it.
  */
 function asAnchor(pem: string): string {
   const { issuer, raw, subject } = new X509Certificate(pem);

@@ -1,5 +1,5 @@
-// Provides TLS for the connections that a server accepts and opens. One port serves both kinds: the first byte tells
-// them apart. RocketMQ does this in TlsHelper and TlsModeHandler.
+// Provides TLS for the connections that a server accepts and opens. One port serves both TLS and plain clients: the
+// first byte tells them apart. RocketMQ does this in TlsHelper and TlsModeHandler.
 
 import type { X509Certificate } from 'node:crypto';
 import type { Socket } from 'node:net';
@@ -78,7 +78,8 @@ export class Tls implements TlsDialer {
     if (this.#clientFiles === undefined) return undefined;
     const { authServer = false, client } = this.config;
     const options = { secureContext: this.#clientFiles.current().context, rejectUnauthorized: authServer };
-    // RocketMQ never compares the name in a certificate. That is safe only with a private certificate authority.
+    // RocketMQ never checks the host name in a certificate. That is safe only with a private certificate authority, so
+    // we skip the check only if a trust file is given.
     return client?.trustCertPath === undefined ? options : { ...options, checkServerIdentity: () => undefined };
   }
 
@@ -88,7 +89,7 @@ export class Tls implements TlsDialer {
   }
 
   /**
-   * Reads a file of trusted certificates. The function returns them, and follows changes of the file.
+   * Reads a file of trusted certificates. Returns a function that gives the file's current certificates.
    * @throws GantryError CONFIG_FILE
    */
   authorities(trustCertPath: string): () => X509Certificate[] {

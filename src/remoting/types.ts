@@ -53,7 +53,10 @@ export interface Request extends Responder {
   readonly bodyStart: number;
   readonly bodyEnd: number;
   bodyCopy(): Uint8Array;
-  /** Keeps the body beyond the handler's call; at most once a request. Usually goes with `channel.holdInput()`. */
+  /**
+   * Keeps the body after the handler has returned. Call it at most once for a request, and usually together with
+   * `channel.holdInput()`.
+   */
   keepBody(): KeptBody;
   /** Returns a responder that outlives the call. The handler may then return without responding. */
   defer(): Responder;
@@ -80,15 +83,18 @@ export interface HeldRequest extends Responder {
 }
 
 /**
- * Handles one request. A throw answers SYSTEM_ERROR with the text (GantryError: its responseCode); returning without
- * answering or deferring is a fault of the handler and is answered SYSTEM_ERROR too.
+ * Handles one request. If it throws, the answer is SYSTEM_ERROR with the error's text, or the `responseCode` of a
+ * GantryError. If it returns without answering or deferring, that is a bug, and the answer is SYSTEM_ERROR too.
  */
 export type RequestHandler = (request: Request) => void;
 
 /** Intercepts requests before their handlers. It may pass a request on, answer it, or drop it. */
 export type RequestGate = (request: Request, handle: RequestHandler) => void;
 
-/** Controls access. It sees every request from the network; clients in this process are checked where they come in. */
+/**
+ * Controls access. It sees every request from the network, but none of a LoopbackChannel. The proxy checks its gRPC
+ * clients itself.
+ */
 export interface RequestGuard {
   /** Returns false if it has answered or held the request. */
   admits(request: Request): boolean;
@@ -120,8 +126,8 @@ export interface Channel {
   readonly meter?: ChannelMeter | undefined;
   measure?(meter: ChannelMeter): void;
   /**
-   * Only a connection within this process has this writer. It answers taken-over requests as `send` does, without
-   * frames.
+   * Only a connection within this process has this writer. It answers a request after `Request.takeOver`, as `send`
+   * does, but needs no encoded frame.
    */
   readonly local?: AnswerWriter;
   readonly id: number;
@@ -162,10 +168,14 @@ export interface Channel {
   onClose(fn: () => void): void;
   /**
    * Sends whole frames with this turn's output. Short ones are copied; long ones must not change afterwards. `answered`
-   * is the number of taken-over requests that they answer. Their `slab` returns to `slabs` after the write.
+   * is the number of requests that they answer, after `Request.takeOver`. `slab` is the pooled buffer that holds the
+   * frames, if there is one. It returns to `slabs` after the write.
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
-  /** Works like `send` for all frames in `writer`, and empties it. It makes no object. Only a socket has it. */
+  /**
+   * Works like `send` for all frames in `writer`, and empties it. It allocates nothing. Only the connection of a socket
+   * has this method.
+   */
   sendAll?(writer: FrameWriter, answered: number): void;
   /** This output is sent at the end of this loop turn. A frame that is begun must be ended before other code runs. */
   readonly output: FrameWriter;

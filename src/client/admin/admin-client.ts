@@ -213,7 +213,7 @@ export class AdminClient extends Closable {
     }
   }
 
-  /** Deletes a topic. @throws as `createTopic` */
+  /** Deletes a topic from the brokers, and its route from all name servers. @throws as `createTopic` */
   async deleteTopic(topic: string, where: Target = {}): Promise<void> {
     checkTopic(topic);
     const target = this.#check('the target', where, TARGET_RULES);
@@ -329,8 +329,8 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end.
-   * With `dryRun` a Gantry broker changes nothing.
+   * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end. With
+   * `dryRun` a Gantry broker changes nothing, but a Java broker ignores that argument and moves the group.
    * @throws as `topicQueues`
    */
   async resetOffset(

@@ -1,5 +1,5 @@
-// Sends dead letters again, with their ids, keys, tags and properties.
-// The broker keeps the position, so the next call continues there.
+// Sends dead letters again, with their ids, keys, tags and properties. They are read by the consumer group
+// `gantry-replay-GROUP`, so the next call continues at that group's offsets.
 
 import { checkArgument, GantryError, is, type Rules } from '../../common/index.ts';
 import { normalTopicOf, PropertyName } from '../../message/index.ts';
@@ -19,8 +19,8 @@ export interface ReplayOptions extends ClientOptions {
   /** The consumer group that gave the messages up. */
   group: string;
   /**
-   * Sends them to this topic, where all groups get them. By default, only the group gets them.
-   * A group that consumes in order needs this.
+   * The messages are sent to this topic, where all its groups get them. By default they go to the group's retry topic,
+   * so only that group gets them. A group that consumes in order reads no retries, and needs this option.
    */
   topic?: string;
   /** At most this many are sent. By default, all that are there at the start are sent. */
@@ -128,7 +128,8 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
 }
 
 /**
- * A queue may hold fewer messages than its offsets say, as when retention removes some meanwhile. That is no failure.
+ * Returns whether any queue still has dead letters below its entry in `ends`. Fewer messages than expected are no
+ * failure by themselves, because retention may have removed some meanwhile.
  */
 async function hasUnread(
   consumer: PullConsumer,
@@ -142,7 +143,10 @@ async function hasUnread(
   return false;
 }
 
-/** A message that failed in a pop retry topic goes back to that topic, because its consumers may read no other one. */
+/**
+ * Returns the retry topic for a dead letter. If the group pops, that is the pop retry topic that the message came from,
+ * because the group may not read its ordinary retry topic.
+ */
 function retryTopicOf({ properties }: ReceivedMessage, group: string): string {
   const last = properties.get(PropertyName.RETRY_TOPIC) ?? '';
   return normalTopicOf(last, group) === last ? retryTopic(group) : last;
@@ -155,13 +159,16 @@ export function deadLetterCopy(message: ReceivedMessage, topic: string): Encoded
   const properties = new Map(message.properties);
   for (const name of DELIVERY_PROPERTIES) properties.delete(name);
   if (!isRetryTopic(topic)) properties.delete(PropertyName.RETRY_TOPIC);
-  // Two groups can share a retry topic of pops. The broker tells their messages apart by this.
+  // Two groups can have pop retry topics of the same name. The broker tells their messages apart by this property.
   else if (message.queue.topic.startsWith(DEAD))
     properties.set(PropertyName.ORIGIN_GROUP, message.queue.topic.slice(DEAD.length));
   return copyOf(message, topic, properties);
 }
 
-/** For a group that consumes in order the broker turns messages in the retry topic into dead letters again. */
+/**
+ * Throws if the messages have all become dead letters again. The broker does that with every message that is sent to
+ * the retry topic of a group that consumes in order.
+ */
 async function checkNoneCameBack(
   consumer: PullConsumer,
   queues: readonly MessageQueue[],

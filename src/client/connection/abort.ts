@@ -1,4 +1,4 @@
-// Ends waits when a program's AbortSignal says so.
+// Ends waits early when the caller's AbortSignal is aborted.
 
 import { is, type Rule } from '../../common/index.ts';
 
@@ -20,7 +20,7 @@ export const SIGNAL: Rule = { ...is.having('', 'addEventListener'), allowed: 'an
 /** A signal gets one listener however many calls share it. With more than ten, Node would warn of a leak. */
 const waiting = new WeakMap<AbortSignalLike, Set<() => void>>();
 
-/** Calls `aborted` when the signal is aborted from now on. Returns a function that ends this. */
+/** Calls `aborted` if the signal is aborted later. Returns a function that removes the callback. */
 export function onAbort(signal: AbortSignalLike | undefined, aborted: () => void): () => void {
   if (signal === undefined) return () => {};
   const all = waiting.get(signal) ?? new Set();

@@ -116,7 +116,7 @@ function consumeDirectly(client: ClientInstance, request: Request): void {
 function checkTransaction(client: ClientInstance, request: Request): void {
   const { channel } = request;
   const stored = decodeMessages(request.bodyCopy())[0];
-  // As in RocketMQ, the group in the message counts, although the header may name another one.
+  // As in RocketMQ, the producer group is taken from the message's properties, not from the request's header.
   const group = stored?.properties.get(PropertyName.PGROUP);
   const check = group === undefined ? undefined : client.transactionChecks.get(group);
   if (stored === undefined || check === undefined) {

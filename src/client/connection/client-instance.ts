@@ -41,11 +41,11 @@ import { endsWithin, Waiter } from './waiter.ts';
 
 const REBALANCE_INTERVAL_MS = 20_000;
 const REBALANCE_RETRY_MS = 1000;
-/** A master that the name server no longer lists is given up unless it answers within this time. */
+/** If the name server no longer lists a master, it is dropped from the routes unless it answers within this time. */
 const PROBE_MS = 500;
 /**
- * A former master has this long to say that it forwards requests. If it is paused, the failover is delayed by this
- * time.
+ * A former master is asked whether it forwards requests to the new one, and has this long to answer. If its process is
+ * paused, the requests that wait there fail only after this time.
  */
 const RELAY_PROBE_MS = 500;
 
@@ -80,8 +80,8 @@ export class ClientInstance {
   /** Requests of producers that wait for a reply message. */
   readonly replies: PendingReplies;
   /**
-   * Holds a listener for each client id, which learns that a lite topic has gone to another client. A proxy has many
-   * ids.
+   * Holds a listener for each client id. It is called when a broker has moved the client's subscription of a lite topic
+   * to another client. A proxy registers one for each of its gRPC clients.
    */
   readonly liteUnsubscribes: Map<string, (liteTopic: string) => void> = new Map();
   /** Holds a function for each producer group, which answers a broker that asks about a transaction. */
@@ -151,7 +151,7 @@ export class ClientInstance {
     return this.#uniqueIds.next(this.clock.now());
   }
 
-  /** Called by each member when it starts. The first one starts the instance. */
+  /** Called by each producer, consumer or admin client when it starts. The first call starts the instance. */
   acquire(): void {
     if (this.#users++ > 0) return;
     const { settings } = this;
@@ -185,7 +185,7 @@ export class ClientInstance {
     );
   }
 
-  /** Called by each member when it ends. The last one closes the connections. */
+  /** Called by each of those clients when it closes. The last call closes the connections. */
   async release(): Promise<void> {
     if (this.#users === 0 || --this.#users > 0) return;
     this.repeated.muted = true;
@@ -259,7 +259,7 @@ export class ClientInstance {
 
   /**
    * Sends a request to the master of a queue. If that master is away, the request waits for the next one and is sent
-   * there, all within `timeoutMs`. So it must be harmless to repeat.
+   * there, all within `timeoutMs`. So the request must be harmless to repeat.
    * @throws GantryError NO_ROUTE, REMOTING_...
    */
   async invokeMaster(
@@ -294,8 +294,8 @@ export class ClientInstance {
   }
 
   /**
-   * Calls `replaced` when the broker at `address` was master and another one takes over. This is for connections that
-   * the client doesn't make itself. Returns a function that ends the watch.
+   * Calls `replaced` when the broker at `address` was master and another one takes over. The proxy uses this for
+   * requests that don't go over this client's connections. Returns a function that ends the watch.
    */
   watchMaster(address: string, replaced: () => void): () => void {
     return this.connections.watch(address, replaced);
@@ -371,7 +371,7 @@ export class ClientInstance {
     void this.#followMaster(brokerName);
   }
 
-  /** Gives up the requests that wait at a former master, unless it has handed over and passes them on. */
+  /** Fails the requests that wait at a former master, unless that broker forwards them to the new master. */
   async #leave(address: string, reason: string): Promise<void> {
     let isRelaying = false;
     const probe = this.invokeBroker(address, RequestCode.GANTRY_IS_RELAYING, null, null, RELAY_PROBE_MS);
@@ -385,7 +385,10 @@ export class ClientInstance {
     if (!isRelaying && this.isRunning) this.connections.abandon(address, reason);
   }
 
-  /** The other topics of the broker have changed too, and the new master may lack the newest offsets. */
+  /**
+   * Catches up with a new master. The routes of the broker's other topics are refreshed, since they have changed too.
+   * The consumer offsets are sent again, because the new master may lack the newest ones.
+   */
   async #followMaster(brokerName: string): Promise<void> {
     const { routes } = this;
     void this.#persistOffsets();
@@ -406,7 +409,7 @@ export class ClientInstance {
 
   async #heartbeatRound(): Promise<void> {
     if (!this.isRunning || !this.#hasMembers()) return;
-    // Slaves only serve consumers.
+    // Slaves take no sends, so they need heartbeats only if there are consumers.
     const addresses = this.routes.brokerAddresses(this.#consumers.size === 0);
     await Promise.all(addresses.map((address) => this.#heartbeatTo(address)));
   }

@@ -33,7 +33,7 @@ export abstract class Closable {
   readonly #signal: AbortSignalLike | undefined;
   #ignoreSignal: (() => void) | undefined;
 
-  /** The options must be checked. @internal */
+  /** The caller must have checked the options. @internal */
   protected constructor(options: ClosableOptions, defaults: InstanceDefaults = {}) {
     this.#client = options.client ?? new ClientInstance(clientOptionsIn(options), defaults);
     this.#signal = options.signal;

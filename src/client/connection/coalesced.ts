@@ -28,7 +28,7 @@ export class Coalesced {
         await this.#work();
       } while (this.#again);
     } finally {
-      // Must follow the last check of `#again` without an await, or a request in between is lost.
+      // This must follow the last check of `#again` without an await, or a request in between is lost.
       this.#running = undefined;
     }
   }

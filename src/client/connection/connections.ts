@@ -1,12 +1,15 @@
 // Holds the connections of one client. RemotingClient opens and reopens them. Here a connection counts as ready only
-// after the client has greeted the peer, because a broker must hear of a consumer group before it is asked for
-// messages.
+// after the client has sent its first heartbeat on it, because a broker must hear of a consumer group before it is
+// asked for messages.
 
 import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
 import type { Channel, ExtFields, RemotingClient, RemotingResponse } from '../../remoting/index.ts';
 import { isNetworkError } from './client-errors.ts';
 
-/** A peer that is this far behind for longer than MAX_BEHIND_MS gets no further requests until it has caught up. */
+/**
+ * If a connection has more unsent bytes than this for longer than MAX_BEHIND_MS, further requests on it fail until the
+ * peer has caught up.
+ */
 const MAX_UNSENT_BYTES = 32 * 1024 * 1024;
 const MAX_BEHIND_MS = 3000;
 
@@ -18,7 +21,7 @@ export interface ConnectionEvents {
   failed(address: string): void;
 }
 
-/** A connection that is being made, or on which the greeting is under way. All who need it share the promise. */
+/** A connection that is being made, or whose first heartbeat is under way. All callers share the promise. */
 interface Opening {
   readonly ready: Promise<Channel>;
   giveUp(error: GantryError): void;
@@ -37,7 +40,7 @@ export class Connections {
   readonly #behindSince = new WeakMap<Channel, number>();
   /** The number of open requests by address. An entry of 0 stays until `takeUsed` has reported it. */
   readonly #requests = new Map<string, number>();
-  /** Connections that others have made, and watch through us. They count as open requests. */
+  /** The callers of `watch`, whose requests go over other connections. Each counts as an open request. */
   readonly #others = new Set<{ address: string; abandoned(): void }>();
   #closed = false;
 
@@ -117,7 +120,7 @@ export class Connections {
     return [...used];
   }
 
-  /** Fails all requests that wait for this address. A process that is paused would never answer them. */
+  /** Fails all requests that wait for this address. A former master whose process is paused would never answer them. */
   abandon(address: string, reason: string): void {
     this.#opening.get(address)?.giveUp(new GantryError('REMOTING_CONNECT', `cannot use ${address}: ${reason}`));
     this.#remoting.channel(address)?.close(reason);
@@ -158,7 +161,10 @@ export class Connections {
     this.#requests.set(address, (this.#requests.get(address) ?? 0) + change);
   }
 
-  /** The bytes of a request stay in memory until the peer takes them, also after the request has timed out. */
+  /**
+   * Throws if too much output waits for the peer. A time-out alone does not bound the memory, because a request's bytes
+   * stay in the socket's queue until the peer takes them.
+   */
   #checkRoom(address: string, channel: Channel): void {
     if (channel.unsentBytes <= MAX_UNSENT_BYTES) {
       this.#behindSince.delete(channel);

@@ -18,8 +18,8 @@ export interface GroupConsumer {
   /** Describes the consumer in the form of RocketMQ's ConsumerRunningInfo. */
   runningInfo(): object;
   /**
-   * Consumes a message that a broker handed over. Resolves with a ConsumeMessageDirectlyResult.
-   * Returns undefined if there is no listener.
+   * Calls the listener with a message that an admin tool has sent through a broker (CONSUME_MESSAGE_DIRECTLY). Resolves
+   * with a ConsumeMessageDirectlyResult. Returns undefined if there is no listener.
    */
   consumeDirectly(message: StoredMessage, brokerName: string): Promise<object> | undefined;
 }

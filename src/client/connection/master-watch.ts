@@ -21,7 +21,9 @@ const TICK_MS = 500;
  * tries.
  */
 const FAILING_MS = 2000;
-/** Requests that wait for a new master. Further ones fail at once, so that an outage fills no memory. */
+/**
+ * At most this many requests wait for a new master. Further ones fail at once, so that an outage can't fill the memory.
+ */
 const MAX_WAITING = 1000;
 
 export interface MasterWatchDependencies {
@@ -40,7 +42,7 @@ export class MasterWatch {
   readonly #waiter: Waiter;
   /** The time of the last failure, by broker name. */
   readonly #failedAt = new Map<string, number>();
-  /** The questions that are under way, by topic. */
+  /** The route requests that are under way, by topic. */
   readonly #asking = new Map<string, Promise<void>>();
   #ticks = 0;
   #stopped = false;
@@ -57,7 +59,7 @@ export class MasterWatch {
     this.#waiter.wakeAll();
   }
 
-  /** Notes that a request to this broker has failed, or was refused in a way that a deposed master refuses. */
+  /** Notes that a request to this broker has failed, or was refused as if the broker were no longer master. */
   failed(brokerName: string): void {
     const isFirst = !this.#failedAt.has(brokerName);
     this.#failedAt.set(brokerName, this.#deps.clock.monotonic());

@@ -1,4 +1,4 @@
-// Asks one name server until it fails, then the next one. All of them know the same.
+// Asks one name server until it fails, then the next one. Every broker registers with all of them, so any one will do.
 
 import { type Clock, errorText, GantryError, type Logger, type Random } from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
@@ -9,8 +9,8 @@ import type { Connections } from './connections.ts';
 import { parseTopicRoute, type TopicRoute } from './route.ts';
 
 /**
- * The first turn is drawn below this number, since the number of servers is not known yet. All small numbers divide it,
- * so clients spread evenly over the servers.
+ * The first server is chosen at random. While the number of servers is unknown, the random number is drawn below this
+ * one. 840 is a multiple of 1 to 8, so clients spread evenly over up to eight servers.
  */
 const UNKNOWN_COUNT = 840;
 
@@ -65,7 +65,7 @@ export class NameServers {
       } catch (error) {
         if (!isNetworkError(error)) throw error;
         failure = error;
-        // Another call may have done this already.
+        // A concurrent call may have moved on to the next server already.
         if (this.#turn === turn) this.#turn++;
         this.#source.doubt();
         this.#logger.debug(`the name server ${address} failed: ${errorText(error)}`);

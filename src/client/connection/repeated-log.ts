@@ -1,4 +1,4 @@
-// Logs a warning that repeats each second only once a minute, for instance while a broker is away.
+// Logs a repeated warning only once a minute. While a broker is away, the same warning would come every second.
 
 import type { Clock, Logger } from '../../common/index.ts';
 

@@ -10,8 +10,8 @@ import { type BrokerData, isLogicBroker, MASTER_ID, publishQueues, subscribeQueu
 /** For this long, messages with a sharding key keep the queues of a broker that has lost its master. */
 const KEEP_QUEUES_MS = 30_000;
 /**
- * For this long, the return of a broker that has dropped out of a route is watched for. Later the regular poll finds
- * it.
+ * After a broker has dropped out of a route, master-watch.ts asks for it every second for this long. If it returns
+ * later, the regular refresh of the routes finds it.
  */
 const WATCH_MISSING_MS = 600_000;
 
@@ -108,12 +108,15 @@ export class RouteTable {
   async refreshIfOlder(topic: string, ageMs: number): Promise<boolean> {
     const at = this.#askedAt.get(topic);
     const isRecent = at !== undefined && this.#clock.monotonic() - at < ageMs;
-    // A question that is under way is shared.
+    // If a request for this route is under way, the caller waits for its result.
     if (isRecent && !this.#asking.has(topic)) return false;
     return this.refresh(topic);
   }
 
-  /** Sets a route. A topic that does not exist yet is given the route of the default topic. */
+  /**
+   * Sets the route of a topic, and returns whether it has changed. For a topic that does not exist yet, a producer
+   * passes the route of the default topic.
+   */
   put(topic: string, route: TopicRoute): boolean {
     const known = this.#routes.get(topic);
     const changes: Array<Parameters<MasterChanged>> = [];
@@ -143,7 +146,9 @@ export class RouteTable {
     if (this.#routes.delete(topic)) this.#dropUnnamedBrokers();
   }
 
-  /** Returns the addresses of the masters that a topic would lose without a replacement if this became its route. */
+  /**
+   * Returns the addresses of the masters that the topic's known route has, and that `route` neither lists nor replaces.
+   */
   mastersLostBy(topic: string, route: TopicRoute): string[] {
     const known = this.#routes.get(topic);
     return known === undefined ? [] : [...lostMasters(known, route, publishQueues(topic, route)).values()];
@@ -182,7 +187,10 @@ export class RouteTable {
     return topics;
   }
 
-  /** The name server has no route of this topic now, so `topicsCovering` prefers the others from here on. */
+  /**
+   * Moves a topic to the end of the table, so that `topicsCovering` prefers other topics. It is called when the name
+   * server has no route for this one.
+   */
   putLast(topic: string): void {
     const known = this.#routes.get(topic);
     if (known !== undefined && this.#routes.delete(topic)) this.#routes.set(topic, known);
@@ -283,7 +291,7 @@ function isServed(
   return masterOf(route, brokerName) !== undefined && (publish.some(isOurs) || !publishBefore.some(isOurs));
 }
 
-/** Returns the masters of a known route that a newer one lacks and doesn't replace: their addresses by broker name. */
+/** Maps broker names to the masters that the known route has, and that the newer `route` neither lists nor replaces. */
 function lostMasters(known: KnownRoute, route: TopicRoute, publish: readonly MessageQueue[]): Map<string, string> {
   const lost = new Map<string, string>();
   for (const { brokerName, brokerAddrs } of known.route.brokerDatas) {

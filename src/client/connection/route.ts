@@ -73,7 +73,7 @@ export function parseBrokerData(value: unknown): BrokerData {
   return { cluster: String(data['cluster'] ?? ''), brokerName: String(data['brokerName'] ?? ''), brokerAddrs };
 }
 
-/** Reads a TopicRouteData that was parsed from JSON. @throws GantryError FRAME when it is none. */
+/** Reads a TopicRouteData that was parsed from JSON. @throws GantryError FRAME when it is malformed. */
 export function parseTopicRoute(json: unknown): TopicRoute {
   const route = record(json, 'the route');
   const order = route['orderTopicConf'];
@@ -103,8 +103,8 @@ export function isLogicBroker(brokerName: string): boolean {
 }
 
 /**
- * Reads the queues of a static topic. The newest mapping counts. RocketMQ calls this
- * topicRouteData2EndpointsForStaticTopic.
+ * Reads the queues of a static topic. If several brokers claim a queue, the one with the highest epoch has it. RocketMQ
+ * calls this topicRouteData2EndpointsForStaticTopic.
  */
 function parseLogicQueues(mappings: unknown): LogicQueue[] {
   const infos = Object.values(record(mappings, 'topicQueueMappingByBroker')).map((value) => {

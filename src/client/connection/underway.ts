@@ -1,4 +1,4 @@
-/** Tracks requests that nobody waits for until their owner is closed. */
+/** Tracks requests that run in the background, so that their owner can wait for them when it closes. */
 export class Underway {
   readonly #all = new Set<Promise<void>>();
 

@@ -33,10 +33,13 @@ export interface ConsumeContext {
 /** Consumes messages. A rejection counts as RECONSUME_LATER. */
 export type MessageListener = (messages: readonly ReceivedMessage[], context: ConsumeContext) => Promise<ConsumeStatus>;
 
-/** A message that could not be sent back is tried again here after this time. */
+/** If a failed message can't be sent back to the broker, this consumer calls the listener again after this time. */
 const RETRY_HERE_MS = 5000;
 const MAX_EXPIRED_AT_ONCE = 16;
-/** As in RocketMQ, this level is used for messages whose listener takes too long. It is ten seconds by default. */
+/**
+ * As in RocketMQ, a message whose listener takes too long is sent back with this delay level. By default, that is ten
+ * seconds.
+ */
 const EXPIRED_DELAY_LEVEL = 3;
 
 export interface ConsumeServiceOptions {
@@ -82,7 +85,7 @@ export class ConsumeService {
     return this.#calls.counts;
   }
 
-  /** The messages must be in the queue already. */
+  /** Schedules listener calls for messages, which must be in `taken` already. */
   submit(taken: ProcessQueue, messages: readonly ReceivedMessage[]): void {
     const size = this.#options.batchSize;
     for (let at = 0; at < messages.length; at += size) {
@@ -95,7 +98,7 @@ export class ConsumeService {
     return this.#pool.stop();
   }
 
-  /** Calls the listener with messages that a broker handed over directly. Rejects with what it throws. */
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects with what it throws. */
   async consumeDirectly(messages: ReceivedMessage[], queue: MessageQueue): Promise<ConsumeStatus | undefined> {
     return await this.#options.listener(messages, newContext(queue));
   }
@@ -171,7 +174,7 @@ export class ConsumeService {
         logger.warn(`${group}: message ${message.msgId} failed and is dropped: there is no retry in broadcast mode`);
         continue;
       }
-      // It has timed out and was sent back already.
+      // The message's listener has timed out, so `sendBackExpired` has sent it back already.
       if (!taken.has(message)) continue;
       try {
         await this.#options.sendBack(message, context.delayLevelWhenNextConsume);

@@ -23,7 +23,10 @@ export interface ListenerCallsOptions<C, S extends string> {
   logger: Logger;
 }
 
-/** Calls a listener in the trace of its message. It gets a list of its own, which it may change. */
+/**
+ * Calls a listener with a copy of the list, which it may change. For a single message, the call runs in that message's
+ * OpenTelemetry context.
+ */
 function callListener<C, S>(
   listener: (messages: readonly ReceivedMessage[], context: C) => S,
   messages: readonly ReceivedMessage[],

@@ -12,7 +12,7 @@ import { checkTopic } from '../message/validators.ts';
 import { checkSubscription } from './check-subscription.ts';
 import { Subscriptions } from './subscriptions.ts';
 
-/** A wrong value causes only a warning, because a group that has saved offsets never uses this option. */
+/** A wrong value causes only a warning and no error, because a group with saved offsets never uses this option. */
 export const CONSUME_FROM_WHERE: Rule = is.harmless(
   is.oneOf('CONSUME_FROM_LAST_OFFSET', 'CONSUME_FROM_FIRST_OFFSET', 'CONSUME_FROM_TIMESTAMP'),
 );

@@ -2,8 +2,9 @@
 // queue for us. A failed message blocks its queue until it succeeds or has no tries left. RocketMQ calls this
 // ConsumeMessageOrderlyService.
 //
-// The lock is renewed every 20 s. 30 s after the last answer no new call starts until it is renewed. After 60 s the
-// broker forgets it and another member may have gone on, so the queue is taken again from its saved offset.
+// The lock is renewed every 20 s. If it was not renewed for 30 s, no new listener call starts. After 60 s the broker
+// forgets the lock, and another member may consume from the queue. So this member then drops the messages that it
+// holds, and takes the queue again from the saved offset.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
@@ -55,7 +56,7 @@ export interface OrderlyServiceOptions {
   /** One call gets at most this many messages. */
   batchSize: number;
   suspendMs: number;
-  /** After this many tries a message becomes a dead letter. */
+  /** After this many retries a message becomes a dead letter. */
   maxReconsumeTimes: number;
   group: string;
   messageModel: MessageModel;
@@ -117,14 +118,14 @@ export class OrderlyService {
     return this.#pool.stop();
   }
 
-  /** New messages must be in the queue already. */
+  /** Schedules a queue for its next listener call. Its new messages must be in `taken` already. */
   submit(taken: ProcessQueue): void {
     if (taken.scheduled || this.#pool.isStopped) return;
     taken.scheduled = true;
     this.#pool.add(taken);
   }
 
-  /** Calls the listener with messages that a broker handed over directly. Rejects with what it throws. */
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects with what it throws. */
   async consumeDirectly(messages: ReceivedMessage[], queue: MessageQueue): Promise<OrderlyStatus | undefined> {
     return await this.#options.listener(messages, newContext(queue));
   }
@@ -209,7 +210,7 @@ export class OrderlyService {
     return taken.locked && this.#clock.monotonic() - taken.lastLockAt <= LOCK_LIVE_MS;
   }
 
-  /** Consumes once from a queue and plans its next turn: after the other queues, or after a pause. */
+  /** Makes one listener call for a queue. The next one comes after the other queues' calls, or after a pause. */
   async #turn(taken: ProcessQueue): Promise<void> {
     if (taken.dropped || taken.count === 0) {
       taken.scheduled = false;

@@ -189,11 +189,14 @@ export class PopService {
       await waiter.sleep(AT_ONCE_PAUSE_MS);
   }
 
-  /** Also takes messages of a queue that was given away: nobody else gets them before they expire. */
+  /**
+   * Schedules listener calls for popped messages. This is also done if the queue has gone to another member meanwhile,
+   * because these messages are invisible to that member until their invisible time ends.
+   */
   #submit(from: PopQueue, messages: readonly ReceivedMessage[]): void {
     if (this.#pool.isStopped) return;
     const { batchSize, maxReconsumeTimes } = this.#options;
-    // Messages without tries left become dead letters. Unlike us, RocketMQ acknowledges them, so they are lost.
+    // Messages without tries left become dead letters. RocketMQ's client acknowledges them instead, which loses them.
     const fresh = messages.filter((message) => message.reconsumeTimes <= maxReconsumeTimes);
     if (fresh.length < messages.length) {
       for (const message of messages) if (message.reconsumeTimes > maxReconsumeTimes) this.#giveUp(message);

@@ -226,7 +226,7 @@ export class PullConsumer extends Closable {
 
   /**
    * Yields messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when
-   * the next one is taken. After a `break` the last one does not; call `commit` if it is done.
+   * the next one is taken. After a `break` the last message does not count; call `commit` if it was handled.
    */
   async *messages(options: Abortable = {}): AsyncGenerator<ReceivedMessage, void, undefined> {
     const { signal } = checkFields(

@@ -62,7 +62,7 @@ export class PullMember extends QueueMember {
       throw new GantryError('CLIENT_STATE', 'topics were subscribed to: assign is not possible');
     }
     const topics = new Set(queues.map((queue) => queue.topic));
-    // A refusal leaves the earlier assignment as it is.
+    // All arguments are checked first, so that an error leaves the earlier assignment as it is.
     for (const topic of topics) {
       checkTopic(topic);
       parseSubscription(topic, expression, 0);
@@ -186,7 +186,7 @@ export class PullMember extends QueueMember {
   }
 
   caughtUp(taken: ProcessQueue): void {
-    // Messages after the last returned one did not match the filter and need no second look.
+    // The messages since the last returned one did not match the filter, so the position moves past them.
     const position = this.#positions.get(queueKey(taken.queue));
     if (position !== undefined) position.offset = taken.nextOffset;
     else if (this.#autoCommit) this.store.update(taken.queue, taken.nextOffset, true);
@@ -230,7 +230,7 @@ export class PullMember extends QueueMember {
     for (const { queue, offset } of this.#positions.values()) this.store.update(queue, offset, false);
   }
 
-  /** The queues take turns. */
+  /** Returns buffered messages of the next queue that has some. The queues take turns. */
   #takeNow(limit: number): ReceivedMessage[] {
     const queues = this.rebalancer.queues();
     for (let i = 0; i < queues.length; i++) {

@@ -136,7 +136,8 @@ export class PushConsumer extends Closable {
     ) {
       throw new GantryError('CONFIG_VALUE', 'clientRebalance=false is not for ordered or broadcasting consumers');
     }
-    // As in RocketMQ, a broadcasting consumer finds its offsets by this name.
+    // The instance name is part of the path of a broadcasting consumer's offsets. As in RocketMQ, it is a fixed one by
+    // default, so that a restarted consumer finds them.
     super(options, options.messageModel === 'BROADCASTING' ? { instanceName: 'DEFAULT' } : {});
     this.group = options.group;
     this.#member = new PushMember(this.client, options);

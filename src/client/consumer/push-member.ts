@@ -30,9 +30,9 @@ import { deadLetterTopic, SendBack } from './send-back.ts';
 const MINUTE_MS = 60_000;
 /** A broker may hold a pull for this long. RocketMQ calls this BROKER_SUSPEND_MAX_TIME_MILLIS. */
 const SUSPEND_MS = 15_000;
-/** As in RocketMQ, a `maxReconsumeTimes` of -1 means this for a concurrent consumer. */
+/** As in RocketMQ, a `maxReconsumeTimes` of -1 means this many retries for a concurrent consumer. */
 const DEFAULT_MAX_RECONSUME_TIMES = 16;
-/** For an ordered consumer, -1 means this. */
+/** For an ordered consumer, a `maxReconsumeTimes` of -1 means this many retries. */
 const ENDLESS_RECONSUME_TIMES = 0x7fff_ffff;
 const DEFAULT_SUSPEND_MS = 1000;
 /** A rebalance waits this long for the listener of a queue that is given away. */
@@ -172,7 +172,7 @@ export class PushMember extends QueueMember {
 
   async queueRemoved(taken: ProcessQueue): Promise<boolean> {
     if (this.#orderly !== undefined && !(await this.#releaseInOrder(this.#orderly, taken))) return false;
-    // Without the lock another member may have saved a newer offset.
+    // If the queue's lock was lost, our offset is not saved: another member may have saved a newer one.
     if (this.lockQueue === undefined || taken.locked) await this.store.persist([taken.queue], true);
     this.store.remove(taken.queue);
     await this.#orderly?.unlock([taken]);
@@ -299,8 +299,9 @@ export class PushMember extends QueueMember {
   }
 
   /**
-   * Returns whether the lock of a queue may be given up: not while its listener runs.
-   * Unlike RocketMQ, we don't give it up after 20 s regardless. It is no longer renewed, and so expires at the broker.
+   * Returns whether the lock of a queue may be given up, which it may not while the queue's listener runs. RocketMQ
+   * unlocks such a queue after 20 s regardless. We only stop renewing the lock, so it lasts until the listener returns
+   * or the broker lets it expire.
    */
   async #releaseInOrder(orderly: OrderlyService, taken: ProcessQueue): Promise<boolean> {
     if (!taken.busy) return true;

@@ -39,8 +39,8 @@ export class SendBack {
   }
 
   /**
-   * If the broker refuses, a copy is sent to the retry topic instead.
-   * With a `delayLevel` of 0 the broker chooses the delay. With -1 the message becomes a dead letter.
+   * Asks the broker to deliver a message again. If that fails, a copy is sent to the retry topic instead. With a
+   * `delayLevel` of 0 the broker chooses the delay. With -1 the message becomes a dead letter.
    * @throws GantryError when the copy could not be sent either.
    */
   async sendBack(message: ReceivedMessage, delayLevel: number): Promise<void> {

@@ -1,3 +1,6 @@
+// Pops messages for a SimpleConsumer. A receive asks each broker of each subscribed topic in turn, until one of them
+// has messages or the time is over.
+
 import { type Clock, errorText, GantryError } from '../../common/index.ts';
 import { ANY_QUEUE } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -18,7 +21,7 @@ const DEFAULT_INVISIBLE_MS = 60_000;
 const TURN_MS = 1000;
 const RETRY_MS = 1000;
 const DEFAULT_MESSAGES = 16;
-/** These refusals may pass, so a later try is worthwhile. */
+/** These refusals may be temporary, so a loop over the messages tries again after them. */
 const PASSING_CODES = [
   ResponseCode.SYSTEM_ERROR,
   ResponseCode.SYSTEM_BUSY,
@@ -55,7 +58,7 @@ export class SimpleMember extends Member {
     try {
       return await abortable(signal, received);
     } catch (error) {
-      // A broker can't be told that a pop is no longer wanted.
+      // A pop can't be cancelled. If it brings messages after an abort, they are made visible again.
       received.then(
         (late) => this.#giveBack(late),
         () => {},
@@ -81,7 +84,7 @@ export class SimpleMember extends Member {
         this.client.warn(`${this.group}: ${errorText(error)}; it tries again`);
         await abortable(signal, this.client.pauseAfterFailure(changes, RETRY_MS)).catch(() => {});
       }
-      // From then on the broker hands them out again, perhaps to another member.
+      // At this time the broker makes the messages visible again, and may hand them to another member.
       let expiresAt = this.#clock.monotonic() + invisibleDurationMs;
       try {
         while (inHand.length > 0 && goesOn() && this.#clock.monotonic() < expiresAt) {
@@ -117,7 +120,7 @@ export class SimpleMember extends Member {
       if (!goesOn()) return [];
       if (targets.length === 0 && round === 0 && awaitDurationMs === 0) throw this.#noRoute();
       const left = Math.max(0, deadline - this.#clock.monotonic());
-      // With several places to look at, the first round does not wait at any of them.
+      // With several topics or brokers, the first round asks them all without waiting for new messages.
       const share = targets.length > 1 ? (round === 0 ? 0 : TURN_MS) : left;
       let away = 0;
       for (let i = 0; i < targets.length; i++) {
@@ -218,8 +221,8 @@ export class SimpleMember extends Member {
   }
 
   /**
-   * Starts the invisible time of the messages anew, and returns those before the first failure. The others come again
-   * by themselves.
+   * Renews the invisible time of the messages. Returns them up to the first one whose renewal has failed. The broker
+   * delivers the others again when their invisible time ends.
    */
   async #renewed(messages: ReceivedMessage[], invisibleMs: number): Promise<ReceivedMessage[]> {
     const results = await Promise.allSettled(

@@ -1,5 +1,5 @@
-// Holds the topics of one consumer. Each change gets a new version. Brokers refuse pulls with a version that no
-// heartbeat has brought yet, so pulls carry the last one that was announced.
+// Holds the topics of one consumer. Each change gets a new version. A broker refuses a pull whose version is newer than
+// the one that it knows from heartbeats. So pulls carry the last version that a heartbeat has announced.
 
 import type { Clock } from '../../common/index.ts';
 import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';

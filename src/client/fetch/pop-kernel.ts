@@ -39,12 +39,13 @@ const ANSWER_MS = 10_000;
  */
 const TOO_LATE = 'timeout too much';
 /**
- * A pop that doesn't wait may give any `bornTime`. With one this far in the future, no broker refuses the pop as too
- * old.
+ * For a pop that doesn't wait for messages, `bornTime` has no other effect. With a time this far in the future, no
+ * broker refuses the pop as too old.
  */
 const NEVER_LATE_MS = 365 * 24 * 3_600_000;
 /**
- * A batch has a bit for each offset from the start of the pop. A message that is further away is acknowledged alone.
+ * A batch acknowledgement has one bit for each offset from the first offset of the pop on. A message at least this far
+ * from that offset is acknowledged by a request of its own.
  */
 const BATCH_SPAN = 0x1_0000;
 
@@ -267,8 +268,8 @@ class PopAnswer {
     const { queueId, queueOffset } = stored;
     const retryFlag = retryFlagOf(stored.topic);
     const where = `${retryFlag}@${queueId}`;
-    // A message from a retry topic has its handle already.
-    // A handle with another time is from an earlier pop: somebody has sent the popped message again in a batch.
+    // The broker writes the handle into a message from a retry topic itself. But a handle with another pop time is
+    // stale: it was stored with the message, because a program has sent a popped message again.
     let handle = stored.properties.get(PropertyName.POP_CK);
     const startOffset = this.#starts.get(where);
     if (startOffset !== undefined && handle?.split(' ')[1] !== String(this.#popTime)) {

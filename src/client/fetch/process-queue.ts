@@ -24,7 +24,7 @@ export class ProcessQueue {
   lastPullAt: number;
   /** The time of the last consumption, on the wall clock. */
   lastConsumeAt: number;
-  /** The queue's next offset at the time of the last pull, or 0 before the first pull. */
+  /** Where the queue ended at the broker, according to the last pull, or 0 before the first pull. */
   brokerMaxOffset = 0;
   /**
    * For ordered consumers, these say whether the broker holds a lock for us, and the monotonic time at which it last
@@ -130,7 +130,8 @@ export class ProcessQueue {
   }
 
   /**
-   * Returns at most `limit` of the lowest messages, up to the first one whose listener did not start before `deadline`.
+   * Returns the messages whose listener calls began before `deadline`: at most `limit`, from the lowest offset on. It
+   * stops at the first message whose call began later or has not begun.
    */
   expired(deadline: number, limit: number): ReceivedMessage[] {
     const messages: ReceivedMessage[] = [];

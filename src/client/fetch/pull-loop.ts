@@ -211,7 +211,10 @@ export class PullLoop {
   }
 }
 
-/** Returns whether the broker names another offset although the queue has the one that was asked for. */
+/**
+ * Returns whether the answer reports a reset of the group's offset. The broker then names another offset, although the
+ * one that was asked for is within the queue.
+ */
 function wasReset(taken: ProcessQueue, { status, minOffset, maxOffset }: PullResult): boolean {
   return status === 'OFFSET_ILLEGAL' && minOffset <= taken.nextOffset && taken.nextOffset <= maxOffset;
 }

@@ -14,7 +14,7 @@ const deflate = promisify(zlib.deflate);
 const LEVEL = 5;
 /** Smaller bodies are compressed faster on the event loop than in the thread pool. */
 const ASYNC_FROM = 65_536;
-/** Brokers accept 4 MiB compressed. No honest body grows to this. */
+/** This limits the memory for a body that inflates enormously. By default, a compressed body has at most 4 MiB. */
 const MAX_INFLATED_BYTES = 256 * 1024 * 1024;
 
 /** The sysFlag bits for bodies from `compressBody`. */

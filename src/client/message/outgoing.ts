@@ -90,7 +90,7 @@ const RULES: Rules<OutgoingMessage> = {
   properties: {
     allowed: 'an object or a Map of strings',
     passes: (value) => (isRecord(value) && !(Symbol.iterator in value)) || types.isMap(value),
-    // Headers and URLSearchParams have their pairs where Object.entries doesn't look.
+    // Object.entries finds nothing in a Headers or URLSearchParams object, so those are turned into a Map.
     mend: (value) => (isRecord(value) && typeof value['entries'] === 'function' ? new Map(value as never) : value),
   },
   flag: is.whole(-INT_MAX - 1, INT_MAX),
@@ -179,14 +179,15 @@ function jsonText(json: unknown): string {
   let text: string | undefined;
   try {
     text = JSON.stringify(json);
-    // What JSON.stringify loses shows up as `{}`. So the value is searched only if its text contains that.
+    // JSON.stringify writes a Map, a Set or a promise as `{}`, which loses its content. The slower search for such
+    // values is needed only if the text contains `{}`.
     if (text?.includes('{}')) JSON.stringify(json, refuseCollections);
   } catch (error) {
     throw new GantryError('MESSAGE', `json in the message cannot be written as JSON: ${errorText(error)}`, {
       cause: error,
     });
   }
-  // JSON.stringify makes `{}` of a Map, a Set and a promise that was not awaited.
+  // The search above skips the value itself, which may also be a Map, a Set or a promise.
   if (text !== undefined && (text !== '{}' || isRecord(json))) return text;
   throw new GantryError('MESSAGE', `json in the message is ${shown(json)}, which JSON cannot hold`);
 }
@@ -197,8 +198,8 @@ function refuseCollections(name: string, value: unknown): unknown {
 }
 
 /**
- * Sets the properties of `message`. The trace context replaces that of a received message, but not one that the program
- * wrote.
+ * Sets the properties of `message`. The active trace context replaces the context in a received message, but not a
+ * `traceparent` that the program has set itself.
  */
 function copyProperties(
   properties: NonNullable<MessageContent['properties']>,

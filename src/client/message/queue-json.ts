@@ -1,4 +1,5 @@
-// Java writes maps with queues as keys in a form that is no JSON: {{"brokerName":"b","queueId":0,"topic":"T"}:7}.
+// Reads and writes maps whose keys are queues. Java writes them in a form that is not valid JSON:
+// {{"brokerName":"b","queueId":0,"topic":"T"}:7}.
 
 import type { JsonValue } from '../../remoting/index.ts';
 import { parseJson } from '../../remoting/index.ts';

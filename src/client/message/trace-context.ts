@@ -1,7 +1,8 @@
 // Carries the trace context of OpenTelemetry from a send to its consumers, in the properties `traceparent` and
 // `tracestate` (W3C Trace Context). It makes no spans of its own.
 //
-// Loading @opentelemetry/api takes several MB, so that is left until the program has registered something with it.
+// Loading @opentelemetry/api takes several MB, so we load it only after the program has registered a tracer, propagator
+// or the like with it.
 
 import { createRequire } from 'node:module';
 import type * as OpenTelemetry from '@opentelemetry/api';

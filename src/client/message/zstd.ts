@@ -9,8 +9,9 @@ const FRAME_MAGIC = 0xfd2fb528;
 const SKIPPABLE_MAGIC = 0x184d2a50;
 const RLE_BLOCK = 1;
 /**
- * The library moves a frame's whole window after each block, and the frame says how large that window is. A few bytes
- * could keep it busy for minutes, so windows times blocks are limited. 256 MiB in windows of 2 MiB stay within this.
+ * The library copies a frame's whole window after each block, and the frame itself says how large that window is. So a
+ * few crafted bytes could keep it busy for minutes. This limits the window size times the number of blocks. A body of
+ * 256 MiB with a window of 2 MiB stays within the limit.
  */
 const MAX_MOVED_BYTES = 2 ** 33;
 
@@ -28,7 +29,10 @@ export function decodeZstd(body: Uint8Array, maxBytes: number): Uint8Array {
   return Buffer.concat(pieces, length);
 }
 
-/** Walks over the headers of all frames and blocks. @throws Error if they don't end where the bytes end */
+/**
+ * Returns how many bytes the library would copy, from the headers of all frames and blocks. @throws Error if they don't
+ * end where the bytes end
+ */
 function movedBytes(bytes: Buffer): number {
   let moved = 0;
   let at = 0;

@@ -9,8 +9,8 @@ import type { OffsetStore } from './offset-store.ts';
 import { OffsetTable } from './offset-table.ts';
 
 /**
- * An offset that has changed is sent after this time, so that a failover repeats little. Unlike us, RocketMQ waits up
- * to 5 s.
+ * An offset that has changed is sent after this time, so that few messages are delivered again after a failure.
+ * RocketMQ's client waits up to 5 s.
  */
 const SAVE_CHANGES_MS = 200;
 

@@ -1,5 +1,5 @@
 // Keeps a group's offsets. The newest are in memory. They are saved every 5 s, when a queue is given up, and at the
-// end. A broker also gets each change within a moment. RocketMQ calls this OffsetStore.
+// end. Offsets that a broker keeps are also sent 200 ms after each change. RocketMQ calls this OffsetStore.
 
 import type { MessageQueue } from '../message/queues.ts';
 
@@ -17,6 +17,6 @@ export interface OffsetStore {
   persist(queues: Iterable<MessageQueue>, confirm: boolean): Promise<void>;
   /** Removes a queue from memory. */
   remove(queue: MessageQueue): void;
-  /** x memory, of one topic or of all. */
+  /** Returns the offsets in memory, of one topic or of all. */
   entries(topic?: string): Array<[MessageQueue, number]>;
 }

@@ -11,6 +11,7 @@ interface Entry {
 export class OffsetTable {
   readonly #entries = new Map<string, Entry>();
 
+  /** Returns whether the offset has changed. */
   update(queue: MessageQueue, offset: number, increaseOnly: boolean): boolean {
     const key = queueKey(queue);
     const entry = this.#entries.get(key);
@@ -23,6 +24,7 @@ export class OffsetTable {
     return true;
   }
 
+  /** Sets an offset that `update` can't change until the queue is removed. */
   freeze(queue: MessageQueue, offset: number): void {
     this.#entries.set(queueKey(queue), { queue, offset, frozen: true });
   }

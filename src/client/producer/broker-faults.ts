@@ -42,8 +42,8 @@ export class BrokerFaults {
   }
 
   /**
-   * Returns false if the broker has answered a send with an error. When no broker is available, one that has not done
-   * so is chosen.
+   * Returns false if the broker has answered a send with an error. When all brokers are being avoided, a producer
+   * prefers those for which this is true.
    */
   isReachable(brokerName: string): boolean {
     return this.#faults.get(brokerName)?.refused !== true;

@@ -51,7 +51,7 @@ export interface SendKernelOptions {
   defaultTopicQueueNums?: number;
 }
 
-/** The list is never empty. */
+/** Chooses one of the queues. The list is never empty. */
 export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
 
 export class SendKernel {
@@ -82,8 +82,8 @@ export class SendKernel {
   }
 
   /**
-   * Sends a message. With a selector it is tried again only if it never left, since anything else could break the
-   * order.
+   * Sends a message. With a selector, the send is repeated only if the request was never written to a connection.
+   * Repeating a request that may have arrived could break the order of the queue.
    * @throws GantryError NO_ROUTE, REMOTING_...; BrokerError
    */
   async send(
@@ -151,7 +151,8 @@ export class SendKernel {
   }
 
   /**
-   * Returns the queues of a topic. For a topic that does not exist: those that it will get.
+   * Returns the queues of a topic. If the topic does not exist, these are the queues that it will get when a send
+   * creates it.
    * @throws GantryError NO_ROUTE, REMOTING_...
    */
   async queues(topic: string): Promise<readonly MessageQueue[]> {
@@ -184,7 +185,9 @@ export class SendKernel {
     return kept.length > 0 ? kept : this.queues(topic);
   }
 
-  /** The queues take turns. `avoid` and brokers with faults are skipped if there are others. */
+  /**
+   * Returns the next queue, round robin. The broker `avoid` and brokers with faults are skipped if there are others.
+   */
   #nextQueue(topic: string, queues: readonly MessageQueue[], avoid: string | undefined): MessageQueue {
     const turn = this.#turns.get(topic) ?? this.#client.random.int(queues.length);
     const faults = this.#faults;

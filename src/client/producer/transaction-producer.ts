@@ -115,8 +115,8 @@ export class TransactionProducer extends Producer {
   }
 
   /**
-   * Sends a half message, runs the local transaction and tells the broker how it ended.
-   * If that does not arrive, the broker asks for it.
+   * Sends a half message, runs the local transaction and tells the broker how it ended. If that result does not arrive,
+   * the broker asks for it later.
    * @throws as `send`, when the half message could not be stored; GantryError MESSAGE also for one that is delayed
    */
   async sendInTransaction(
@@ -134,8 +134,8 @@ export class TransactionProducer extends Producer {
     });
     const { msgId } = half;
     const transactionId = half.transactionId ?? msgId;
-    // As in RocketMQ, if the half message may be lost by a power cut, it is rolled back and the local transaction does
-    // not run.
+    // As in RocketMQ, if the half message was stored less safely than the broker's settings ask, it is rolled back and
+    // the local transaction does not run.
     let state: LocalTransactionState = half.status === 'SEND_OK' ? 'UNKNOW' : 'ROLLBACK_MESSAGE';
     let error: unknown;
     if (half.status === 'SEND_OK') {

@@ -91,7 +91,8 @@ export class Rebalancer {
   }
 
   /**
-   * Gives a queue up. It stays in the table until its offset is saved, so that it is not taken again from an older one.
+   * Gives a queue up. It stays in the table until its offset is saved. Otherwise this member could take the queue again
+   * meanwhile, and begin at an older offset.
    */
   async drop(taken: ProcessQueue): Promise<void> {
     taken.dropped = true;

@@ -76,7 +76,10 @@ export interface ClientIdentity {
 
 /** The groups that a client belongs to, as its heartbeats say. */
 export interface Membership {
-  /** The client gets transaction checks for these groups. They are the topics that it publishes. */
+  /**
+   * The producer groups for which the client gets transaction checks. A gRPC producer has no group of its own, so the
+   * names of its topics are used.
+   */
   readonly producers: readonly string[];
   readonly consumer: ConsumerMembership | undefined;
   /** How the client describes itself. Gantry's brokers show it in their lists of connections. */
@@ -95,7 +98,7 @@ export interface ConsumerMembership {
 export interface BrokerRequest {
   readonly brokerName: string;
   readonly code: number;
-  /** The bytes of a field may change as soon as the request is made. */
+  /** A Buffer among the fields may be reused as soon as `ask` or `call` returns. */
   readonly ext: LocalFields;
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
@@ -119,7 +122,7 @@ export interface BrokerLink {
 
 /** Serves clients of the remoting protocol that come to a port of the proxy. */
 export interface RemotingService {
-  /** Takes a connection whose first bytes were put back. */
+  /** Takes a connection. Any bytes that were read from it must have been put back with `unshift`. */
   accept(socket: Socket): void;
   close(): Promise<void>;
 }
@@ -136,7 +139,7 @@ export interface Brokers {
   /** Returns the topic as it was last looked up, or undefined if it has to be looked up. */
   knownTopic(name: string): TopicInfo | undefined;
   presenceOf(brokerName: string): Presence;
-  /** During a failover, this returns the queues that the topic had before it. */
+  /** During a failover, this returns the queues that the topic had before. At other times it returns undefined. */
   keptQueues(topic: string): readonly Queue[] | undefined;
   /**
    * Returns the group, and creates it if brokers allow that. Otherwise returns undefined. `fresh` bypasses the cache.

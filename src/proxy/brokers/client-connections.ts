@@ -11,7 +11,7 @@ import {
   ResponseCode,
 } from '../../remoting/index.ts';
 
-/** A request that can be kept and sent on. */
+/** A copy of a request, which stays valid after its handler has returned. */
 export interface KeptRequest {
   readonly code: number;
   readonly oneway: boolean;

@@ -28,7 +28,7 @@ import type { Topics } from './topics.ts';
 export interface LinkDependencies {
   readonly own: OwnBroker | undefined;
   readonly cluster: Cluster | undefined;
-  /** Only a proxy without a broker of its own has these two, and the second only with sendLatencyEnable. */
+  /** Only a proxy without a broker of its own has `syncer` and `slowBrokers`. The latter needs sendLatencyEnable. */
   readonly syncer: HeartbeatSyncer | undefined;
   readonly slowBrokers: SlowBrokers | undefined;
   readonly topics: Topics;
@@ -49,11 +49,15 @@ export class ClientLink implements BrokerLink {
   readonly #announcer: Announcer | undefined;
   #connections: ClientConnections | undefined;
   /**
-   * The other brokers that the client has received from, each with one of the topics. After a restart of the proxy,
-   * some clients go on receiving for minutes before they name their subscriptions again.
+   * The other brokers that the client has received from, each with one of the topics. These get the heartbeats while
+   * the client's subscriptions are unknown. After a restart of the proxy, some clients go on receiving for minutes
+   * before they name their subscriptions again.
    */
   readonly #receivedFrom = new Map<string, string>();
-  /** It changes when the client leaves, so that a registration under way does not bring it back. */
+  /**
+   * This number grows when the client leaves. A registration that began earlier then stops, so that it does not put the
+   * client back into its groups.
+   */
   #generation = 0;
 
   constructor(deps: LinkDependencies, client: ClientIdentity) {
@@ -77,13 +81,16 @@ export class ClientLink implements BrokerLink {
     else this.#callCluster(request, listener);
   }
 
-  /** Only a refusal by the broker of this process fails the call. The others get the next heartbeat anyway. */
+  /**
+   * Rejects only if the broker of this process refuses. A failure at another broker is logged, and the client's next
+   * heartbeat tries again.
+   */
   async register(membership: Membership): Promise<void> {
     const { clock, cluster, own } = this.#deps;
     const body = heartbeatBody(this.#client.clientId, membership);
     const { consumer } = membership;
-    // A consumer whose subscriptions are unknown is not announced. A Java proxy would otherwise forget those that it
-    // has heard from another proxy.
+    // A consumer whose subscriptions are unknown is not announced. A Java proxy would otherwise replace the
+    // subscriptions that it knows with an empty list.
     if (consumer?.subscriptions !== undefined) this.#announcer?.heard(body, settingsJson(consumer));
     const others = cluster && briefly(clock, this.#registerElsewhere(cluster, membership, body));
     if (own !== undefined && this.#isHere(own.name))

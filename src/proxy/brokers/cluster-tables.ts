@@ -1,5 +1,5 @@
-// Reads what the brokers of a cluster know of topics and groups from their tables. Masters are asked first, and slaves
-// if no master answers. RocketMQ calls this ClusterMetadataService.
+// Asks the brokers of a cluster for the settings of topics and groups. Masters are asked first, and slaves if no master
+// answers. RocketMQ calls this ClusterMetadataService.
 
 import type { BrokerData, TopicRoute } from '../../client/index.ts';
 import { GantryError } from '../../common/index.ts';
@@ -21,7 +21,9 @@ import type { OwnBroker } from './own-broker.ts';
 export interface TopicSettings {
   /** Its attribute message.type, if it has one. */
   readonly messageType: string | undefined;
-  /** Its own permission bits. A route shows fewer while a slave acts as master. */
+  /**
+   * The topic's permission bits. While a slave acts as master, the route lacks the write permission, but these don't.
+   */
   readonly perm: number;
 }
 

@@ -2,7 +2,7 @@
 //
 // A request goes to the master of the broker name, and to a slave while there is no master. Whether a slave serves it
 // is that slave's decision. The client watches for new masters, and the route is asked for again when a request fails,
-// so a new master is used moments after it has registered. Unlike us, RocketMQ waits for its next poll of the routes.
+// so a new master is used moments after it has registered. RocketMQ's proxy waits for its next poll of the routes.
 
 import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
@@ -89,7 +89,8 @@ export class Cluster {
   }
 
   /**
-   * Returns the queues that a topic had before one of its brokers lost its master, for as long as an election may take.
+   * Returns the queues that a topic had before one of its brokers lost its master. Returns undefined if none has, or if
+   * that was more than 30 s ago.
    */
   keptQueues(topic: string): readonly Queue[] | undefined {
     const { routes } = this.client;
@@ -165,8 +166,8 @@ export class Cluster {
   }
 
   /**
-   * A master that is paused or cut off keeps its connections open. So the request is ended when another master takes
-   * its place.
+   * Calls `send`, and rejects as soon as another master takes the place of the one at `address`. A master that is
+   * paused or cut off keeps its connections open, so the request would otherwise wait until its time-out.
    */
   async #watched<T>({ brokerName }: Target, address: string, send: (address: string) => Promise<T>): Promise<T> {
     let stop: (() => void) | undefined;

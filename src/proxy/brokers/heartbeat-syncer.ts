@@ -2,8 +2,9 @@
 // HeartbeatSyncer.
 //
 // Gantry's proxies need no topic among themselves: they pass heartbeats on, so the brokers know all members of a group.
-// A Java proxy tells no broker of its clients, and announces them only in this topic. If the two kinds did not share
-// their members, the clients behind each would divide all queues among themselves, and get each message twice.
+// A Java proxy tells no broker of its clients, and announces them only in this topic. Without this exchange, the
+// clients behind each kind of proxy would divide all queues among themselves, so the group would get each message
+// twice.
 //
 // Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it takes part
 // as soon as a Java proxy has created it.
@@ -17,7 +18,7 @@ import { type SyncerDependencies, SyncerTopic } from './syncer-topic.ts';
 
 /** The topic is looked up, and silent members are removed, at this interval. */
 const REFRESH_MS = 5_000;
-/** The members are limited, because whoever may write to the topic can invent any number. */
+/** The number of members is limited, because anybody who may write to the topic can invent members. */
 const MAX_MEMBERS = 100_000;
 /** A client can name any number of groups in its heartbeats. */
 const MAX_GROUPS_OF_CLIENT = 1_000;

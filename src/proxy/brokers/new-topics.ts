@@ -11,7 +11,10 @@ import type { Cluster } from './cluster.ts';
 
 /** A new topic gets this many queues on a broker, as it does from RocketMQ's clients (defaultTopicQueueNums). */
 export const QUEUES = 4;
-/** A broker registers a new topic moments after it has answered. The route is asked for this often until it has. */
+/**
+ * A broker registers a new topic moments after it has answered. Until then, the route is asked for every LOOK_MS, at
+ * most MAX_LOOKS times.
+ */
 const LOOK_MS = 10;
 const MAX_LOOKS = 100;
 

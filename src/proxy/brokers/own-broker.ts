@@ -60,7 +60,7 @@ export class OwnBroker {
     return this.broker.context.drain.permission;
   }
 
-  /** A topic that has changed is a new object. */
+  /** Returns a topic's settings. After a change they are a new object, so a caller can notice it by comparing. */
   topic(name: string): TopicConfig | undefined {
     return this.broker.context.topics.select(name);
   }
@@ -149,7 +149,7 @@ export class OwnLink {
     }
   }
 
-  /** The broker closes the connection of a client that has been silent for too long. */
+  /** Returns the connection, and opens a new one if needed: the broker closes that of a client that was long silent. */
   #open(): LoopbackChannel {
     if (this.#channel?.isOpen !== true) this.#channel = this.#broker.connectLoopback(this.#peer);
     return this.#channel;

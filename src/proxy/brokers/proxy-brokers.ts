@@ -1,5 +1,5 @@
 // Joins all brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is
-// one. Unlike RocketMQ, there is no local mode that serves only that one.
+// one. RocketMQ has a local mode that serves only the broker in the proxy's process. Gantry has no such mode.
 
 import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts } from '../../auth/index.ts';
 import {
@@ -42,8 +42,9 @@ export interface ClusterOptions extends ClusterReach {
   /** The proxy's settings. Those for shared consumers and for slow brokers are read here. */
   readonly config?: Partial<ProxyConfig>;
   /**
-   * This is given if the proxy's process has started the brokers. The proxy then works as it does beside a broker.
-   * `createsTopics` is the setting gantryCreateTopics.
+   * This is given if the brokers are child processes of the proxy's process. The proxy then behaves like one with a
+   * broker in its process: it may create topics, and neither shares consumers nor avoids slow brokers. `createsTopics`
+   * is the setting gantryCreateTopics.
    */
   readonly ofMembers?: { readonly createsTopics: boolean; readonly autoCreateTopicEnable: boolean };
 }
@@ -74,7 +75,8 @@ export class ProxyBrokers implements Brokers {
   readonly #findingsTimer: Timer | undefined;
 
   /**
-   * `options.namesrvAddr` may be empty only if there is a broker `own`. That one's users and permissions count then.
+   * `options.namesrvAddr` may be empty only if there is a broker `own`. If `own` is given, clients are checked against
+   * that broker's users and permissions.
    */
   constructor(options: ClusterOptions, openRelay: OpenRelay, own?: OwnBroker) {
     this.#openRelay = openRelay;
@@ -198,7 +200,10 @@ export class ProxyBrokers implements Brokers {
     });
   }
 
-  /** `gantry doctor` asks brokers, so a proxy that has none beside it leaves its findings with all that it knows. */
+  /**
+   * Sends the proxy's findings to all masters that it knows. `gantry doctor` asks only brokers, so it would not learn
+   * the findings of a proxy that runs in a process of its own.
+   */
   #sendFindings(): void {
     const findings = this.#logger.findings!.list();
     if (findings.length === 0) return;

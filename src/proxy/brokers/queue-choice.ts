@@ -41,8 +41,8 @@ export function queueToWrite(
 }
 
 /**
- * Leaves out the brokers that would fail the send or are slow, unless there are no better ones. Neither a single
- * failure nor slowness moves a message with a key to another queue.
+ * Leaves out the brokers that have no master, have just failed or are slow, unless there are no better ones. For a
+ * message with a key, only those without a master are left out, so that the key keeps its queue.
  */
 function preferred(
   brokers: Pick<Brokers, 'presenceOf'>,

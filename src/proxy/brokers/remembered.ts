@@ -41,7 +41,10 @@ export class Remembered<T> {
     return entry.value;
   }
 
-  /** Looks the name up now. If that fails or is slow, the cached value serves. Rejects only if there is none. */
+  /**
+   * Looks the name up now. If that fails or is slow, the cached value is returned. It rejects only if no value is
+   * cached.
+   */
   async fresh(name: string): Promise<T | undefined> {
     const entry = this.#entries.get(name) ?? { value: undefined, askedAt: 0, asking: undefined };
     const asking = this.#lookUp(name, entry);

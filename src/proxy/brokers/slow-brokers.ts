@@ -19,7 +19,7 @@ export interface SlowBrokersDependencies {
 export class SlowBrokers {
   readonly #deps: SlowBrokersDependencies;
   readonly #faults: BrokerFaults;
-  /** The brokers that wait for a probe to succeed, each with a topic that it has. */
+  /** Maps each broker that is avoided until a probe succeeds to one of its topics, which the probe names. */
   readonly #unreached = new Map<string, string>();
   readonly #detector: Timer | undefined;
 

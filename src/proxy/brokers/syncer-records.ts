@@ -27,13 +27,13 @@ export interface ConsumerData {
   readonly subscriptionDataSet?: readonly object[];
 }
 
-/** What this proxy needs to know of a member behind another proxy. */
+/** Holds what this proxy needs to know of a member behind another proxy. */
 export interface SyncedMember {
   readonly isJoining: boolean;
   readonly proxyId: string;
   readonly group: string;
   readonly clientId: string;
-  /** It tells the connections of a client apart. */
+  /** Identifies the connection, since one client may have several. */
   readonly channelKey: string;
 }
 
@@ -67,7 +67,7 @@ function commonFields(
 
 /**
  * Returns the settings of a gRPC consumer in the JSON form of protobuf. A Java proxy serves no receive of a client
- * whose settings it lacks. It takes everything that is left out here from the group.
+ * whose settings it lacks. It takes the settings that are left out here from those of the group.
  */
 export function settingsJson({ group, isLite, isPush, subscriptions = [] }: ConsumerMembership): string {
   const push = isLite ? ClientType.LITE_PUSH_CONSUMER : ClientType.PUSH_CONSUMER;

@@ -69,11 +69,14 @@ export class SyncerTopic {
     }
   }
 
-  /** Does nothing while there is no such topic, and never rejects. A lost message is made up for by the next one. */
+  /**
+   * Does nothing while there is no such topic, and never rejects. If a message is lost, the client's next heartbeat
+   * sends another.
+   */
   async send(record: object): Promise<void> {
     const { clock, cluster } = this.#deps;
     const queues = this.#queues();
-    // All go to the same queue while it works, so that they are read in their order.
+    // All messages go to the first queue whose broker is healthy, so that they are read in their order.
     const queue = queues.find(({ brokerName }) => cluster.presenceOf(brokerName) === 'here') ?? queues[0];
     if (queue === undefined) return;
     const { brokerName, queueId } = queue;
@@ -144,8 +147,8 @@ export class SyncerTopic {
   }
 
   /**
-   * Without a time to wait, this reads up to the end of the queue and returns that offset. With one, it reads until the
-   * proxy closes.
+   * Reads a queue from the offset `from` on. If `waitMs` is 0, it stops at the end of the queue and returns that
+   * offset. Otherwise it goes on until the proxy closes, and each pull waits `waitMs` for new messages.
    */
   async #read({ brokerName, queueId }: Queue, from: number, waitMs: number): Promise<number> {
     const queue = { consumerGroup: `CID_${this.#name}`, topic: this.#name, queueId, bname: brokerName };

@@ -23,14 +23,14 @@ export interface TopicsDependencies {
   readonly logger: Logger;
 }
 
-/** A topic that exists. */
+/** The cache entry of a topic that exists. */
 interface Found {
   /**
    * The settings that another broker has reported, and their time. It is undefined if the broker of this process has
    * the topic.
    */
   remote?: { readonly settings: TopicSettings; readonly at: number };
-  /** The last result, with what it was made from. A send reuses it as long as these are the same. */
+  /** The last TopicInfo and the three inputs that it was built from. It is reused until one of them changes. */
   made?: {
     readonly route: TopicRoute | undefined;
     readonly own: TopicConfig | undefined;
@@ -82,7 +82,7 @@ export class Topics {
     if (own?.topic(name) !== undefined) return {};
     if (isListed && before?.remote !== undefined && clock.monotonic() - before.remote.at < refreshMs) return before;
     // A name server forgets a topic when its brokers are down, and when it restarts itself. So the brokers of the last
-    // known route are asked, and only their answer makes the topic a deleted one.
+    // known route are asked, and the topic counts as deleted only if they say that they don't have it.
     const route = cluster.client.routes.get(name);
     if (route === undefined) {
       if (own?.isMaster || (await tables.brokers()).length > 0) return undefined;

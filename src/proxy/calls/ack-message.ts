@@ -74,7 +74,7 @@ class Ack implements AnswerListener, ResultEntry {
     this.#answer.settle(this.#index, this);
   }
 
-  /** Echoes the handle from the request: the client knows no other. */
+  /** The entry repeats the handle of the request. The client never sees the newer handles that renewals have made. */
   writeTo(out: WireWriter): void {
     out.text(1, this.#entry.messageId);
     out.text(2, this.#entry.receiptHandle);

@@ -10,7 +10,10 @@ import type { GrpcCall } from '../transport/grpc-call.ts';
 const OUT = new WireWriter();
 const OK_TEXT = Text.of(OK.message);
 
-/** All answers share one writer. So no broker may be called between this and `endAnswer`. */
+/**
+ * Returns the writer that all answers share. No broker may be called between this and `endAnswer`, because the broker
+ * of this process could answer another call at once, and so overwrite the writer.
+ */
 export function beginAnswer(): WireWriter {
   return OUT.clear();
 }
@@ -56,7 +59,7 @@ export class EntriesAnswer {
     this.entries = new Array(count);
   }
 
-  /** `overall` replaces the status that the entries have in common. */
+  /** Sets the result of one entry. If `overall` is given, it becomes the status of the whole response. */
   settle(index: number, entry: ResultEntry, overall?: Status): void {
     this.entries[index] = entry;
     if (++this.#settled < this.count) return;

@@ -95,7 +95,8 @@ const REPEAT_SETTINGS_MS = [200, 1000, 4000, 15_000];
 
 /**
  * The client for Node sends its settings when it has the route of its first topic, but waits for our answer only when
- * it has all routes. If the answer comes in between, its `startup()` never returns. So the answer is repeated.
+ * it has all routes. If the answer comes in between, the client misses it, and its `startup()` never returns. So the
+ * answer is repeated for such a client if it has several topics.
  */
 function mayMissSettings({ publishing, subscription, userAgent }: Settings): boolean {
   const topics = publishing?.topics ?? subscription?.subscriptions ?? [];
@@ -134,7 +135,7 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
   return consumerSettings(deps.config, settings, info);
 }
 
-/** @throws ProxyError when there is no such group, or it is of the other kind */
+/** @throws ProxyError when there is no such group, or only one of group and client is for lite topics */
 function checkGroup(
   name: string,
   group: GroupInfo | undefined,

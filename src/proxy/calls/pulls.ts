@@ -1,5 +1,5 @@
-// Serves PullMessage and the offset calls, for clients that choose their queues. Unlike us, RocketMQ answers
-// UNIMPLEMENTED.
+// Serves PullMessage and the offset calls, for clients that choose their queues. RocketMQ's proxy answers these calls
+// with UNIMPLEMENTED.
 
 import { buildSubscription } from '../../filter/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';

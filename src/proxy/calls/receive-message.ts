@@ -83,11 +83,12 @@ async function argumentsOf(
   const { queues } = await topicOf(deps, topic);
   const brokerName = brokerToRead(queues, request.messageQueue?.broker?.name ?? '', random);
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
-  // The group's settings decide and not the client's, because after a restart some clients send no settings for
-  // minutes.
+  // The group's settings decide this, and not the client's, because after a restart of the proxy some clients send no
+  // settings for minutes.
   const isLite = Boolean(groupInfo.attributes.get('lite.bind.topic'));
-  // Push consumers of an orderly group are assigned single queues. A simple consumer also names a queue, but picks it
-  // freely from its route, and means all queues of that broker.
+  // A push consumer of an orderly group is assigned single queues, and receives from exactly the one that it names. A
+  // simple consumer also names a queue, but picks any one from its route, so it gets the messages of all queues of that
+  // broker.
   const { broker, id = ANY_QUEUE } = request.messageQueue ?? {};
   const isAssigned = request.autoRenew && groupInfo.consumeMessageOrderly && broker?.name === brokerName;
   const queueId = isAssigned ? id : ANY_QUEUE;
@@ -228,9 +229,10 @@ function nothingIn(response: RemotingResponse): Status | undefined {
 }
 
 /**
- * Rechecks the tag, since brokers filter by a hash that tags can share. A message that has failed too often, or whose
- * body can't be decoded, becomes a dead letter. One that is a dead letter already is not copied again: it comes back
- * until it is acknowledged, or is passed over if it can't be decoded.
+ * Returns whether a popped message goes to the client, and disposes of it if not. A message with an unwanted tag is
+ * acknowledged; it can come because brokers filter by a hash that tags may share. A message that has failed too often,
+ * or whose body can't be decoded, becomes a dead letter. A message from a dead letter topic is never made one again. It
+ * is delivered however often it has failed, and is acknowledged if its body can't be decoded.
  */
 function isWanted(deps: ProxyDependencies, caller: Caller, popped: PoppedMessage, asked: ReceiveArguments): boolean {
   const { message } = popped;

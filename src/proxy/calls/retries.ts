@@ -21,7 +21,10 @@ import { checkInvisibleTime } from './receive-message.ts';
 
 /** A push consumer's failed message comes back after this time at the earliest. */
 const MIN_RETRY_MS = 1_000;
-/** A policy may name any time, but a broker's timer takes no more than three days by default. */
+/**
+ * A pause lasts at most one day. A retry policy may name any time, but by default a broker's timer refuses more than
+ * three days.
+ */
 const MAX_RETRY_MS = 86_400_000;
 
 export async function changeInvisibleDuration(

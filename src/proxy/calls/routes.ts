@@ -24,7 +24,7 @@ export async function topicOf(deps: ProxyDependencies, name: string): Promise<To
   return deps.brokers.knownTopic(name) ?? (await lookUpTopic(deps, name));
 }
 
-/** @throws ProxyError TOPIC_NOT_FOUND, in the words of a name server; GantryError if nobody can tell */
+/** @throws ProxyError TOPIC_NOT_FOUND, with a name server's text; GantryError if no server answers */
 export async function lookUpTopic({ brokers }: ProxyDependencies, name: string): Promise<TopicInfo> {
   const topic = await brokers.topic(name);
   if (topic !== undefined) return topic;
@@ -40,16 +40,16 @@ export async function queryRoute(
   const { awaitsMaster, messageType, queues } = await lookUpTopic(deps, topicName(request.topic));
   const endpoints = endpointsFor(request.endpoints, caller);
   const acceptMessageTypes = acceptedTypes(messageType);
-  // A producer that got no writable queue would not send until its next poll of the route, long after the master is
-  // back.
+  // While the masters are away, the queues are still shown as writable. A producer that got no writable queue would not
+  // send until its next poll of the route, long after a master is back.
   const shown = awaitsMaster ? queues.map((data) => ({ ...data, perm: data.perm | Perm.WRITE })) : queues;
   const messageQueues = shown.flatMap((data) => queuesOf(data, request.topic!, endpoints, acceptMessageTypes));
   return { status: OK, messageQueues };
 }
 
 /**
- * Returns the queues of one broker. Unlike RocketMQ, we list no slaves and don't put read-only queues first, because
- * the Node client uses only queues with number 0 and would send to them.
+ * Returns the queues of one broker. Unlike RocketMQ, we list no slaves, and number the writable queues first. The Node
+ * client sends only to queues with the number 0, even if they are read-only.
  */
 function queuesOf(
   data: TopicQueues,

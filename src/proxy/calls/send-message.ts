@@ -30,10 +30,13 @@ const STORED: ReadonlyMap<number, Status> = new Map([
   [ResponseCode.SLAVE_NOT_AVAILABLE, notSafe(Code.HA_NOT_AVAILABLE, 'SLAVE_NOT_AVAILABLE')],
 ]);
 
-/** Holds the properties of the request at hand, until the brokers have them. */
+/** Holds the encoded properties of the current request. It is reused, so `BrokerLink.call` copies what it keeps. */
 const PROPERTIES = new WireWriter();
 
-/** Returns a promise only if the topic has to be looked up first. `found` is the result of that. */
+/**
+ * Returns a promise only if the topic has to be looked up first. After the look-up, the function calls itself again
+ * with the topic as `found`.
+ */
 export function sendMessage(
   deps: ProxyDependencies,
   caller: Caller,
@@ -150,7 +153,7 @@ class Send implements AnswerListener, ResultEntry {
     this.#answer.settle(this.#index, this, this.#answer.count === 1 ? stored : undefined);
   }
 
-  /** A single message that is not stored gets no entry. */
+  /** If the request has only this message, the response has the status and no entry. */
   failed(error: unknown): void {
     this.status = statusOf(error);
     if (this.#answer.count === 1) endAnswer(this.#answer.call, beginWithStatus(this.status));

@@ -31,7 +31,7 @@ interface Renewed {
   renewing?: Promise<void> | undefined;
 }
 
-/** Holds the messages of one client, by message id and the handle that the client has. */
+/** Holds the messages of one client, by `keyOf` their first handle, which is the one that the client has. */
 type OfClient = Map<string, Renewed>;
 
 export class AutoRenewal {
@@ -94,7 +94,7 @@ export class AutoRenewal {
     const soon = this.#clock.now() + this.#config.renewAheadTimeMillis;
     for (const [session, messages] of this.#clients) {
       if (messages.size === 0) this.#clients.delete(session);
-      // If a silent client returns, it still has the rest of the invisible time for its messages.
+      // The messages of a silent client are not renewed, but stay in the list in case it returns before they expire.
       if (session.isSilent) continue;
       for (const [key, entry] of messages) {
         if (visibleAt(entry.held.handle) <= soon) entry.renewing ??= this.#renew(session, messages, key, entry);

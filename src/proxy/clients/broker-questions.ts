@@ -58,7 +58,7 @@ export class BrokerQuestions {
 
   /** Handles a client's reply. Returns true if a request was waiting for it. */
   answered(command: TelemetryCommand): boolean {
-    // The Node client puts its verification result in the request's field.
+    // The Node client answers a verification in the field `verifyMessageCommand` instead of `verifyMessageResult`.
     const nonce =
       (command.threadStackTrace ?? command.verifyMessageResult ?? command.verifyMessageCommand)?.nonce ?? '';
     const question = this.#open.get(nonce);
@@ -69,7 +69,7 @@ export class BrokerQuestions {
     return true;
   }
 
-  /** The client ends the transaction by a call of its own. */
+  /** Asks the client about a transaction. It answers by calling EndTransaction, not on the telemetry stream. */
   #recover(ext: Record<string, string>, stored: StoredMessage | undefined): void {
     if (stored === undefined) return;
     const transactionId = encodeTransactionId({

@@ -13,7 +13,7 @@ import { ClientSession } from './client-session.ts';
 const SWEEP_MS = 5_000;
 /** A client without a connection stays in its groups for this long. Clients send a heartbeat every ten seconds. */
 const CUT_OFF_MS = 15_000;
-/** Anybody can make up client ids. */
+/** The number of sessions is limited, because a client can make up any number of ids. */
 const MAX_SESSIONS = 100_000;
 
 type SessionsDependencies = { brokers: Brokers; config: ProxyConfig; clock: Clock; logger: Logger };

@@ -18,7 +18,7 @@ export interface Held {
   readonly group: string;
   /** The topic that it was received from. */
   readonly topic: string;
-  /** A Text keeps its whole request in memory, so a message that is held for long has its id as a string. */
+  /** A Text keeps the bytes of its whole request in memory. So use a string if the message is held for long. */
   readonly messageId: string | Text;
   readonly handle: ProxyHandle;
   readonly liteTopic: string | null;

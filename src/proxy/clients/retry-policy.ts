@@ -67,7 +67,7 @@ function fitted(group: GroupInfo): Exponential {
   const pauses = Array.from({ length }, (_, failures) => retryDelayMs(group, failures));
   const wanted = pauses.reduce((sum, ms) => sum + ms);
   const policy = { initial: Math.max(1, pauses[0]!), max: Math.max(...pauses), multiplier: 1 };
-  // The sum grows with the multiplier, so halving the range finds it.
+  // The sum of the pauses grows with the multiplier, so a binary search finds the right multiplier.
   let [low, high] = [1, Math.max(1, policy.max / policy.initial)];
   while (high - low > 0.001) {
     policy.multiplier = (low + high) / 2;

@@ -18,7 +18,8 @@ export function isGzipped(message: StoredMessage): boolean {
   if (body[0] === 0x1f && body[1] === 0x8b) return true;
   if ((sysFlag & SysFlag.COMPRESSION_MASK) !== 0) return false;
   if (body[0] === ZLIB_FIRST_BYTE && (body[0] * 256 + body[1]!) % 31 === 0) return false;
-  // Streams with a smaller window begin with bytes that are common in text, so only an attempt can tell.
+  // A zlib stream with a smaller window begins with other bytes, which are also common in text. Only an attempt to
+  // decompress the body can tell whether it is such a stream.
   return typeof plainBody(message) === 'string';
 }
 

@@ -18,8 +18,8 @@ export interface PoppedMessage {
 type Counts = ReadonlyMap<string, number>;
 
 /**
- * `brokerName` is the responding broker. Messages missing from the header are skipped, and redelivered after their
- * invisible time.
+ * Returns the messages that the broker `brokerName` has answered with. If the header gives no start offset for a
+ * message's queue, no handle can be made. That message is skipped, and comes again after its invisible time.
  */
 export function poppedMessages({ body, ext }: RemotingResponse, brokerName: string): PoppedMessage[] {
   const { popTime, invisibleTimeMs, reviveQueueId } = timesOf(ext);

@@ -25,11 +25,11 @@ export class QueueHandles {
   readonly #start: string;
   #startBytes: Text | undefined;
 
-  /** Removes the queueOffset of `common`. */
+  /** `common` is one of the handles. This object takes it over, and clears its queueOffset. */
   constructor(common: ReceiptHandle) {
     common.queueOffset = undefined;
     this.#common = common;
-    // A joined string lies in one piece, which is faster to copy and to compare.
+    // `join` gives a flat string, while `+` would give a V8 rope, which is slower to copy and to compare.
     this.#start = [receiptHandleText(common), ''].join(' ');
   }
 
@@ -75,8 +75,8 @@ function digitsIn(text: string, start: number, end: number): number {
 let lastRead: QueueHandles | undefined;
 
 /**
- * Parses a handle. Unlike RocketMQ, we don't answer an invalid one with INTERNAL_SERVER_ERROR, which its Java client
- * retries for ever.
+ * Parses a handle. RocketMQ answers an invalid one with INTERNAL_SERVER_ERROR. We don't, because the Java client would
+ * retry the call for ever.
  * @throws ProxyError INVALID_RECEIPT_HANDLE
  */
 export function readHandle(text: string): ProxyHandle {

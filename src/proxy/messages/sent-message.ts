@@ -112,7 +112,7 @@ export class PropertiesWriter {
     return this.#out.view(start);
   }
 
-  /** This and the next two return the bytes that count towards maxUserPropertySize. */
+  /** This method, `#tag` and `#keys` each write properties, and return the bytes that count for maxUserPropertySize. */
   #userProperties({ userProperties }: SentMessage): number {
     if (userProperties === undefined) return 0;
     const max = this.#config.userPropertyMaxNum;
@@ -181,7 +181,10 @@ export class PropertiesWriter {
     this.#add(SHARDING_KEY, group);
   }
 
-  /** Adds a value that RocketMQ doesn't validate. */
+  /**
+   * Adds a value that RocketMQ doesn't validate. We refuse control characters in it, since two of them separate
+   * properties.
+   */
   #addUnchecked(name: Name, value: Text): void {
     checkCharacters(value, Code.BAD_REQUEST, name.text);
     this.#add(name, value);

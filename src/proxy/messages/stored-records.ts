@@ -1,4 +1,5 @@
-// Reads what a client gets of stored messages. Bodies and texts stay in the bytes of their records.
+// Reads the fields of stored messages that a gRPC client gets. Bodies and texts are not copied: they are ranges of the
+// records' bytes.
 
 import { isUtf8 } from 'node:buffer';
 import { bufferOf, viewOf } from '../../common/index.ts';
@@ -73,7 +74,7 @@ export class StoredRecord {
   readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
   /** The user properties, with names and values in turn. */
   readonly user: Text[] = [];
-  /** The bits from which `typeOfSigns` finds the type of the message. */
+  /** The bits from which `typeOfBits` finds the type of the message. */
   signs = 0;
 
   private constructor(numbers: RecordView | StoredMessage) {
@@ -86,8 +87,8 @@ export class StoredRecord {
   }
 
   /**
-   * Reads a record where it lies. Returns undefined if it must be decoded first: it is packed, has no id, or has
-   * properties that are not UTF-8.
+   * Reads a record where it lies. Returns undefined if it must be decoded first: it is compressed or a batch, has no
+   * id, or has properties that are not UTF-8.
    */
   static inPlace(bytes: Buffer, words: DataView, view: RecordView): StoredRecord | undefined {
     if ((view.sysFlag & (SysFlag.COMPRESSED | SysFlag.INNER_BATCH)) !== 0) return undefined;
@@ -126,7 +127,8 @@ export class StoredRecord {
     let pairStart = start;
     let nameEnd = -1;
     for (let at = start; at <= end; at++) {
-      // This skips four bytes at a time, up to the next byte that is as low as the separators.
+      // This skips four bytes at a time, up to the next byte below 3, which may be a separator. The subtraction sets
+      // the high bit of such a byte, and clz32 finds the first. `bits` collects all bytes for the ASCII check.
       while (at + 4 <= end) {
         const four = words.getInt32(at, true);
         const low = (four - ABOVE_ENDS) & ~four & HIGH_BITS;

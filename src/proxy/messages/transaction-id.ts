@@ -1,5 +1,5 @@
 // The transaction id contains the half message's position. So any proxy can end the transaction, without keeping state.
-// Unlike us, RocketMQ uses the UNIQ_KEY, and its proxy forgets the position after 30 s.
+// RocketMQ uses the UNIQ_KEY as the id, and its proxy forgets the position after 30 s.
 //
 // The id is this text in base64url. One space separates the words, but the broker's name may hold spaces too.
 //

@@ -75,7 +75,7 @@ function writeFile(out: WireWriter, file: SchemaFile): void {
 }
 
 function writeMessage(out: WireWriter, at: number, type: protobuf.Type): void {
-  // Each `optional` field has a oneof of its own, and a descriptor must list those after the real ones.
+  // Protobuf wraps each `optional` field in a oneof of its own. A descriptor must list those after the declared oneofs.
   const oneofs = [...type.oneofsArray].sort((a, b) => Number(isOptional(a)) - Number(isOptional(b)));
   named(out, at, type.name, () => {
     for (const field of type.fieldsArray) {

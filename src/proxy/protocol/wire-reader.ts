@@ -30,8 +30,9 @@ const NAMES = new Repeated((bytes) => checkedText(bytes, 0, bytes.length).toStri
 /** Reads the fields of one message. Every method throws an Error that says what is wrong with the bytes. */
 export class WireReader {
   /**
-   * The number of the current field; negative if it is a varint. So a field of the wrong type counts as unknown, as
-   * protobuf demands. It is 0 for the other wire types, which these requests don't use.
+   * The number of the current field. It is positive for a field with a length, negative for a varint, and 0 for the
+   * other wire types, which these requests don't use. So a field that comes with the wrong wire type matches no number
+   * that the caller expects, and is skipped as unknown, as protobuf demands.
    */
   field = 0;
   /** The value of a varint, cut to 32 bits. */
@@ -134,7 +135,7 @@ export class WireReader {
 }
 
 function checkedText(bytes: Buffer, start: number, end: number): Text {
-  // This turns negative at a byte outside 0x20 to 0x7e.
+  // `outside` turns negative if any byte is not printable ASCII (0x20 to 0x7e).
   let outside = 0;
   for (let at = start; at < end; at++) outside |= (bytes[at]! - 0x20) | (0x7e - bytes[at]!);
   if (outside < 0 && !isUtf8(bytes.subarray(start, end))) throw new Error('a text is not valid UTF-8');

@@ -1,6 +1,6 @@
 // Serves clients of the remoting protocol, which use the proxy as their name server and then send everything through
 // it. Requests are passed on to the broker that they name. Each client gets its own connections to the brokers, so that
-// they can track it and call it back. Unlike us, RocketMQ's proxy tracks these clients itself.
+// they can track it and call it back. RocketMQ's proxy tracks these clients itself instead.
 //
 // If there is a broker in this process, its server takes the client's connection, and serves it as on its own port.
 // Only the requests that concern other brokers are diverted to here.
@@ -96,12 +96,15 @@ export class RemotingRelay {
     });
   }
 
-  /** A broker ends its connections itself, in order. */
+  /** Closes the relay's own server. A broker in this process closes the connections that it has taken when it stops. */
   async close(): Promise<void> {
     if (this.#deps.own === undefined) await this.#server.close(STOP_GRACE_MS);
   }
 
-  /** Returns false to leave a request to the server: to the broker of this process, or to be refused as unknown. */
+  /**
+   * Returns true if the relay answers the request. Otherwise the server handles it: the broker of this process serves
+   * it, and a server without a broker refuses it as unknown.
+   */
   #divert(client: Client, request: Request): boolean {
     const answer = this.#handle(client, request);
     if (answer === undefined) return false;
@@ -211,7 +214,10 @@ export class RemotingRelay {
     return client.connections;
   }
 
-  /** Clients lock queues only at a master. A slave has a table of its own, and would grant a lock a second time. */
+  /**
+   * Passes on a request to lock or unlock queues, and fails if their broker has no master. A slave has a lock table of
+   * its own, and would grant a lock that the master has given to another client.
+   */
   async #lock(client: Client, request: KeptRequest, brokerName: string | undefined): Answer {
     if (brokerName === undefined) return answerOf(ResponseCode.SYSTEM_ERROR, 'MessageQueue set is empty');
     await this.#deps.cluster!.client.masterAddress({ topic: brokerName, brokerName, queueId: 0 });
@@ -233,8 +239,8 @@ export class RemotingRelay {
       this.#askAny(client, request),
       this.#deps.syncer?.membersOf(request.ext['consumerGroup'] ?? ''),
     ]);
-    // The list must not hold the members behind Java's proxies alone. A client that is missing from the list gives up
-    // all of its queues.
+    // If no broker has listed its members, the failure is passed on. A list of only the members behind Java's proxies
+    // would lack this client, which would then give up all of its queues.
     if (others.length === 0 || answer?.code !== ResponseCode.SUCCESS) return answer;
     const { consumerIdList } = parseJson(answer.body) as { consumerIdList: string[] };
     return { ...answer, body: toJsonBytes({ consumerIdList: [...new Set([...consumerIdList, ...others])] }) };

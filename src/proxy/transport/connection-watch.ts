@@ -1,4 +1,4 @@
-// Decides when a gRPC connection should be closed. A client that merely stands still, at a breakpoint or in long
+// Decides when a gRPC connection should be closed. A client that is merely paused, at a breakpoint or in long
 // synchronous work, keeps its connection, as with RocketMQ.
 
 import type { Clock } from '../../common/index.ts';
@@ -15,12 +15,13 @@ export interface WatchOptions {
 /** `check` is called at this interval. */
 export const SWEEP_MS = 30_000;
 /**
- * An idle connection whose client does not answer a ping is kept for this much longer. RocketMQ's own ping comes
- * equally late.
+ * An idle connection whose client does not answer a ping is kept for this much longer. RocketMQ pings its clients only
+ * after the same time.
  */
 const MAX_STANDSTILL_MS = 2 * 3_600_000;
 /**
- * For this many checks, a peer may hold scarce memory without progress, or keep open a connection that we have ended.
+ * A connection is destroyed after this many checks in a row have found one of two things: it holds memory without
+ * progress while the budget is used up, or the peer keeps it open although we have ended it.
  */
 const MAX_STALLED_CHECKS = 2;
 

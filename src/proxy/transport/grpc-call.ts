@@ -109,12 +109,12 @@ export class GrpcCall {
     return this.#reader?.carried ?? 0;
   }
 
-  /** The whole length of that message, or 0. */
+  /** The whole length of the incomplete message, or 0 if there is none or its length is not known yet. */
   get expected(): number {
     return this.#reader?.expected ?? 0;
   }
 
-  /** Whether somebody waits for an answer. */
+  /** Whether the client still waits for an answer. */
   get isOpen(): boolean {
     return this.#open;
   }

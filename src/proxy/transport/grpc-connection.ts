@@ -62,11 +62,14 @@ export interface ConnectionOwner {
 
 /** We stop reading while the socket has more unsent bytes than this. */
 const MAX_UNSENT_BYTES = 8 * 1024 * 1024;
-/** A client is backed up beyond this many bytes, with those that wait for its window. */
+/** A client counts as backed up when more bytes than this wait for it, in the socket or for flow control. */
 const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
 /** A limit of calls that can't be reached, because there are fewer stream numbers. It is not announced. */
 const NO_CALL_LIMIT = 2 ** 30;
-/** These limit the calls that are reset, as a burst and as a number per second. More counts as a flood. */
+/**
+ * A client may have this many calls reset at once, and this many more each second. Beyond that, its connection is
+ * closed.
+ */
 const CANCELS = 2000;
 const CANCELS_PER_SECOND = 200;
 
@@ -127,7 +130,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     });
   }
 
-  /** Whether we have said all that we will say, and only wait for the peer to close. */
+  /** Whether we take no more calls and have answered all others, so that we only wait for the peer to close. */
   get hasEnded(): boolean {
     return this.#isEnding && this.calls.size === 0;
   }

@@ -13,7 +13,7 @@ import { Reflection } from './reflection.ts';
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
   /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
   readonly budget?: MemoryBudget;
-  /** Whether the start is over, for health checks. It must not reject. By default, the start counts as over. */
+  /** Tells health checks whether the proxy is ready to serve. It must not reject. By default, it is always ready. */
   readonly canServe?: () => Promise<boolean>;
 }
 
@@ -22,7 +22,7 @@ export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions
  * while its program stands at a breakpoint. An HTTP/2 ping would get no answer then, and the peer would seem dead.
  */
 const KEEP_ALIVE_MS = 30_000;
-/** Mistakes of peers are logged at most this often: the burst, and the number per second. */
+/** This many mistakes of peers are logged at once, and this many more each second. The rest are only counted. */
 const MAX_COMPLAINTS = 20;
 const MAX_COMPLAINTS_PER_SECOND = 1;
 

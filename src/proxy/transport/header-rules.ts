@@ -20,7 +20,7 @@ const KINDS: ReadonlyMap<string, number> = new Map([
   [':scheme', FieldKind.SCHEME],
   [':path', FieldKind.PATH],
   [':authority', FieldKind.AUTHORITY],
-  // These steer a connection of HTTP/1.
+  // These headers control an HTTP/1 connection, and HTTP/2 forbids them.
   ['connection', FieldKind.MALFORMED],
   ['proxy-connection', FieldKind.MALFORMED],
   ['keep-alive', FieldKind.MALFORMED],

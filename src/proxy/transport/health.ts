@@ -74,7 +74,7 @@ export class Health {
     this.#tellWatchers();
   }
 
-  /** Finds out whether the start is over. Calls that come meanwhile share the answer. */
+  /** Finds out whether the proxy is ready to serve. Calls that come meanwhile share the answer. */
   async #look(): Promise<void> {
     if (this.#hasStarted || this.#isStopping) return;
     this.#looking ??= this.#canServe().then((canServe) => {

@@ -17,7 +17,7 @@ const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/
 const NO_TABLE = Buffer.from([0x20]);
 const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
-/** A client whose compression is unknown gets UNIMPLEMENTED, and gRPC asks that it is told the known ones. */
+/** A client with an unknown compression gets UNIMPLEMENTED. gRPC demands that this answer lists the known ones. */
 const ENCODINGS = literal('grpc-accept-encoding', ACCEPTED_ENCODINGS);
 const FIRST_BYTES = 4096;
 /** All connections share this pool, so that an idle one holds no buffer. */
@@ -26,8 +26,8 @@ const SLABS = new SlabPool(2 * 1024 * 1024);
 export class Http2Output {
   maxFrameBytes: number = DEFAULT_FRAME_BYTES;
   /**
-   * True when the peer has set the size of our header table. It may insist that the next headers confirm that
-   * (RFC 7541, 4.2).
+   * True when the peer has set the size of our header table. Our next header block must then begin with the size that
+   * we use (RFC 7541, 4.2).
    */
   owesTableSize = false;
   readonly #socket: Duplex;

@@ -43,7 +43,7 @@ const INVALID = 256;
 const TREE: Int16Array = buildTree();
 /** For each node and four bits: the next node << 9 | 256 if they complete a byte | that byte. */
 const STEPS: Int32Array = new Int32Array(16 * (INVALID + 1)).map((_, i) => stepOf(i >> 4, i & 15));
-/** It has a 1 for each node at which a text may end. Valid padding is fewer than 8 bits, all of them 1. */
+/** This has a 1 for each node at which a text may end. Valid padding is fewer than 8 bits, all of them 1. */
 const MAY_END = new Uint8Array(INVALID + 1);
 for (let ones = 0, node = 0; ones < 8; ones++, node = TREE[2 * node + 1]!) MAY_END[node] = 1;
 

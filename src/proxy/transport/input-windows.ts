@@ -29,7 +29,7 @@ export class InputWindows {
     this.#complain = complain;
   }
 
-  /** Counts a DATA frame for the connection, whose own window is never held back. */
+  /** Counts a DATA frame, and reopens the connection's window when needed. Only the windows of calls limit a client. */
   count(bytes: number): void {
     this.received += bytes;
     if (this.received - this.#announced < CONNECTION_WINDOW / 4) return;

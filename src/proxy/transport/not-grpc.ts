@@ -8,7 +8,10 @@ import type { Http2Output } from './http2-output.ts';
 const CONTENT_TYPE = 'application/grpc';
 const TEXT = `This port serves RocketMQ's gRPC clients. A request must be a POST of ${CONTENT_TYPE} over HTTP/2.`;
 const BODY = Buffer.from(`${TEXT}\n`);
-/** The refusal waits for the end of the request, which some clients need, unless the request is longer than this. */
+/**
+ * Some clients read an answer only after they have sent their whole request. So the refusal waits for the end of the
+ * request, but for at most this many bytes.
+ */
 const MAX_SKIPPED_BYTES = 16 * 1024;
 
 /** The whole answer to a request of HTTP/1. */

@@ -70,7 +70,7 @@ function named(name: string): object {
   return { name };
 }
 
-/** The files that we import have no imports of their own. */
+/** Answers with a file and the files that it imports. One level is enough, because those import nothing. */
 function withImports(file: FileDescriptor, files: readonly FileDescriptor[]): object {
   const imported = files.filter(({ name }) => file.imports.includes(name));
   return { fileDescriptorResponse: { fileDescriptorProto: [file, ...imported].map(({ bytes }) => bytes) } };
