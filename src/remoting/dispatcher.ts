@@ -120,10 +120,11 @@ class FrameRequest implements Request {
   hold(): HeldRequest {
     this.state = LATER;
     const { buffer, header, bodyStart, bodyEnd } = this;
-    const isFrame = header.buffer === buffer;
-    const frame = isFrame
-      ? Buffer.from(buffer.subarray(header.start, bodyEnd))
-      : frameOf(header, buffer.subarray(bodyStart, bodyEnd));
+    // A request from this process comes as fields, so there is no frame to copy.
+    const frame =
+      this.channel instanceof LoopbackChannel
+        ? frameOf(header, buffer.subarray(bodyStart, bodyEnd))
+        : Buffer.from(buffer.subarray(header.start, bodyEnd));
     return new HeldFrame(this.#dispatcher, this.channel, this.opaque, this.oneway, frame);
   }
 

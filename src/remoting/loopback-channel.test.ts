@@ -74,6 +74,19 @@ test('whichever way a handler answers, the answer is the same as over a socket',
   await server.close(0);
 });
 
+test('a held request without a body is handled again', async () => {
+  const { server, channel } = open();
+  const held: HeldRequest[] = [];
+  server.register(HOLD, (request) => {
+    if (held.length === 0) held.push(request.hold());
+    else request.respond(0, null, { offset: request.header.int('offset'), bytes: request.bodyCopy().length });
+  });
+  const answer = channel.ask(HOLD, { offset: 7 });
+  held[0]!.again();
+  assert.deepEqual((await answer).ext, { offset: '7', bytes: '0' });
+  await server.close(0);
+});
+
 test('a server asks its peer, and whoever waits hears of the end', async () => {
   const { server, channel, asked } = open();
   assert.equal((await channel.invoke(ANSWER, null, null, 1000)).code, 7);
