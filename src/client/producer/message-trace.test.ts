@@ -4,6 +4,7 @@ import { parseProperties } from '../../message/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
 import { PushConsumer, type PushConsumerOptions } from '../consumer/push-consumer.ts';
 import { FakeCluster, type Noted } from '../fake-cluster.test.support.ts';
+import { MessageTrace } from './message-trace.ts';
 import { Producer } from './producer.ts';
 
 const TRACE = 'RMQ_SYS_TRACE_TOPIC';
@@ -33,6 +34,20 @@ async function producing(t: TestContext, options = {}): Promise<{ cluster: FakeC
   });
   return { cluster, producer };
 }
+
+test('notes are dropped with a warning while too many trace messages are unanswered', async (t) => {
+  const { cluster, producer } = await producing(t);
+  const trace = MessageTrace.of(producer.client, 'PID', 'PRODUCE', { enableMsgTrace: true })!;
+  const message = { topic: 'T', msgId: 'id', tags: undefined, keys: undefined };
+  // No answer can come during this loop. Ten notes make one trace message.
+  for (let i = 0; i < 20_500; i++) trace.ended(message, 'broker', 'id', 'COMMIT_MESSAGE', false);
+  await trace.close();
+  assert.equal(traceSends(cluster).length, 2048);
+  assert.equal(cluster.logger.texts('warn').filter((text) => text.includes('trace are dropped')).length, 1);
+  trace.ended(message, 'broker', 'id', 'COMMIT_MESSAGE', false);
+  await trace.close();
+  assert.equal(traceSends(cluster).length, 2049);
+});
 
 test('a send is noted after 5 s at the latest, and found by its id and keys', async (t) => {
   const { cluster, producer } = await producing(t);

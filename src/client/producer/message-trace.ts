@@ -43,8 +43,8 @@ const MESSAGE_TYPE = { NORMAL: 0, HALF: 1, COMMIT: 2, DELAY: 3 } as const;
 const DEFAULT_REGION = 'DefaultRegion';
 const FLUSH_MS = 5000;
 const BATCH = 10;
-/** More notes are dropped: the trace must not slow down what it describes. */
-const MAX_WAITING = 2048;
+/** While this many trace messages await their answers, new notes are dropped, so that they can't fill the memory. */
+const MAX_UNANSWERED = 2048;
 const SEND_TIMEOUT_MS = 5000;
 /** A trace message is sent when it has this many bytes. */
 const MAX_BODY = 128_000;
@@ -69,7 +69,6 @@ export class MessageTrace {
   readonly #topic: string;
   readonly #kernel: SendKernel;
   #notes: Note[] = [];
-  #dropped = 0;
   #timer: Timer | undefined;
   readonly #sending = new Underway();
 
@@ -182,8 +181,9 @@ export class MessageTrace {
   }
 
   #add(note: Note): void {
-    if (this.#notes.length >= MAX_WAITING) {
-      this.#dropped++;
+    if (this.#sending.size >= MAX_UNANSWERED) {
+      const text = `${this.#group}: notes of the message trace are dropped while ${MAX_UNANSWERED} trace messages are unanswered`;
+      this.#client.repeated.warn(text, text);
       return;
     }
     this.#notes.push(note);
@@ -194,9 +194,6 @@ export class MessageTrace {
   #flush(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    if (this.#dropped > 0)
-      this.#client.logger.warn(`${this.#group}: ${this.#dropped} notes of the message trace were dropped`);
-    this.#dropped = 0;
     const byTopic = new Map<string, Note[]>();
     for (const note of this.#notes) {
       const some = byTopic.get(note.topic);
