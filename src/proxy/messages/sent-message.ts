@@ -2,7 +2,14 @@
 // also keep the separator characters out of properties.
 
 import { type Clock, indexOfByte } from '../../common/index.ts';
-import { type MessageTypeName, PropertyName, SysFlag, typeBitOf, typeOfBits } from '../../message/index.ts';
+import {
+  type MessageTypeName,
+  PropertyName,
+  RESERVED_PROPERTIES,
+  SysFlag,
+  typeBitOf,
+  typeOfBits,
+} from '../../message/index.ts';
 import { Code, Encoding, MessageType } from '../protocol/codes.ts';
 import type { SentMessage } from '../protocol/hot-requests.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -11,7 +18,6 @@ import type { WireWriter } from '../protocol/wire-writer.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import { delayLevelOf } from './delay-levels.ts';
 import { checkLiteTopic } from './names.ts';
-import { RESERVED_PROPERTIES } from './reserved-properties.ts';
 import { msOf } from './times.ts';
 
 const NAME_END = 0x01;

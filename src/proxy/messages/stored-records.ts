@@ -9,6 +9,7 @@ import {
   isInnerBatch,
   PropertyName,
   propertiesText,
+  RESERVED_PROPERTIES,
   RecordOutcome,
   RecordView,
   readRecord,
@@ -20,7 +21,7 @@ import {
 } from '../../message/index.ts';
 import { NO_TEXT, Repeated, Text } from '../protocol/text.ts';
 import { isGzipped, plainBody } from './bodies.ts';
-import { HIDDEN_PROPERTIES, RESERVED_PROPERTIES } from './reserved-properties.ts';
+import { HIDDEN_PROPERTIES } from './hidden-properties.ts';
 
 const NAME_END = 0x01;
 const PAIR_END = 0x02;
