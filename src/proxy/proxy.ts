@@ -83,7 +83,7 @@ export class GrpcProxy {
     const config = { ...defaultProxyConfig(), ...options.config };
     const tls = withOwnCertificate(options.tls ?? tlsOf(undefined, { ...options, fs: nodeFileSystem }), config);
     const server = newServer();
-    const port = await listen(server, options.host, options.port ?? config.grpcServerPort);
+    const port = await listen(server, options.host, options.port ?? config.grpcServerPort, options.logger);
     const logger = withFailStop(options.logger);
     return new GrpcProxy({ ...options, logger, clock: guardedClock(logger, options.clock) }, config, tls, server, port);
   }
@@ -91,7 +91,7 @@ export class GrpcProxy {
   /** Opens `remotingListenPort`, and returns the port. @throws GantryError PORT_TAKEN or ADDRESS */
   async openRemotingPort(): Promise<number> {
     const server = newServer();
-    const port = await listen(server, this.#options.host, this.#config.remotingListenPort);
+    const port = await listen(server, this.#options.host, this.#config.remotingListenPort, this.#options.logger);
     this.#servers.push(server);
     server.on('connection', (socket) => this.#accept(socket, this.#config.enableRemotingLocalProxyGrpc));
     return port;
@@ -159,7 +159,7 @@ export class GrpcProxy {
       try {
         bytes = preamble.take(chunk);
       } catch {
-        socket.destroy();
+        this.#tls.refuse(socket, 'its PROXY header cannot be read');
       }
       if (bytes === undefined || bytes.length === 0) return;
       socket.off('data', look).off('end', end).pause();
@@ -169,8 +169,8 @@ export class GrpcProxy {
         const isRemoting = first[0]! <= MAX_FRAME_BYTE;
         // A remoting server reads the PROXY header itself.
         stream.unshift(isRemoting ? Buffer.concat([proxyHeader, first]) : first);
-        if (!isRemoting && !takesGrpc) socket.destroy();
-        else this.#serve(socket, stream, isRemoting, preamble.peer);
+        if (isRemoting || takesGrpc) this.#serve(socket, stream, isRemoting, preamble.peer);
+        else this.#tls.refuse(socket, 'this port takes only remoting clients, as enableRemotingLocalProxyGrpc is off');
       });
     };
     socket.on('data', look);
@@ -233,7 +233,7 @@ function newServer(): Server {
   return createServer({ allowHalfOpen: true, noDelay: true });
 }
 
-function listen(server: Server, host: string, port: number): Promise<number> {
+function listen(server: Server, host: string, port: number, logger: Logger): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       const isTaken = error.code === 'EADDRINUSE';
@@ -242,7 +242,7 @@ function listen(server: Server, host: string, port: number): Promise<number> {
     });
     server.listen({ host, port }, () => {
       server.removeAllListeners('error');
-      server.on('error', () => {});
+      server.on('error', (error) => logger.warn(`accepting connections failed: ${errorText(error)}`));
       const address = server.address();
       resolve(typeof address === 'object' && address !== null ? address.port : port);
     });

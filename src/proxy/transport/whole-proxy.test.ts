@@ -1,6 +1,7 @@
-// Health checks and the memory budget, in a proxy with real brokers.
+// Health checks, refused connections and the memory budget, in a proxy with real brokers.
 
 import assert from 'node:assert/strict';
+import { connect } from 'node:net';
 import { test } from 'node:test';
 import { authConfigOf } from '../../auth/index.ts';
 import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
@@ -41,6 +42,20 @@ test('a proxy with access control tells its health to anybody, and serves once i
   do status = await healthOf(client);
   while (status === ServingStatus.NOT_SERVING);
   assert.equal(status, ServingStatus.SERVING);
+});
+
+test('a connection that the proxy closes for its first bytes is named in the log', async (t) => {
+  const world = await openProxyWorld(t, { remotingListenPort: 0, enableRemotingLocalProxyGrpc: false });
+  const cases = [
+    [world.proxy.port, 'PROXY nonsense\r\n', 'its PROXY header cannot be read'],
+    [await world.proxy.openRemotingPort(), 'PRI * HTTP/2.0\r\n', 'enableRemotingLocalProxyGrpc'],
+  ] as const;
+  for (const [port, bytes, reason] of cases) {
+    const socket = connect(port, '127.0.0.1').on('error', () => {});
+    socket.resume().write(bytes);
+    await until(() => socket.closed);
+    assert.equal(world.logger.texts('warn').filter((text) => text.includes(reason)).length, 1);
+  }
 });
 
 test('a long gRPC send waits for the memory that requests to the broker beside the proxy hold', async (t) => {
