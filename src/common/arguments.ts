@@ -1,7 +1,7 @@
 // Checks what a program hands to a public function. Types can't do that, since many callers are plain JavaScript.
 //
-// A wrong value is refused with the field's name and what is allowed. A slip whose meaning is clear, such as '3000' for
-// 3000, is mended with a warning. A field that nobody reads gets a warning, too.
+// A wrong value is refused with the field's name and what is allowed. A mistake whose meaning is clear, such as '3000'
+// for 3000, is corrected with a warning. A field that nobody reads gets a warning, too.
 
 import { types } from 'node:util';
 import { type ErrorCode, GantryError } from './errors.ts';
@@ -100,7 +100,10 @@ export const is = {
   harmless: (rule: Rule): Rule => ({ ...rule, isHarmless: true }),
 };
 
-/** Returns the argument if it passes its rule. With `warn`, a slip is mended. @throws GantryError with `code` */
+/**
+ * Returns the argument if it passes its rule. With `warn`, a mistake whose meaning is clear is corrected, and a wrong
+ * value of a harmless rule is ignored. @throws GantryError with `code`
+ */
 export function checkArgument<T>(name: string, value: T, rule: Rule, warn?: Warn, code: ErrorCode = 'CONFIG_VALUE'): T {
   if (rule.passes(value)) return value;
   const complaint = `${name} is ${value === undefined ? 'missing' : shown(value)}; it must be ${rule.allowed}`;

@@ -2,15 +2,16 @@
 // or a peer never trip an assertion.
 //
 // A broken invariant means that Gantry's own state is wrong, so going on could damage the files. Each server, and each
-// broker, store or client inside a host program, has one FailStop. It travels with the logger, which every part has.
+// broker, store or client inside a host program, has one FailStop. It is a field of the logger, because every part has
+// a logger.
 //
 //   assert(false, text, logger) ─► FailStop: logs one line, and fails its owner ─► throws InvariantError
 //                                     ▲                                                 │
 //                                     └──── reported again, and dropped ◄─── guarded callback of the event loop
 //
 // The FailStop's owner is marked as failed before anything is thrown, so no catch block can hide the failure. The throw
-// only ends the work at hand. An assertion in code without a logger counts when its error reaches `reportBroken` or
-// `guarded`.
+// only ends the current work. An assertion in code without a logger fails the owner later, when its error reaches
+// `reportBroken` or `guarded`.
 
 import type { Clock } from './clock.ts';
 import { GantryError } from './errors.ts';
@@ -63,7 +64,8 @@ export function withFailStop(logger: Logger): Logger & { readonly failStop: Fail
 }
 
 /**
- * If `error` is a broken invariant, fails the owner of `logger` and returns true. Without an owner, it is thrown on.
+ * If `error` is a broken invariant, fails the owner of `logger` and returns true. If the logger has no FailStop, the
+ * error is thrown again.
  */
 export function reportBroken(logger: Logger, error: unknown): boolean {
   if (!(error instanceof InvariantError)) return false;

@@ -72,7 +72,7 @@ const nodeClock: Clock = {
 
 export const systemClock: Clock = withLongTimers(nodeClock);
 
-/** Waits out in several steps what is too long for one timer of `clock`. */
+/** Returns a clock that also takes delays above `MAX_MS`. It splits them into several timers of `clock`. */
 export function withLongTimers(clock: Clock): Clock {
   const after = (delayMs: number, fn: () => void): Timer => {
     if (!(delayMs > MAX_MS)) return clock.after(delayMs, fn);

@@ -1,8 +1,8 @@
 // A standing finding is a bad state that a part of a server knows about, and that a look from outside would miss.
 //
-// Findings travel with the logger, because every part has one. A finding is logged when it is raised and when it is
-// cleared. In between it stands in the broker's snapshot, from where `gantry doctor`, the metrics and the dashboard
-// take it.
+// The findings are kept in a field of the logger, because every part has a logger. A finding is logged when it is
+// raised and when it is cleared. In between it is listed in the broker's snapshot, from where `gantry doctor`, the
+// metrics and the dashboard take it.
 
 import type { Clock } from './clock.ts';
 import { extendLogger, type Logger } from './logger.ts';
@@ -10,7 +10,10 @@ import { extendLogger, type Logger } from './logger.ts';
 export interface StandingFinding {
   /** Names the kind of trouble, such as `table-not-copied`. docs/monitoring.md lists them all. */
   readonly id: string;
-  /** Names what it is about, such as a table, group or peer. One finding stands for each id and subject. */
+  /**
+   * Names what it is about, such as a table, group or peer. There is at most one finding for each pair of id and
+   * subject.
+   */
   readonly subject?: string;
   /** An error stops messages now, and a warning delays or endangers them. With only notes a server is healthy. */
   readonly severity: 'error' | 'warning' | 'note';

@@ -1,4 +1,4 @@
-// Counts durations from 1 µs to over an hour in logarithmic buckets. It takes a fixed 256 bytes for each step.
+// Counts durations from 1 µs to over an hour in logarithmic buckets. Its size is fixed: 256 bytes times `steps`.
 
 const SMALLEST_MS = 0.001;
 const DOUBLINGS = 32;

@@ -1,7 +1,8 @@
 import { createRequire } from 'node:module';
 
 /**
- * On most systems a thread gets at least this much stack. A deep call into RocksDB could overrun koffi's own 128 KiB.
+ * The stack size for asynchronous C calls. A deep call into RocksDB could overrun koffi's default of 128 KiB. On most
+ * systems, a thread gets at least this much.
  */
 const ASYNC_STACK_BYTES = 1 << 20;
 

@@ -14,7 +14,10 @@ export interface Lag {
   readonly readyMs: number | undefined;
 }
 
-/** A queue is not being read if nobody has asked for a message of this age. Clients look for new queues this often. */
+/**
+ * A queue counts as not being read if it has a message of this age that nobody has asked for. Clients look for new
+ * queues at this interval, so they would have found it by then.
+ */
 export const NOT_READ_MS = 30_000;
 
 export function totalLag(parts: readonly Lag[]): Lag {
@@ -23,7 +26,7 @@ export function totalLag(parts: readonly Lag[]): Lag {
   return { lag: ready + inFlight, ready, inFlight, lagMs: oldest(parts, 'lagMs'), readyMs: oldest(parts, 'readyMs') };
 }
 
-/** An unknown age must not be hidden by the 0 of a queue without lag. */
+/** Returns the highest age. If all known ages are 0 and some age is unknown, the result is unknown rather than 0. */
 function oldest(parts: readonly Lag[], age: 'lagMs' | 'readyMs'): number | undefined {
   const max = parts.reduce((ms, part) => Math.max(ms, part[age] ?? 0), 0);
   return max === 0 && parts.some((part) => part[age] === undefined) ? undefined : max;

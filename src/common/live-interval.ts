@@ -1,6 +1,9 @@
 import type { Clock, Timer } from './clock.ts';
 
-/** Like `clock.every`, for an interval that a running server may change. A new one counts after the round under way. */
+/**
+ * Like `clock.every`, for an interval that a running server may change. A new interval takes effect the next time the
+ * timer fires.
+ */
 export function everyLive(clock: Pick<Clock, 'every'>, intervalMs: () => number, fn: () => void): Timer {
   let currentMs = intervalMs();
   const round = (): void => {

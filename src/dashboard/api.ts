@@ -68,7 +68,9 @@ export interface Copy {
   address: string;
   /** The id that the controller has given it, or else its brokerId. */
   id?: Maybe<number>;
-  /** One that is `replaced` takes itself for the master, but is not. One that does not answer is `unknown`. */
+  /**
+   * A `replaced` broker believes that it is the master, but another one is. The role of a silent broker is `unknown`.
+   */
   role: 'master' | 'slave' | 'replaced' | 'unknown';
   /** Whether the controller may elect it. Absent without a controller. */
   inSync?: Maybe<boolean>;
@@ -138,7 +140,7 @@ export interface LogView {
 }
 
 export interface Overview extends LogView, Joined {
-  /** The broker whose log this is. `member` asks for that of another address. */
+  /** The broker whose log this is. The query parameter `member` chooses another broker by its address. */
   drawn: { name: string; address: string };
   /** Absent for a broker that is alone. */
   cluster?: Maybe<ClusterMap>;

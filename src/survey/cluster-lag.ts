@@ -15,7 +15,9 @@ export interface BrokerGroups {
   readonly groups: readonly GroupSnapshot[];
 }
 
-/** A topic with the age of its oldest message, on a broker from which a group has never read it. */
+/**
+ * Describes a topic on a broker where a group has never read it: its queues, and the store time of its oldest message.
+ */
 interface Untouched {
   readonly queues: readonly QueueRange[];
   readonly oldestMs: number | undefined;

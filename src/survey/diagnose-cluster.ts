@@ -156,7 +156,10 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
   if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');
 }
 
-/** Reports absent name servers. A Gantry broker reports by itself which of its name servers it cannot reach. */
+/**
+ * Reports absent name servers. One that only the brokers' settings name is reported only if there is a Java broker,
+ * because a Gantry broker reports such name servers itself.
+ */
 function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding> {
   const hasJava = members.some(({ table }) => table !== undefined);
   for (const { address, error: reason, isGiven } of nameServers) {

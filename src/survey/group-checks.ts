@@ -19,7 +19,8 @@ export function groupFindings(survey: Survey, members: readonly MemberState[]): 
 
 function* masters(survey: Survey, members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
   const addresses = present.filter(({ isMaster }) => isMaster).map(advertised);
-  // Without a name server the master may simply be unknown here, and a lone broker has its own finding.
+  // A missing master is not reported if no name server has answered, since the survey may just not have found it. Nor
+  // is it reported for a group whose only broker is silent, since that broker has a finding of its own.
   const isKnown =
     survey.nameServers.some(({ routes }) => routes !== undefined) && (present.length > 0 || members.length > 1);
   if (addresses.length === 0 && isKnown) {
@@ -100,7 +101,10 @@ export function pairOfVoters(who: string): Finding {
   };
 }
 
-/** Reports members whose address nobody knows. Those that were asked and did not answer have a finding of their own. */
+/**
+ * Reports a group in which fewer members were found than totalReplicas says. A member that was found but did not answer
+ * has a finding of its own.
+ */
 function* replicaCount(members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
   const plain = present.filter(({ settings }) => settings.get('enableDLegerCommitLog') !== 'true');
   const wanted = Math.max(0, ...plain.map(({ settings }) => Number(settings.get('totalReplicas') ?? 1)));

@@ -1,5 +1,6 @@
-// Asks every server of a cluster how it is: name servers, the brokers that they know, the controllers that those name,
-// and the replicas that the controllers name. Only RocketMQ's own requests are needed, so any of them may be Java.
+// Collects the state of every server of a cluster. It asks the name servers, then the brokers that they know, then the
+// controllers that those brokers name, and last the replicas that only the controllers know. Only RocketMQ's own
+// requests are needed, so any of them may be Java.
 
 import { type Clock, errorText } from '../common/index.ts';
 import { parseJson } from '../remoting/index.ts';
@@ -29,9 +30,11 @@ export interface MemberState extends BrokerPlace, Reported {
   /** Empty if the broker has not answered. */
   readonly settings: ReadonlyMap<string, string>;
   readonly isMaster: boolean;
-  /** If a slave has not received within `CATCH_UP_MS` what its master had, it lacks this many bytes. */
+  /**
+   * The bytes that a slave still lacks of what its master had `CATCH_UP_MS` earlier. It is absent if there are none.
+   */
   readonly missingBytes?: number;
-  /** If a slave's log begins later than its master's, it lacks this many bytes. */
+  /** The bytes by which a slave's log begins later than its master's. It is absent if there are none. */
   readonly missingOldBytes?: number;
   /** The address that the broker advertises, if it can't be reached there from here. */
   readonly deadAddress?: string;
@@ -261,8 +264,9 @@ function replicasOf(controllers: readonly ControllerGroup[], members: readonly M
 }
 
 /**
- * A busy master is always ahead of its slaves, so comparing the ends of two logs says little. A slave is current if it
- * soon has what its master had at one moment. A member that stops answering meanwhile is left to the next survey.
+ * Finds the slaves that are behind. A busy master is always ahead, so comparing the ends of two logs says little.
+ * Instead, the master's end is noted once, and each slave gets `CATCH_UP_MS` to reach it. A member that stops answering
+ * meanwhile is not reported as behind.
  */
 async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberState[]): Promise<MemberState[]> {
   const logOf = async ({ address }: MemberState): Promise<{ begin: number; end: number }> => {

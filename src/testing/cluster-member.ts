@@ -17,7 +17,10 @@ export interface TestMember {
   /** Its `host:port`, which stays the same after a restart. */
   readonly address: string;
   readonly state: 'running' | 'paused' | 'partitioned' | 'killed';
-  /** What it takes itself for. A master that is paused or partitioned does not know that it has been replaced. */
+  /**
+   * The role that the broker believes it has. A master that is paused or partitioned does not know that it has been
+   * replaced.
+   */
   readonly role: 'master' | 'slave' | 'none';
   /** The faults of this broker alone. */
   readonly faults: FaultSwitches;
@@ -33,13 +36,16 @@ export interface MemberDependencies {
   readonly random: Random;
   readonly warn: Warn;
   readonly onRequest: () => void;
-  /** Is called when the member can reach others that it could not, or the other way round. */
+  /** Is called when a pause, partition, kill or stop has changed which servers this member can reach. */
   readonly onChange: () => void;
   /** Starts a broker, and calls `attach` before that serves anybody. */
   start(member: Member, port: number, deps: BrokerDependencies, attach: (broker: Broker) => void): Promise<Broker>;
 }
 
-/** Controller and name server send these over connections of their own, which don't pass the switchboard. */
+/**
+ * Controller and name server send these requests over connections that they open themselves, which don't pass the
+ * `Switchboard`. So a partitioned member must hold them back itself.
+ */
 const NOTICES: ReadonlySet<number> = new Set([
   RequestCode.NOTIFY_BROKER_ROLE_CHANGED,
   RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE,
@@ -162,7 +168,8 @@ export class Member implements TestMember {
       return true;
     }
     if (!this.#standstill.isOn && (this.#side === 0 || !NOTICES.has(request.code))) return false;
-    // The rest stays in the socket, so at most one request of each connection is held here.
+    // The connection stops reading, so its later requests stay in the socket. At most one of each connection is held
+    // here.
     const held = request.hold();
     channel.holdInput();
     this.#held.push(() => {

@@ -3,13 +3,15 @@
 import type { Member } from './cluster-member.ts';
 import type { Way } from './switchboard.ts';
 
-/** Of two members that take themselves for the master, the later election counts. */
+/** Returns a group's master. If two members believe that they are the master, it is the one that was elected later. */
 export function masterOf(group: readonly Member[]): Member | undefined {
   const epochOf = ({ broker }: Member): number => broker.context.topics.dataVersion.stateVersion;
   return group.filter(({ role }) => role === 'master').sort((a, b) => epochOf(b) - epochOf(a))[0];
 }
 
-/** A port that is no member's belongs to the controller or the name server. */
+/**
+ * Says whether bytes pass from `caller` to a port. A port that is no member's is the controller's or the name server's.
+ */
 export function wayBetween(members: readonly Member[], caller: Member, port: number): Way {
   const called = members.find((member) => member.listensOn(port));
   // Nothing passes a partition, not even the news that the other end is dead.

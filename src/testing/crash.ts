@@ -18,7 +18,7 @@ export function crashDisk(disk: MemoryFileSystem, kind: CrashKind, random: Rando
   else disk.powerCut(random);
   // All handles are invalid from here on, so the old broker can't change the disk.
   const survivor = disk.clone();
-  // Its stop would wait for ever for a write or sync that was under way.
+  // Fail the writes and syncs that were under way, or the old broker's stop would wait for them for ever.
   disk.failInterrupted();
   return survivor;
 }

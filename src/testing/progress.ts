@@ -16,7 +16,7 @@ export interface Rest {
   readonly broker: Broker;
   readonly topic: string;
   readonly queues: ReadonlyArray<{ readonly queueId: number; readonly consumed: number; readonly end: number }>;
-  /** The number of popped messages that were received and not acknowledged (pops). */
+  /** The number of popped messages that are not acknowledged yet. */
   readonly inFlight: number;
   readonly lag: number;
 }
@@ -72,7 +72,10 @@ export function committedOffset(
   return context.offsets.query(group, topic, checkArgument('queueId', queueId, is.whole(0), warn));
 }
 
-/** Returns a group's remaining work in a topic, or else in all its topics. A broker that it has not met yet counts too. */
+/**
+ * Returns a group's remaining work in a topic, or else in all its topics. This includes brokers that the group has
+ * never contacted.
+ */
 export function restsOf(brokers: readonly Broker[], group: string, topic?: string): Rest[] {
   const topics = new Set(brokers.flatMap((broker) => topicsOf(broker, group, topic)));
   return brokers.flatMap((broker) => Array.from(topics, (name) => restOf(broker, group, name)));

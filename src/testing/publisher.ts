@@ -17,7 +17,8 @@ export class Publisher {
   async send(message: MessageContent & { topic: string }): Promise<SendResult> {
     this.#producer ??= this.#open();
     const producer = await this.#producer;
-    // A send checks its message before its first wait, so these warnings are the only ones that the test gets to see.
+    // `send` checks the message synchronously. Only the warnings of that check are passed on to the test, and the
+    // producer's other warnings are dropped.
     this.#isChecking = true;
     const sent = producer.send(message);
     this.#isChecking = false;

@@ -11,8 +11,9 @@ const READ_AND_WRITE = 6;
 const QUEUES = 4;
 
 /**
- * `masters` returns the brokers that can create a topic now, and `all` those that may have it already. Once a broker of
- * another name has joined the name server, this does nothing: the first send then creates the topic on all of them.
+ * `masters` returns the brokers that can create a topic now, and `all` those that may have it already. If a broker that
+ * is not among them registers with the name server, no more topics are created here. The first send then creates a
+ * topic, so that the other broker can get it too.
  */
 export function makeTopicsReady(
   nameServer: NameServer,

@@ -122,7 +122,8 @@ async function open(
     );
     members.push(...groups.get(name)!);
   }
-  // Nothing outlives the disks in memory, so nobody needs the slow, orderly stop in which masters wait for slaves.
+  // The brokers are killed rather than stopped. Their disks are discarded anyway, and an orderly stop is slow, because
+  // masters wait for their slaves.
   const killAll = (): Promise<unknown> => Promise.all(members.map((member) => member.kill('kill')));
   undo.push(killAll);
   // The brokers of a group start one by one, so that the first is the master and their ids are their numbers.
@@ -147,7 +148,8 @@ async function open(
   undo.push(() => proxy.close());
   const publisher = new Publisher(namesrvAddress, warn);
   undo.push(() => publisher.close());
-  // The brokers go first, or producer and proxy would wait for a paused one when they take their leave.
+  // The steps run in reverse order, so the brokers are killed first. Otherwise producer and proxy would wait for a
+  // paused broker while they close.
   undo.push(killAll);
 
   const addresses = { namesrvAddress, grpcAddress: `${HOST}:${proxy.port}`, controllerAddress: controller?.address };
@@ -156,7 +158,8 @@ async function open(
   const masters = (): Broker[] =>
     [...groups.values()].flatMap((group) => masterOf(group.filter(({ state }) => state === 'running'))?.broker ?? []);
   for (const master of masters()) await createTopicsAndGroups(master, namesrvAddress, options, warnings);
-  // The first round may have begun before the topics were created.
+  // Wait until the slaves have copied topics and groups. That takes two rounds, since the first may have begun before
+  // they were created.
   for (const _round of [1, 2]) await Promise.all(members.map(({ broker }) => broker.context.role.synchronized()));
   makeTopicsReady(nameServer, masters, () => members.map(({ broker }) => broker));
   Object.assign(cluster.faults, faults);
@@ -173,7 +176,10 @@ async function startController(
   return Controller.start({ settings, storePath: `${MEMORY_DIR}/controller`, deps });
 }
 
-/** Returns what all brokers share. The test's own settings come last, so it can also try out those that lose messages. */
+/**
+ * Returns what all brokers share. The test's own settings take precedence, so a test can also try settings that lose
+ * messages.
+ */
 function settingsOf(
   options: StartClusterOptions,
   controller: Controller | undefined,

@@ -1,5 +1,5 @@
-// Defines and checks the options of startBroker and startCluster. A setting that is misspelt or in the wrong place would otherwise make
-// a test pass or fail for a reason that nobody can see.
+// Defines and checks the options of startBroker and startCluster. A setting that is misspelt or in the wrong place
+// would otherwise make a test pass or fail for a reason that nobody can see.
 
 import { type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
 import type { TopicSettings } from '../client/index.ts';
@@ -45,8 +45,8 @@ export interface StartBrokerOptions {
    */
   namesrvAddress?: string;
   /**
-   * These topics are created at the start. Give a list of names, or settings by name. Other topics are created by their
-   * first send.
+   * These topics are created at the start. Give a list of names, or settings by name. Other topics are created when a
+   * client first uses them.
    */
   topics?: readonly string[] | Readonly<Record<string, TestTopic>>;
   /**
@@ -92,7 +92,9 @@ export interface StartBrokerOptions {
   proxyConfig?: Partial<ProxyConfig>;
 }
 
-/** The options of `startCluster`. All of them may be left out. Topics, groups and settings are those of every broker. */
+/**
+ * The options of `startCluster`. All of them may be left out. Topics, groups and settings are those of every broker.
+ */
 export interface StartClusterOptions
   extends Omit<StartBrokerOptions, 'port' | 'namesrvAddress' | 'dir' | 'disk' | 'clock'> {
   /** The number of broker groups, named broker-a, broker-b and so on. It is at most 8, and the default is 1. */
@@ -151,7 +153,7 @@ const SECTION_NAMES = Object.keys(SECTIONS) as Section[];
 interface Starter {
   readonly name: string;
   readonly rules: Readonly<Record<string, Rule>>;
-  /** The settings that it chooses itself, and what to do instead. */
+  /** Maps each setting that this function chooses itself to the hint for a test that tries to set it. */
   readonly chosen: ReadonlyMap<string, string>;
 }
 

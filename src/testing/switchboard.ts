@@ -62,7 +62,10 @@ export class Switchboard<Caller> {
     await closed;
   }
 
-  /** In each of these protocols the caller speaks first, and by then it has noted its call. */
+  /**
+   * Finds out who has opened a connection, and joins it to the port that was asked for. This waits for the first bytes:
+   * in all our protocols the caller sends first, and by then `dialFor` has entered the call in `#dialled`.
+   */
   #accept(socket: Socket): void {
     const from = socket.remotePort ?? 0;
     const hangUp = (): void => {

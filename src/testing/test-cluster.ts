@@ -91,8 +91,8 @@ export class TestCluster extends TestHelpers {
   // --- Faults
 
   /**
-   * Ends a broker as `kill -9` would, or as a power cut, which loses what was not synced. It stays down until `restart`.
-   * The others notice at once.
+   * Ends a broker as `kill -9` would, or as a power cut, which loses what was not synced. It stays down until
+   * `restart`. The others notice at once.
    */
   async kill(member: TestMember | string, kind: CrashKind = 'kill'): Promise<TestMember> {
     const found = this.#find(member);
@@ -221,7 +221,10 @@ export class TestCluster extends TestHelpers {
     );
   }
 
-  /** A result without the messages of one group would be wrong in silence, so each needs a master that can be read. */
+  /**
+   * Returns the master of each group. It throws if a group has no master or a paused one, because a result would then
+   * silently lack that group's messages.
+   */
   #masters(): Broker[] {
     return Array.from(this.#deps.groups.keys(), (brokerName) => {
       const { broker, name, state } = this.#master(brokerName);

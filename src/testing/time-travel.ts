@@ -8,7 +8,10 @@ import type { MovableClock } from './test-clock.ts';
 const MAX_STEPS = 10_000;
 /** The broker counts as idle after this many loop turns without a change. */
 const QUIET_TURNS = 6;
-/** After this many steps without a change the broker is only polling, so short timers are no longer waited for. */
+/**
+ * After this many steps without a change, the short timers are taken to be mere polling. The clock then stops only at
+ * timers of at least LOOK_MS, and moves at most MAX_STEP_MS in one step.
+ */
 const QUIET_STEPS = 10;
 const LOOK_MS = 5000;
 const MAX_STEP_MS = 60_000;
@@ -18,7 +21,10 @@ const MAX_STEP_MS = 60_000;
  */
 const MAX_MORE_MS = 5000;
 const MORE_MS = 100;
-/** A step waits this many ms of real time for replicas. Those that take longer are held up by a fault of the test. */
+/**
+ * A step waits this many ms of real time for replicas. A replica that takes longer is assumed to be paused or cut off
+ * by the test.
+ */
 const MAX_COPY_MS = 3000;
 
 export async function travel(clock: MovableClock, ms: number, brokers: readonly Broker[]): Promise<void> {
@@ -45,7 +51,8 @@ async function quiet(brokers: readonly Broker[], patience: { leftMs: number }): 
   let last = '';
   for (let turns = 0; turns < QUIET_TURNS; turns++) {
     await new Promise<void>((resolve) => systemClock.soon(resolve));
-    // A step before the replicas have a message would let its write time out, and it would be stored again.
+    // Wait for the replicas. If the clock moved on before they have a message, its write would time out, and the broker
+    // would store the message again.
     for (; patience.leftMs > 0 && brokers.some(awaitsReplicas); patience.leftMs--) {
       await new Promise<void>((resolve) => systemClock.after(1, resolve));
     }

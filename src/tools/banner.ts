@@ -38,7 +38,7 @@ export interface ServerFacts {
   /** The only broker, or the first of `members`. */
   readonly broker: BrokerFacts | undefined;
   readonly members?: readonly MemberLine[];
-  /** The process of a master that has replicas. */
+  /** With `--replicas`, the process id of the first group's master. */
   readonly masterPid?: number | undefined;
   /** The host:port of a broker container. */
   readonly container?: string;

@@ -66,7 +66,7 @@ export async function main(args: readonly string[]): Promise<number> {
   const program = buildProgram((code) => {
     exitCode = code;
   });
-  // For mqadmin, -v is a value and not the version.
+  // In mqadmin's updateBrokerConfig, -v names the new value, so it must not be read as --version.
   program.enablePositionalOptions(isMqadminName(args[0] ?? ''));
   try {
     await program.parseAsync([...args], { from: 'user' });

@@ -55,7 +55,8 @@ export function isRefusal(text: string): boolean {
 }
 
 /**
- * Brokers answer NO_PERMISSION for unknown users and missing rights, but also for topics and groups that are closed.
+ * Turns a NO_PERMISSION answer into a failure with a hint about the credentials. Brokers also give that answer for a
+ * topic or group that is closed to everybody, in which case no hint is added.
  */
 export function refusalWithHint(text: string): CommandFailure {
   const variables = 'ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY';

@@ -1,5 +1,5 @@
-// Runs `gantry cluster init`: turns the plan of a cluster into configuration files and systemd units. All files are made
-// and read back as the servers will read them before the first is written.
+// Runs `gantry cluster init`: turns the plan of a cluster into configuration files and systemd units. Before any file
+// is written, each configuration is checked with the code that its server uses at a start.
 
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -102,11 +102,14 @@ export function initCluster(options: InitOptions, environment: EnvironmentVariab
   if (only === undefined) print(nextSteps(plan, wish));
 }
 
-/** Passwords are made up only if this run writes the files of all machines, which must agree on them. */
+/**
+ * All machines must have the same passwords. So random ones are generated only by a first run that writes the files of
+ * all machines. With `--only` or `--force`, they must come from the environment.
+ */
 function secretsOf({ force, only }: InitOptions, environment: EnvironmentVariables): ClusterWish['secrets'] {
   const secret = (name: string): string => {
     const given = environment[name];
-    // No client could state such a password in a file of variables. It is mostly the line break of a secret's file.
+    // client.env could not hold such a password. The usual cause is the line break at the end of a secret's file.
     if (given && /[\p{Cc}]/u.test(given)) throw new CommandFailure(`${name} holds a line break or control character`);
     if (given) return given;
     if (only === undefined && force !== true) return randomBytes(18).toString('base64url');
@@ -158,7 +161,10 @@ WantedBy=multi-user.target
   return { host, name: `gantry-${kind}.service`, text };
 }
 
-/** The variables with which commands reach the cluster. A shell and systemd both read these quotes. */
+/**
+ * Returns the text of client.env: the variables with which commands reach the cluster. The values are quoted in a way
+ * that both a shell and systemd understand.
+ */
 function clientEnvironment({ namesrvAddr }: ClusterPlan, { secrets, tls }: ClusterWish): string {
   return Object.entries({
     NAMESRV_ADDR: namesrvAddr,

@@ -1,5 +1,6 @@
 // Plans a replicated cluster on several machines: which servers each runs, and with which settings. It reads and writes
-// nothing. `gantry cluster init` prints the plan as files, for machines, for compose and in each pod of the Helm chart.
+// nothing. `gantry cluster init` writes the plan as files. The compose file and each pod of the Helm chart run that
+// command too.
 
 import { isIP } from 'node:net';
 import {
@@ -30,7 +31,7 @@ export interface ClusterWish {
   readonly secrets?: { readonly admin: string; readonly cluster: string } | undefined;
   /** The folder on each machine that holds tls.crt, tls.key and ca.crt. */
   readonly tls?: string | undefined;
-  /** Each of these goes to the servers that know it. */
+  /** The settings of `--set`. Each one is written for every kind of server that has such a setting. */
   readonly settings: SettingTexts;
 }
 
@@ -55,7 +56,10 @@ const GROUP_LETTERS = 'abcdefghijklmnopqrstuvwxyz';
 const MAX_CONTROLLERS = 15;
 const HOST_NAME = /^(?=.{1,253}$)(?![\d.]+$)[a-z\d]([\w-]*[a-z\d])?(\.[a-z\d]([\w-]*[a-z\d])?)*$/i;
 const TABLES = { namesrv: NAMESRV_TABLES, broker: BROKER_TABLES, proxy: PROXY_TABLES };
-/** These say which server is which, and where it is. One value for all servers would break the cluster. */
+/**
+ * Matches the settings that identify a server or give its address. `--set` refuses them, because it gives all servers
+ * the same value.
+ */
 const PLACES =
   /^(broker(Name|Id|Role|IP\d)|(ha)?listenPort|bindAddress|namesrvAddr|controller(Addr|DLeger\w+|StorePath)|enableController\w+|storePathRootDir|grpcServerPort|metricsPromExporterPort)$/i;
 
@@ -114,7 +118,10 @@ export function planCluster(wish: ClusterWish): ClusterPlan {
   return { servers, namesrvAddr, warnings: warningsOf(wish, controllers) };
 }
 
-/** A prefix of a bucket takes the backup of only one group. The others lie below it, as with `--brokers`. */
+/**
+ * Returns the name and the bucket of a broker group. Each group needs its own prefix in the bucket. The first gets the
+ * given prefix, and the others get `brokers/NAME` below it, as with `gantry start --brokers`.
+ */
 function groupSettings(index: number, settings: SettingTexts): SettingTexts {
   const brokerName = `broker-${GROUP_LETTERS[index]}`;
   const bucket = settings['gantryBucket']?.trim().replace(/\/+$/, '');
@@ -198,7 +205,10 @@ function accessSettings(kind: ServerKind, { secrets, tls }: ClusterWish): Settin
   };
 }
 
-/** The port for Prometheus answers /healthz and /readyz too. A broker's health port keeps it open without metrics. */
+/**
+ * The port for Prometheus answers /healthz and /readyz too. A broker also gets it as its gantryHealthPort, so that the
+ * health checks still work if `--set` turns the metrics off.
+ */
 function metricsSettings(kind: ServerKind, first: number | undefined): SettingTexts {
   if (first === undefined) return {};
   const port = String(first + { broker: 0, namesrv: 1, proxy: 2 }[kind]);

@@ -42,8 +42,8 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
   // Messages in progress at exit are redelivered. That is expected, so don't warn about it.
   const warn = (text: string): void => {
     if (ending) return;
-    // Without this, a consumer that is not allowed to read would wait for ever. If it has already read something, only
-    // one of the brokers may be refusing it, so it goes on.
+    // A refusal before the first message ends the command, which would otherwise wait for ever. After the first message
+    // it is only a warning, because just one of several brokers may be refusing.
     if (isRefusal(text) && !hasPrinted) refuse(text);
     else quietLogger.warn(text);
   };

@@ -12,7 +12,8 @@ import { CommandFailure, failureLine } from './exit.ts';
 
 /**
  * Returns each group of controllers, with the sync state sets of the broker groups in `names`. The default for `names`
- * is the groups of the chosen brokers. With both `given` and `names`, it needs no name server.
+ * is the groups of the chosen brokers. `given` is the value of -a. If both `given` and `names` are passed, no name
+ * server is asked.
  */
 export async function findControllers(
   cluster: Cluster,
@@ -34,8 +35,8 @@ export async function findControllers(
     }),
   );
   const answered = asked.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
-  // Lost and stopped brokers are included, since a broker group that is completely down is of most interest. Any of the
-  // controllers may know it.
+  // Lost and stopped brokers are included, since a broker group that is completely down matters most. Such a group
+  // can't tell which controllers it uses, so every group of controllers is asked about every name.
   const known = [...answered, ...brokers, ...lost, ...stopped].map(({ brokerName }) => brokerName);
   const wanted = names ?? [...new Set(known)].filter((name) => name !== '');
   if (addresses !== undefined) return [await askControllers(quick, addresses, wanted)];

@@ -1,4 +1,5 @@
-// Does the work of `gantry cluster drain`. The broker keeps the drain and counts what is left (src/broker/drain).
+// Does the work of `gantry cluster drain`. The broker itself stores that it is being drained, and counts what it has
+// yet to deliver (src/broker/drain). This command only begins the drain and polls its state.
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DrainState, Remainder } from '../broker/index.ts';
@@ -54,7 +55,10 @@ export async function drain(cluster: Cluster, broker: string, options: DrainOpti
   say(`${brokerName} is drained, and may go.${ignored.length > 0 ? ` It still holds ${named(ignored)}.` : ''}`);
 }
 
-/** Outlasts a restart or a failover of the broker. Returns the last state, also when the time is over. */
+/**
+ * Polls until the broker may be removed or `--timeout` has passed, and returns the last state. A failed request does
+ * not end the wait, because the broker may be in a restart or a failover.
+ */
 async function awaitEnd(cluster: Cluster, broker: string, first: DrainState, options: DrainOptions) {
   const endMs = systemClock.monotonic() + (options.timeout ?? Number.POSITIVE_INFINITY);
   const status = new StatusLines();

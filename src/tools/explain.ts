@@ -20,7 +20,10 @@ const STATES: Readonly<Record<Setting['state'], string>> = {
   unneeded: 'only RocketMQ needs it, ignored',
 };
 
-/** With a file, the question is about that file, unless a running server is named too. */
+/**
+ * Whether running brokers are asked for their value. With -c the value comes from the file, unless -n or -b is given
+ * too.
+ */
 function asksBrokers({ configFile, namesrv, namesrvAddr, broker }: ExplainOptions): boolean {
   return namesrv !== true && (configFile === undefined || namesrvAddr !== undefined || broker !== undefined);
 }

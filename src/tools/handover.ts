@@ -74,7 +74,7 @@ async function move(ask: Ask, options: HandoverOptions, status: StatusLines): Pr
       state = await ask('GANTRY_GET_HANDOVER');
       phase = state.attempt?.phase;
     }
-    // Without a plan, somebody else has moved the master meanwhile.
+    // An answer without a plan means that the broker is a slave already: somebody else has moved the master.
     const failure = plan && (plan.obstacle ?? state.attempt?.error);
     if (!state.isMaster && (failure === undefined || plan?.obstacle !== undefined)) return state;
     if (!state.isMaster) throw new CommandFailure(`this broker is a slave now, but ${failure}; see "gantry doctor"`);
@@ -86,7 +86,11 @@ async function move(ask: Ask, options: HandoverOptions, status: StatusLines): Pr
   }
 }
 
-/** An idle producer may have an old route too, so silence alone does not end the wait. */
+/**
+ * Waits while the former master forwards requests. The wait lasts for all of `--linger` even if no request comes,
+ * because an idle producer may still have the old route. If sends still arrive after that, it waits up to `--timeout`
+ * more.
+ */
 async function linger(ask: Ask, first: HandoverState, options: HandoverOptions, status: StatusLines) {
   for (let state = first; ; state = await ask('GANTRY_GET_HANDOVER')) {
     const { forwarding } = state;

@@ -17,7 +17,7 @@ const STDERR: SinkTarget = {
 /** At most this many characters wait for a slow reader. */
 const MAX_WAITING_CHARS = 4_194_304;
 const RETRY_MS = 50;
-/** When the process ends, it tries this many times to write to a slow reader. */
+/** At the exit of the process, `flush` tries this many times to write to a slow reader. */
 const LAST_TRIES = 20;
 
 export class LogSink {

@@ -35,7 +35,7 @@ export interface MigrationCheck {
   readonly settings: readonly Verdict[];
 }
 
-/** What the system topics hold, by the beginning of their names. */
+/** Maps the prefix of each kind of system topic to what such topics hold. */
 const IN_TOPICS = {
   [SCHEDULE_TOPIC]: 'delayed messages',
   [TIMER_TOPIC]: 'timer messages and pops under way',

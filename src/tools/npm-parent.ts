@@ -41,8 +41,9 @@ async function parentsToNpm(): Promise<number[] | undefined> {
 }
 
 /**
- * Whether these processes still run. One that has ended keeps its id until its own parent notices, but its children get
- * a new parent at once, except on Windows. So both the ids and the parents are checked.
+ * Whether these processes still run. Checking their ids is not enough, because an ended process keeps its id until its
+ * parent collects the exit code. Its children get a new parent at once, though (except on Windows). So the chain of
+ * parents is checked too.
  */
 function areThere(parents: readonly number[]): boolean {
   const [parent, grandparent] = parents as [number, number?];

@@ -95,7 +95,10 @@ function removeIfEmpty(folder: string): void {
 
 /** What differs for a broker that shares its machine with others. */
 export interface Sharing {
-  /** If this is given, it only counts what the broker does, and another process publishes that. */
+  /**
+   * If this is given, the broker opens no port for metrics. Its figures are collected in this object, and the
+   * supervisor's process publishes them.
+   */
   readonly counts?: Monitoring | undefined;
   readonly memoryBytes?: number | undefined;
 }

@@ -95,8 +95,9 @@ export interface PortQuestion {
 }
 
 /**
- * Tests a port without listening on it: a script that waits for the port would take that for the server. Node binds a
- * socket only in order to listen or to connect, so this connects from the port to a listener of its own on another one.
+ * Tests whether a port is free. It must not listen on the port, because a script that waits for the port would think
+ * that the server is up. Node binds a socket only in order to listen or to connect. So this opens a temporary listener
+ * on some other port, and connects to it with the port in question as the local port.
  * @throws GantryError PORT_TAKEN or ADDRESS
  */
 export async function checkPort(question: PortQuestion): Promise<void> {

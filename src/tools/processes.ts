@@ -12,7 +12,7 @@ export interface ProcessFacts {
   readonly command: string;
 }
 
-/** Whether a process has this id. It may be a later one than the caller means, since ids are given out again. */
+/** Whether a process has this id. Ids are reused, so it may not be the process that the caller has in mind. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);

@@ -59,7 +59,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
   let foreign: number | undefined;
   const fail = (line: number, error: unknown): void => {
     failures.push({ line, error });
-    // A pipe may stay silent for long, and the failure must not wait for its next line.
+    // Closing stdin ends the loop below at once. Otherwise the failure would be reported only after the next line.
     process.stdin.destroy();
   };
   const sendLine = async (line: number, body: Buffer, before: Promise<void> | undefined): Promise<void> => {

@@ -163,7 +163,7 @@ export function lockHolderInProc(path: string, locks: string = readProcLocks()):
     const pid = Number(match[1]);
     const device =
       Number.parseInt(match[2]!, 16) === major(stat.dev) && Number.parseInt(match[3]!, 16) === minor(stat.dev);
-    // Layered file systems show another device there than stat does.
+    // On a layered file system, /proc/locks and stat report different devices. The process's open files decide then.
     if (device || hasOpen(pid, path)) return pid;
   }
   return undefined;

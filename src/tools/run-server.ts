@@ -23,7 +23,10 @@ function printBanner(text: string): void {
   }
 }
 
-/** Resolves with the reason to stop. A hang-up ends npm even under nohup; the server then goes on without it. */
+/**
+ * Resolves with the reason to stop. That is a signal, or the end of the npm process that started the server. SIGHUP
+ * ends npm even under nohup, so after an ignored SIGHUP the end of npm is no reason to stop.
+ */
 function untilStop(logger: ProcessLogger): Promise<string> {
   let hasHungUp = false;
   const signal = untilSignal(() => {
@@ -50,7 +53,7 @@ export async function run(
   });
   process.on('uncaughtExceptionMonitor', (error) => reportBroken(logger, error));
   process.on('exit', () => logger.flush());
-  // A signal that comes while a long recovery runs is not lost.
+  // Listen before the servers are opened, so that a signal during a long recovery is not lost.
   const signal = untilStop(logger);
   const running = new Running();
   try {

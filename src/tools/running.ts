@@ -10,7 +10,10 @@ export class Running {
   #progress: (() => StopState) | undefined;
   #ended = 0;
 
-  /** `progress` says how far the step has come. Only one step of a process takes long enough to need that. */
+  /**
+   * Adds a step. A step that may take long passes `progress`, so that the stop is not taken for stalled. Only the first
+   * `progress` is kept, since no process has two such steps.
+   */
   push(step: () => Promise<void> | void, progress?: () => StopState): void {
     this.steps.push(step);
     this.#progress ??= progress;

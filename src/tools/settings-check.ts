@@ -17,7 +17,10 @@ export interface SettingsCheck {
   readonly findings: readonly Remark[];
 }
 
-/** These steps of a start read several settings together, or files that they name. None changes anything. */
+/**
+ * A start also makes these checks, which read several settings together or the files that they name. None of them
+ * changes anything.
+ */
 const START_CHECKS: ReadonlyArray<(settings: Settings) => unknown> = [
   authConfigOf,
   innerCredentials,

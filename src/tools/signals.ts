@@ -4,7 +4,10 @@ import { isatty } from 'node:tty';
 
 const NUMBERS = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 } as const;
 
-/** Under npm, Ctrl-C arrives twice: from the terminal, and forwarded by npm. */
+/**
+ * Signals within this time of the first count as the same one. Under npm, Ctrl-C arrives twice: once from the terminal,
+ * and once forwarded by npm.
+ */
 const SAME_MS = 1000;
 
 /**

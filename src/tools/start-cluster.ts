@@ -1,5 +1,6 @@
-// Runs `gantry start` with several brokers. Each is a member in a child process. This process supervises them, and has
-// what all of them share: the name server, the port for gRPC, the dashboard, and the ports for monitors.
+// Runs `gantry start` with several brokers. Each broker runs in a child process, which is called a member. This process
+// supervises the members, and runs what they share: the name server, the gRPC proxy, the dashboard, and the ports for
+// metrics and health checks.
 
 import * as fs from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
@@ -83,13 +84,13 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
       supervisor.members.some(({ isUp }) => isUp) ? undefined : 'no broker runs',
     );
 
-    // As beside a single broker, the name server of this process counts only if no other is named.
+    // The name server of this process is used only if namesrvAddr names no other, as with a single broker.
     const namesrvAddr = settings.text('namesrvAddr') ?? names.namesrv;
     const grpc = await openProxyOfMembers(front.proxy, host, namesrvAddr, settings, running, logger);
     const dashboard = await openClusterDashboard({ settings, options, environment }, namesrvAddr, running, logger);
     undoFolders.keep();
     const firstBroker = supervisor.members.find(({ spec }) => spec.name === groups[0]!.name)?.facts?.broker;
-    // A replica reports its start before the group has elected a master.
+    // A replica reports its facts before its group has elected a master. The banner shows the elected master instead.
     const asGroup = elected?.master === undefined ? {} : { advertised: elected.master, whyUnregistered: undefined };
     const broker = firstBroker && { ...firstBroker, ...asGroup };
     return { ...names, ...elected, broker, members: supervisor.lines, grpc, dashboard };
@@ -127,7 +128,7 @@ function makeFolders(
   const made = [...new Set([store, ...shelves, ...folders])].filter((folder) => !fs.existsSync(folder));
   let isKept = false;
   running.push(() => {
-    // A pid file belongs to another start, which has taken these folders at the same moment.
+    // If one of the folders has a pid file, another start has taken it at the same moment, and it must stay.
     if (isKept || made.some((folder) => holdsMessages(folder) || fs.existsSync(`${folder}/gantry/pid`))) return;
     if (before === undefined) removeLayout(store);
     else writeLayout(store, before);

@@ -1,3 +1,5 @@
+// Starts the dashboard, beside one broker or in the process that supervises several.
+
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { authConfigOf, innerCredentials, tlsOf } from '../auth/index.ts';
@@ -34,8 +36,8 @@ export function openDashboard(
 }
 
 /**
- * Works like `openDashboard` in a process without a broker, where the page outlives each of them. The settings are those
- * of one of the brokers.
+ * Works like `openDashboard`, but in the supervisor's process, so the page stays up when a broker ends. `wish` has the
+ * settings of one of the brokers.
  */
 export async function openClusterDashboard(
   wish: Wish,

@@ -1,4 +1,5 @@
-// Plans and opens what `gantry start` puts in front of its brokers, however many they are.
+// Plans and opens the servers that `gantry start` runs besides its brokers: the name server, and a controller if the
+// settings ask for one. It also reads and checks the settings of the proxy.
 
 import { hasTlsSettings } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';

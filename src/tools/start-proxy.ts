@@ -94,7 +94,10 @@ function reachOf(settings: Settings, brokerSettings: Settings) {
   };
 }
 
-/** Opens the proxy of `gantry start`. `side` has the checks and the certificate of its brokers. */
+/**
+ * Opens the proxy of `gantry start`. `side` has the access control and the TLS settings of the brokers, and the
+ * function that connects the proxy to them.
+ */
 async function openBeside(
   settings: Settings,
   host: string,
@@ -127,7 +130,10 @@ async function openBeside(
   }
 }
 
-/** A local proxy uses its broker's checks. Its own configuration must not ask for more. */
+/**
+ * The proxy of `gantry start` uses its broker's access control. So this refuses a proxy configuration that turns on a
+ * check which is off in the broker.
+ */
 function expectBrokerChecks(settings: Settings, ofBroker: AuthConfig): void {
   const wanted = authConfigOf(settings);
   for (const stage of ['authentication', 'authorization'] as const) {

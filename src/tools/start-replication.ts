@@ -5,7 +5,10 @@ import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { resolveFolders } from './log-folders.ts';
 
-/** The port for slaves hands out the whole log. So it stays closed unless one of these settings is given. */
+/**
+ * Anybody who reaches the port for slaves can copy the whole log. So that port is opened only if one of these settings
+ * is given, or one of the switches below is on.
+ */
 const GROUP_SETTINGS = ['brokerRole', 'haListenPort', 'totalReplicas', 'inSyncReplicas', 'brokerIP2'];
 const GROUP_SWITCHES = ['enableControllerMode', 'enableSlaveActingMaster'];
 

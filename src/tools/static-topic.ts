@@ -1,11 +1,13 @@
-// Creates a static topic, adds queues to it, and moves its queues between brokers. The brokers only store what they
-// are told, so the order of the requests is what keeps a queue from having two writers:
+// Creates a static topic, adds queues to it, and moves its queues between brokers. A logic queue consists of parts, one
+// for each broker that has held it in turn. The brokers only store what they are told, so only the order of the
+// requests keeps a queue from having two writers. A move has three steps:
 //
 // 1. The new broker gets the queue with a last part whose first offset is undecided. It takes no messages yet.
 // 2. The old broker gets the same parts, and stops taking messages. Its end of the queue is now final.
 // 3. The new broker gets a first offset beyond that end, and takes messages.
 //
-// Each step leaves a state from which the same command goes on. RocketMQ has these steps in MQAdminUtils.
+// If the command is interrupted after any step, running it again completes the move. RocketMQ has these steps in
+// MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../protocol/index.ts';
@@ -43,14 +45,17 @@ interface Holder {
   readonly name: string;
   readonly address: string;
   readonly topic: TopicAnswer | undefined;
-  /** The number of physical queues. One that a logic queue has left is never used again. */
+  /** The number of physical queues. When a logic queue moves away, its physical queue is never used again. */
   queueCount: number;
   /** The parts of each logic queue that this broker leads or has led, oldest first. */
   readonly hosted: Map<number, readonly Part[]>;
 }
 
 const MAX_QUEUES = 10_000;
-/** As in RocketMQ, a moved queue goes on at a multiple of this, at least half of it beyond its old end. */
+/**
+ * As in RocketMQ, the offsets of a moved queue continue at a multiple of this number. The gap to the queue's old end is
+ * at least half of this number.
+ */
 const OFFSET_BLOCK = 10_000;
 const UNDECIDED = -1;
 const NEW_PART = { startOffset: 0, endOffset: -1, timeOfStart: -1, timeOfEnd: -1 };
@@ -150,7 +155,11 @@ async function readHolders(cluster: Cluster, topic: string): Promise<Map<string,
   return holders;
 }
 
-/** A broker keeps the parts of a queue that has moved on. The newest part counts, as its own broker knows it. */
+/**
+ * Returns the current parts of each logic queue. Several brokers may have a list for one queue, because a broker keeps
+ * its list after the queue has moved away. The list whose last part has the highest generation wins. Among equal ones,
+ * the list from the broker that holds that part wins.
+ */
 function newestParts(holders: ReadonlyMap<string, Holder>): Map<number, readonly Part[]> {
   const newest = new Map<number, readonly Part[]>();
   for (const { hosted, name } of holders.values()) {

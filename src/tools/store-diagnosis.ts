@@ -14,7 +14,10 @@ import { openStore, type StoreOptions } from './store/open.ts';
 
 const MAX_OF_A_KIND = 10;
 const MANY_MESSAGES = 10_000;
-/** The files of a running broker are always a little behind its memory. */
+/**
+ * Queues that lag the log by less than this are not reported, because the files of a running broker always lag a
+ * little.
+ */
 const FAR_BEHIND_BYTES = 256 * 1024 ** 2;
 const DISK_MARGIN = 0.05;
 

@@ -8,8 +8,8 @@ import { isAlive, secondsRunning, startMark } from './processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
 
 /**
- * A process that started this long after the pid file was written has not written it. The start is known to a second or
- * two.
+ * If a process started this long after the pid file was written, it has only reused the id in that file. The margin is
+ * needed because a process's start time is known only to a second or two.
  */
 const START_SLACK_MS = 5000;
 
@@ -127,8 +127,8 @@ function readPidFile(path: string): Owner | undefined {
 }
 
 /**
- * After a kill or a reboot the pid file stays, and its id may belong to any other program by now. `kind` is the lock
- * that we take.
+ * Throws if the process that wrote the pid file still runs. A live id does not prove that: the file stays after a kill
+ * or a reboot, and its id may belong to another program by now. `kind` is the kind of lock that we take.
  */
 function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): void {
   const owner = readPidFile(pidPath);
@@ -150,7 +150,10 @@ function refuseIfHeld(root: string, pidPath: string, kind: StoreLock['kind']): v
   throw locked(root, pid, `. If that process is no broker, remove ${pidPath}`);
 }
 
-/** Whether a descriptor of this process, which all its threads share, is that of the file. */
+/**
+ * Whether the descriptor `fd` of this process refers to the file. All threads share the descriptors, so this also finds
+ * a lock that another thread holds.
+ */
 function isOpenAs(path: string, fd: number): boolean {
   try {
     const [open, named] = [fs.fstatSync(fd, { bigint: true }), fs.statSync(path, { bigint: true })];

@@ -47,7 +47,9 @@ export const BUCKET = {
   },
 } as const;
 
-/** Returns a value for display. The address of a bucket must hold no credentials, but somebody may have put them there. */
+/**
+ * Returns a value for display. The address of a bucket must hold no credentials, but somebody may have put them there.
+ */
 export function shownValue(key: string, value: SettingValue): SettingValue {
   if (typeof value !== 'string') return value;
   const isAddress = (key === 'gantryBucket' || key === 'gantryBucketEndpoint') && !value.startsWith('file:');

@@ -18,7 +18,7 @@ export interface Change {
 /** The checked changes of one request. */
 export interface ChangePlan {
   readonly changes: readonly Change[];
-  /** Tells the operator about all that doesn't simply count at once. */
+  /** Tells the operator which changes do not take effect at once, and passes on new warnings. */
   readonly remark: string | undefined;
 }
 
@@ -38,7 +38,10 @@ export function dangerOf({ key, fixed, secret }: Setting, tables: readonly Setti
   return fixed ? 'the files that are stored already depend on it' : undefined;
 }
 
-/** `overridden` lists the keys whose line in the file a start overrides, each with the source of the other value. */
+/**
+ * Words the remark of an answer. `overridden` lists the changed keys that the command line or the environment will
+ * override at the next start, each with the name of that option or variable.
+ */
 export function remarkOn(
   changes: readonly Change[],
   overridden: readonly string[],

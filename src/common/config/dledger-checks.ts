@@ -4,7 +4,10 @@ import { GantryError } from '../index.ts';
 import { parsePeers } from './peers.ts';
 import type { Settings } from './settings.ts';
 
-/** RocketMQ's DLedger log has no property CRC, and the group replaces a lost master by itself. */
+/**
+ * These settings can't be combined with DLedger. RocketMQ's DLedger log has no CRC in a message's properties, and the
+ * group replaces a lost master by itself.
+ */
 const EXCLUDED = ['enabledAppendPropCRC', 'forceVerifyPropCRC', 'enableSlaveActingMaster', 'lockInStrictMode'];
 
 /** @throws GantryError CONFIG_VALUE */

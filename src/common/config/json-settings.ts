@@ -6,7 +6,10 @@ import type { PropertyEntry } from './properties.ts';
 /** Matches a string, or non-JSON syntax between strings. */
 const TOKENS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\/|,(?=\s*[}\]])/g;
 
-/** The file's name counts too, because JSON with other text before it would be read as properties, and set nothing. */
+/**
+ * Whether a file is read as JSON. A name that ends in .json counts too. Otherwise JSON with stray text before it would
+ * be read as properties, and would set nothing.
+ */
 export function isJsonSettings(text: string, path: string): boolean {
   return /^\uFEFF?\s*(\/\/|\/\*|\{)/.test(text) || (/\.json$/i.test(path) && text.includes('{'));
 }

@@ -1,5 +1,5 @@
 // The settings with which controllers and replicas lose no acknowledged message. Everything that sets up a replicated
-// group takes them from here: the laptop's cluster, the files for real machines, and the cluster inside a test.
+// group takes them from here: `gantry start --replicas`, `gantry cluster init` and `startCluster`.
 
 /** Settings as the lines of a configuration file hold them. */
 export type SettingTexts = Readonly<Record<string, string>>;

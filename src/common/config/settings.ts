@@ -164,7 +164,10 @@ export class Settings {
     return result;
   }
 
-  /** Returns every key with its value, in the order of the tables. Secrets that are set, and keys without a value, are left out. */
+  /**
+   * Returns every key with its value, in the order of the tables. Secrets that are set, and keys without a value, are
+   * left out.
+   */
   entries(which: 'all' | 'important' = 'all'): Array<[key: string, value: string]> {
     const result: Array<[string, string]> = [];
     const seen = new Set<string>();
@@ -254,7 +257,8 @@ export class Settings {
         responseCode: 1,
       });
     }
-    // The answer must not tell whether a secret was guessed. A default that `entries` lists is no secret.
+    // A request that repeats the current value of a protected setting is accepted. That must not hold for a secret, or
+    // the answer would confirm a guess. The exception is a secret's default, which `entries` lists anyway.
     const isListed = setting.secret !== true || (value !== null && value === setting.default);
     const isSame = value === this.#running(key) && isListed;
     const danger = setting.live === true ? undefined : dangerOf(setting, this.#tables);
@@ -273,7 +277,10 @@ export class Settings {
     };
   }
 
-  /** A config object knows best, because a start or a change of role may have put a value of its own there. */
+  /**
+   * Returns the value in force. A config object is asked first, because a start or a change of role may have put a
+   * value of its own there.
+   */
   #running(key: string): unknown {
     const config = this.#followers.find((follower) => Object.hasOwn(follower, key));
     return config === undefined ? this.value(key) : Reflect.get(config, key);
@@ -314,7 +321,10 @@ export class Settings {
     this.warnings.push(...notes.warnings(file.path));
   }
 
-  /** Returns `honoured` also for a value that asks for nothing but RocketMQ's default. */
+  /**
+   * Reads one line of a file, and returns whether Gantry obeys it. A setting that Gantry ignores counts as `honoured`
+   * if its value is RocketMQ's default, so that it causes no warning.
+   */
   #readEntry(file: SettingsFile, { key, value, line, start, end }: PropertyEntry, notes: FileNotes): SettingState {
     const setting = this.setting(key);
     const isText = setting.type === 'text';

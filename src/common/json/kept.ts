@@ -5,7 +5,7 @@ import type { JsonObject, JsonValue } from './parse.ts';
 import { type PrettyBean, type PrettyDocument, PrettyTable, type PrettyValue, prettyJson } from './pretty.ts';
 
 export interface Kept {
-  /** Holds the original number or word, and the value that it was read as. */
+  /** `stood` is the number or text as it was in the file, and `taken` is the value that this version read it as. */
   readonly value?: { readonly stood: bigint | string; readonly taken: PrettyValue };
   /** Holds the fields that this version doesn't know. */
   readonly unknown?: PrettyBean;
@@ -15,7 +15,10 @@ export interface Kept {
 
 type Written = PrettyValue | PrettyTable | PrettyDocument;
 
-/** Returns the parts of `source` that `written` would lose, or undefined if there are none. */
+/**
+ * `source` is what a file held, and `written` is what this version would write for it. Returns the parts of `source`
+ * that would be lost, or undefined if there are none.
+ */
 export function keptOf(source: JsonValue | undefined, written: Written): Kept | undefined {
   const isTaken =
     (typeof source === 'bigint' && typeof written === 'number') ||

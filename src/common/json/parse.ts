@@ -36,7 +36,7 @@ export interface ParseJsonOptions {
   repeated?: (field: string, line: number) => void;
 }
 
-/** Remembers where each field of a text's objects begins. */
+/** Remembers the position in the text at which the name of each field ends, so that an error can name its line. */
 export class JsonPlaces {
   readonly #places = new Map<object, Map<string, number>>();
 

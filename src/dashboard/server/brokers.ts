@@ -1,5 +1,5 @@
-// Asks brokers for their parts of a page, in the visitor's name: one broker of each group. Those that give no answer are
-// returned by name, so that no page is incomplete in silence.
+// Asks one broker of each group for its part of a page (see parts.ts), with the visitor's credentials. Groups that give
+// no answer are returned by name, so that the page can say what it lacks.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -17,7 +17,7 @@ import type { Visitor } from './visitor.ts';
 const MAX_CLIENTS = 32;
 /** These parts are asked for every second, and are cheap. */
 const QUICK: ReadonlySet<PartName> = new Set(['log', 'pulse']);
-/** A slave has these as its master does, so the broker in this process gives them whatever its role. */
+/** A slave can give these parts as well as its master. So the broker in this process is asked even if it is a slave. */
 const IN_EVERY_COPY: ReadonlySet<PartName> = new Set(['topic', 'messages', 'message', 'body']);
 const NO_PARTS = 'it is RocketMQ or an older Gantry, of which the dashboard can only show a single topic or group';
 
@@ -39,7 +39,7 @@ type Asking = Pick<SiteCall, 'input' | 'roll' | 'visitor'>;
 export class Brokers {
   readonly #seat: Seat;
   readonly #own: Parts | undefined;
-  /** The one that was used last comes last. */
+  /** The clients by their credentials, the least recently used first. */
   readonly #clients = new Map<string, RemotingClient>();
 
   constructor(seat: Seat, own: Parts | undefined) {
@@ -164,7 +164,7 @@ export class Brokers {
   }
 }
 
-/** Its message says why, as a part of a sentence. */
+/** Means that a broker gave no answer. The message is the reason, worded to follow "There is no answer from NAME:". */
 export class NoAnswer extends Refusal {
   constructor(reason: string) {
     super(503, reason);

@@ -2,7 +2,7 @@
 
 import type { Clock } from '../../common/index.ts';
 
-/** A value is kept this many times as long as it took to make. */
+/** A value is kept for this multiple of the time that it took to make, so making it takes a fixed share of the time. */
 const KEEP_FACTOR = 400;
 const MAX_KEEP_MS = 10_000;
 

@@ -1,3 +1,5 @@
+// Defines the arguments of the dashboard's two kinds of functions: those that work on one broker, and those of the API.
+
 import type { Broker, BrokerContext } from '../../broker/index.ts';
 import type { Brokers } from './brokers.ts';
 import type { ClusterView } from './cluster-view.ts';

@@ -1,4 +1,4 @@
-// Finds, shows and sends messages on all brokers. What happens on each is in the files that parts.ts names.
+// Finds, shows and sends messages on all brokers. The work on a single broker is done by the functions in parts.ts.
 
 import type { MessageDetail, MessageList, MessageRow, Sent, Waiting, WaitingList } from '../api.ts';
 import { type Answer, named } from './brokers.ts';
@@ -9,7 +9,7 @@ import { MAX_ROWS } from './waiting.ts';
 
 /** A search with this as its `broker` asks all of them, also if it names a queue. */
 const ALL = '*';
-/** Node takes 16 KiB of headers. */
+/** A cursor travels in the URL, and Node accepts at most 16 KiB for the URL and the headers together. */
 const MAX_CURSOR_LENGTH = 12_000;
 
 /** A queue number alone means a queue of the broker in this process, if there is one. */
@@ -36,7 +36,10 @@ export async function messages(call: SiteCall): Promise<MessageList> {
   return { ...list, next: hasMore ? cursorText(call, cursors) : undefined };
 }
 
-/** Takes the first rows of all lists by their store times. Each list keeps its order, whatever its times are. */
+/**
+ * Merges the brokers' lists by store time, up to `count` rows. The rows of one list keep their order even if their
+ * times don't. `taken` says how many rows of each list were used.
+ */
 function interleave(
   answers: ReadonlyArray<Answer<MessagePart>>,
   backwards: boolean,
@@ -57,7 +60,10 @@ function interleave(
   return { rows, taken };
 }
 
-/** A cursor has the form `broker-a=0.3&broker-b=2.2`. That of the broker in this process alone has no name. */
+/**
+ * A cursor has the form `broker-a=0.3&broker-b=2.2`. If it covers only the broker in this process, the name is left
+ * out: `0.3`.
+ */
 function cursorsOf({ brokers, input, roll }: SiteCall): Map<string, string> {
   const text = input.text('cursor', MAX_CURSOR_LENGTH);
   if (text === undefined) return new Map();

@@ -1,5 +1,5 @@
-// Surveys the cluster for what is costly to know: the progress of groups on all brokers, and what `gantry doctor` finds.
-// The servers are asked with the inner credentials, and only while somebody has the page open.
+// Surveys the cluster for what is costly to know: the progress of groups on all brokers, and what `gantry doctor`
+// finds. The servers are asked with the inner credentials, and only while somebody has the page open.
 
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { type Clock, errorText } from '../../common/index.ts';
@@ -46,7 +46,8 @@ function stateOf(survey: Survey, { broker }: Seat): ClusterState {
     const member = survey.members.find((one) => memberSubject(one) === subject);
     const place = member !== undefined && member.address === broker?.address ? {} : { place: subject };
     return findings.map((finding) => {
-      // The page draws the watermarks of one broker, and gets that broker's findings from itself.
+      // The watermark is dropped. The page would mark it in the log that it draws, which may be another broker's. The
+      // findings of the drawn broker come straight from that broker.
       const { watermark: _, ...problem } = finding;
       return {
         problem: { ...problem, ...place },

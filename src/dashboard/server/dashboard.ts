@@ -17,7 +17,7 @@ export interface ClusterReach {
   readonly auth: AuthConfig;
   /** These sign the requests that are not made in a visitor's name. */
   readonly credentials: Credentials | undefined;
-  /** It serves the dashboard's own port, too. */
+  /** Used for the connections to the servers, and for the dashboard's own port. */
   readonly tls: Tls;
   /** Measures the waits for the servers. */
   readonly clock: Clock;

@@ -1,3 +1,5 @@
+// Sends a dead letter again: to its group alone, through a retry topic, or to its original topic.
+
 import { copyOf, isWriteable, putInternal, topicNames } from '../../broker/index.ts';
 import { deadLetterCopy, deadLetterTopic, type EncodedMessage, ReceivedMessage } from '../../client/index.ts';
 import {

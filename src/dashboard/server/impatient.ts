@@ -29,7 +29,9 @@ export function impatient(invoke: Invoke): Invoke {
   };
 }
 
-/** A connection that timed out has no cause. One that was refused has, and costs no time. */
+/**
+ * A REMOTING_CONNECT error without a `cause` is a timeout. A refused connection has a cause, and fails at once anyway.
+ */
 function isTimeout(error: unknown): boolean {
   if (!(error instanceof GantryError)) return false;
   return error.code === 'REMOTING_TIMEOUT' || (error.code === 'REMOTING_CONNECT' && error.cause === undefined);

@@ -1,3 +1,5 @@
+// Reads and checks the values of a request to the API.
+
 import type { Listing, Place } from '../api.ts';
 
 export const PAGE_ROWS = 50;

@@ -1,5 +1,6 @@
-// Works out the parts that RocketMQ's own requests allow, for a broker that does not know the dashboard's request: the
-// queues of one topic, and its messages. It reads them as mqadmin does, and moves no group's offset.
+// Builds parts of a page for a Java broker or an older Gantry, which don't know the dashboard's own request. RocketMQ's
+// requests are enough for the queues of one topic and for its messages. They are read as mqadmin reads them, and no
+// group's offset moves.
 
 import { decodeMessages, PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../protocol/index.ts';
@@ -63,7 +64,7 @@ async function topic({ address, requests }: JavaBroker, name: string, visitor: V
   return { rows, topic: { name, system, type, queues: rows.length, messages, rate: 0 } };
 }
 
-/** A shelf serves one request of the page, and asks only once for the queues of a topic. */
+/** Returns a `Shelf` for one request of the page. It asks only once for the queues of a topic. */
 function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
   const ranges = new Map<string, Promise<QueueRange[]>>();
   const queuesOf = (topic: string): Promise<QueueRange[]> => {

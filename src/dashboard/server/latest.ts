@@ -1,5 +1,5 @@
-// Caches a value for which other servers are asked. One that does not answer must not hold up the page, so after a short
-// wait the page gets what was known before.
+// Caches a value that comes from other servers. A server that does not answer must not hold up the page, so after a
+// short wait the page gets the previous value.
 
 import type { Clock } from '../../common/index.ts';
 import { Cached } from './cached.ts';

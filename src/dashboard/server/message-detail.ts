@@ -1,3 +1,5 @@
+// Builds what the page shows of one message, and the download of its body.
+
 import { describeRecord, SysFlag } from '../../message/index.ts';
 import type { MessageDetail } from '../api.ts';
 import { deadLetterOrigin } from './dead-letters.ts';

@@ -76,7 +76,8 @@ async function byOffsetId(shelf: Shelf, id: string): Promise<StoredMessage | und
     return undefined;
   }
   const [candidate] = decodeMessages((await shelf.recordAt(place)) ?? new Uint8Array());
-  // A body can look like a record, and the log still has messages of deleted topics. The queue knows the real ones.
+  // The bytes at that offset may be a body that looks like a record, or a message of a deleted topic. So the message
+  // counts only if its queue points to it.
   const found = candidate && (await shelf.readFrom(placeOf(candidate)));
   return found?.message.offsetMessageId === id ? found.message : undefined;
 }

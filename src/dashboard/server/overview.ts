@@ -1,4 +1,4 @@
-// Puts together the two pages about the whole: the overview, and the cluster with its servers.
+// Builds the answers for the pages Overview and Cluster.
 
 import type { ClusterMap, ClusterPage, LogView, Overview, Problem, Sample, Session, TopicRow } from '../api.ts';
 import { type Answer, answering, NoAnswer, named, silentGroups } from './brokers.ts';
@@ -10,7 +10,9 @@ import { seesSubjects, totalLag } from './visible.ts';
 
 const TOP_ROWS = 5;
 const RANK = { error: 0, warning: 1, note: 2 };
-/** Each broker takes its samples at moments of its own. One that is older than this says nothing about the present. */
+/**
+ * Brokers take their samples at different moments. A sample is added to a sum only if it is at most this much older.
+ */
 const MAX_SAMPLE_AGE_MS = 5000;
 
 export function session({ seat, visitor }: Pick<SiteCall, 'seat' | 'visitor'>): Session {
@@ -87,8 +89,9 @@ function worstFirst(problems: Problem[]): Problem[] {
 }
 
 /**
- * The overview draws the log of one broker: that at the address `member`, or the one in this process, or the master of
- * the first group. If that one does not answer, the next one is drawn. The page says whose log it is.
+ * Chooses the broker whose log the overview draws, and fetches that log. It prefers the broker at the address `member`,
+ * then the one in this process, then the master of the first group. If the first choice does not answer, the second is
+ * drawn.
  */
 async function drawnLog({
   brokers,
@@ -119,7 +122,10 @@ async function drawnLog({
   throw failure;
 }
 
-/** The sums have the times of the longest list. Each other broker adds its last sample up to that time. */
+/**
+ * Sums the traffic of several brokers. The result has the times of the longest list. For each of these times, every
+ * broker contributes its last sample at or before it.
+ */
 export function sumSamples(lists: ReadonlyArray<readonly Sample[]>, since: number): Sample[] {
   const longest = lists.reduce((best, list) => (list.length > best.length ? list : best), []);
   return longest

@@ -1,3 +1,5 @@
+// Serves the page's three static files from memory, compressed if the browser accepts that.
+
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';

@@ -1,5 +1,5 @@
-// Works out one broker's part of a page, or makes a change on it. The dashboard calls this directly for the broker in its
-// own process, and by a request (serve-parts.ts) for all others. Each part checks the visitor's permissions itself.
+// Works out one broker's part of a page, or makes a change on it. The dashboard calls this directly for the broker in
+// its own process, and by a request (serve-parts.ts) for all others. Each part checks the visitor's permissions itself.
 
 import type { Broker } from '../../broker/index.ts';
 import type { Clock } from '../../common/index.ts';

@@ -43,7 +43,8 @@ export async function reset(call: SiteCall): Promise<Reset> {
   const only = input.text('broker') ?? (queue === undefined ? undefined : own);
   if (only === undefined && queue !== undefined && roll.groups.length > 1) missing('broker');
   const [silent] = silentGroups(roll).filter((one) => one.broker === (only ?? one.broker) && one.reason !== STOPPED);
-  // A reset that leaves out a broker must not look complete. One that was stopped in good order may be retired.
+  // A reset that leaves out a silent broker would look complete, so it is refused. A broker that was stopped in good
+  // order does not prevent it, because that broker may have been retired.
   if (silent !== undefined)
     throw new Refusal(
       409,
@@ -70,7 +71,8 @@ async function moveAll(
   const own = call.seat.broker;
   const knowsGroup = own?.context.groups.has(wish.group) === true;
   const masters = await mastersOf(call, requests, wish.topic, only);
-  // This broker's own dry run tells which queues have no offset yet, so it is used wherever it can be.
+  // The broker in this process is reset through its own dry run where possible, because only that tells which queues
+  // have no offset yet. The other brokers get a plan from `planReset`.
   const isHere =
     own !== undefined &&
     masters.includes(own.address) &&

@@ -1,5 +1,6 @@
-// Calls the roll of the cluster: which brokers there are, which of them answer, their roles, and how far their logs go.
-// Unlike a survey it is cheap however many topics and groups there are, so the page can follow a failover by the second.
+// Finds out the basic state of the cluster, which is called the roll here: which brokers there are, which of them
+// answer, their roles, and how far their logs go. Unlike a survey it is cheap however many topics and groups there are,
+// so the page can follow a failover by the second.
 
 import { type Clock, errorText } from '../../common/index.ts';
 import {
@@ -21,9 +22,15 @@ import type { Seat } from './seat.ts';
 export type Roll = ClusterMap;
 
 const MAX_KEEP_MS = 900;
-/** A group that name servers have forgotten is named for this long. Gantry's own name server does the same. */
+/**
+ * A broker that the name servers no longer list is still shown for this long. Gantry's name server remembers lost
+ * brokers for the same time.
+ */
 const REMEMBER_MS = 24 * 3_600_000;
-/** A report about a group that does not exist is one without groups. */
+/**
+ * Reports are requested for this consumer group, which does not exist. That leaves out all groups, and keeps them
+ * cheap.
+ */
 const NO_GROUP = 'gantry-dashboard';
 export const STOPPED = 'it was stopped in good order';
 
@@ -162,7 +169,10 @@ function replicasOf(set: ReplicaSet | undefined): ReplicaSet['inSyncReplicas'] {
   return [...(set?.inSyncReplicas ?? []), ...(set?.notInSyncReplicas ?? [])];
 }
 
-/** The copies keep their order in a failover, so that one can watch the role move. */
+/**
+ * Describes one broker group. Its brokers are sorted by id or address and not by role, so that they keep their places
+ * on the page in a failover.
+ */
 function groupOf(members: readonly Heard[], routes: readonly Routes[], set: ReplicaSet | undefined): BrokerGroup {
   const { brokerName: name, cluster } = members[0]!;
   const routed = routes.flatMap(({ brokers }) => brokers).filter(({ brokerName }) => brokerName === name);

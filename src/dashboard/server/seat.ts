@@ -1,5 +1,5 @@
-// Says where the dashboard runs: beside one broker, or by itself in front of a cluster. The rest of the dashboard is the
-// same in both cases.
+// Says where the dashboard runs: beside one broker, or by itself in front of a cluster. The rest of the dashboard is
+// the same in both cases.
 
 import { AccessControl, RemoteAccounts } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
@@ -9,7 +9,7 @@ import { AdminRequests, ANSWER_MS, type Invoke, MASTER_ID, routesAt } from '../.
 import type { ClusterReach, DashboardOptions } from './dashboard.ts';
 import { impatient } from './impatient.ts';
 
-/** The body of a message may unpack to 16 MiB, and travels as base64. */
+/** Limits a broker's answer. The largest is a message's body, which may unpack to 16 MiB and travels as base64. */
 export const MAX_ANSWER_BYTES: number = 64 * 1024 * 1024;
 
 export interface Seat {

@@ -1,8 +1,8 @@
 // Lets a dashboard in another process ask this broker for its part of a page. The code for that is loaded at the first
 // request, so a broker that nobody watches only keeps the history of its rates.
 //
-// The request has the fields `part` and `visitorIp`, and the visitor's values as a JSON object in its body. Under ACL it
-// is signed with the visitor's own key, and this broker's permissions for that user decide. A refusal has the field
+// The request has the fields `part` and `visitorIp`, and the visitor's values as a JSON object in its body. Under ACL
+// it is signed with the visitor's own key, and this broker's permissions for that user decide. A refusal has the field
 // `status`.
 
 import { isIP } from 'node:net';
@@ -25,7 +25,8 @@ export function serveParts(broker: Broker, clock: Clock): () => void {
 
   const answer = async (request: Request): Promise<unknown> => {
     const { access } = broker;
-    // The name in a request that needs no signature is only a claim.
+    // If this request were on the whitelist, its signature would not be checked, and anybody could claim to be any
+    // user.
     if (access.config.authentication.whitelist.has(String(CODE)) && access.enabled)
       throw new Refusal(403, `The request ${CODE} must not be in authenticationWhitelist.`);
     const { host, port } = splitAddress(request.channel.remoteAddress);

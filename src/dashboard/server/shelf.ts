@@ -1,5 +1,5 @@
-// Says what searches need of one broker's messages, and reads it from the store of a broker in this process.
-// java-parts.ts reads the same from a Java broker.
+// Defines `Shelf`, the interface through which searches read one broker's messages. This file implements it on the
+// store of a broker in this process, and java-parts.ts implements it with requests to a Java broker.
 
 import type { BrokerContext } from '../../broker/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';

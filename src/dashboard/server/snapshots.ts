@@ -1,5 +1,5 @@
-// Takes snapshots of one broker's topics and groups, which all visitors share. On a large broker they are costly, so they
-// are taken less often there.
+// Takes snapshots of one broker's topics and groups, which all visitors share. On a large broker they are costly, so
+// they are taken less often there.
 
 import {
   type Broker,

@@ -28,7 +28,10 @@ export class Visitor {
   readonly #access: AccessControl;
   readonly #via: string | undefined;
 
-  /** `via` is the address that has told of the visitor's own, if that can't be believed. Rules must then allow both. */
+  /**
+   * `via` is set if another process has passed on the visitor's address, and is not a trusted proxy. It is the address
+   * of that process. The rules must then allow both addresses.
+   */
   constructor(
     access: AccessControl,
     login: Login | undefined,

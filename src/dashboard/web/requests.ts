@@ -1,3 +1,5 @@
+// Sends the page's requests to the API, and polls it.
+
 import { createContext } from 'preact';
 import { useContext, useEffect, useRef, useState } from 'preact/hooks';
 import type { Reads, Writes } from '../api.ts';
@@ -10,8 +12,8 @@ const CHANGED = 'gantry-changed';
 export const NO_ANSWER = 'The broker does not answer.';
 
 /**
- * Every page can use this state. `brokers` names the groups of brokers, and `home` is the one of rows that name none.
- * `asUser` runs an action, after a login if one is needed.
+ * Every page can use this state. `brokers` names the groups of brokers, and `home` is the group that is meant by a row
+ * without a `broker`. `asUser` runs an action, after a login if one is needed.
  */
 export const Shared = createContext({
   paused: false,
@@ -66,8 +68,8 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       if (own !== newest) return;
       last.current = next.data;
       setState(next);
-      // Slow answers may cost the broker much, so the next question waits longer. A single one does not count: it comes
-      // when a broker has just stopped answering, and then the page should not look away.
+      // Slow answers suggest a loaded broker, so the next request waits longer. It takes two slow answers in a row: a
+      // single one is usual when a broker has just stopped answering, which is when the page should update quickly.
       const took = performance.now() - start;
       const restMs = Math.min(MAX_INTERVAL_MS, Math.max(intervalMs, 10 * Math.min(took, tookBefore)));
       tookBefore = took;

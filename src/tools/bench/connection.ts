@@ -17,7 +17,7 @@ export interface FrameHandler {
 const PAUSE_MS = 1;
 const MAX_FRAME_BYTES = 64 << 20;
 const READ_BYTES = 256 << 10;
-/** All connections read into this buffer, unless they have the beginning of a frame from the read before. */
+/** All connections read into this buffer, except one that has kept an incomplete frame from its last read. */
 const scratch = Buffer.allocUnsafeSlow(READ_BYTES);
 
 export class Connection {
@@ -31,8 +31,9 @@ export class Connection {
   #ended = false;
 
   /**
-   * A broker that writes each response by itself would wake the generator for each one, and so take CPU from itself if
-   * both share a machine. So after a read with fewer than `pauseBelow` frames, reading pauses for a millisecond.
+   * After a read that brings fewer than `pauseBelow` frames, reading pauses for a millisecond. Without the pause, a
+   * broker that writes its responses one by one would wake the generator for each of them. On a shared machine, that
+   * takes CPU time away from the broker.
    */
   constructor(address: string, handler: FrameHandler, pauseBelow: number, connected: () => void, tls?: TlsDialer) {
     this.#address = address;

@@ -7,9 +7,12 @@ import { cpuMicros } from './process-figures.ts';
 const LATENCY_STEPS = 64;
 
 export interface LoadFigures {
-  /** These were counted in the measured part. */
+  /** The number of messages in the measured part. */
   messages: number;
-  /** Counts the warm-up and the last answers too. It is 0 if it is not known. */
+  /**
+   * All accepted messages, including those of the warm-up and those answered after the measured part. It is 0 if it is
+   * not known.
+   */
   accepted: number;
   seconds: number;
   perSecond: number;

@@ -37,7 +37,10 @@ export interface LoadResult {
 const PACE_MS = 1;
 const CHECK_MS = 10;
 const TIMEOUT_MS = 10_000;
-/** More connections at once could overflow the queue of a listening socket, which costs a second each time. */
+/**
+ * At most this many connections are opened at once. More could overflow the server's accept queue, and TCP repeats a
+ * dropped attempt only after a second.
+ */
 const MAX_CONNECTING = 100;
 
 export async function runLoad(load: Load, deps: LoadDependencies = {}): Promise<LoadResult> {

@@ -72,7 +72,10 @@ export class OwnTopics {
   }
 }
 
-/** Notes what a request creates. Without an answer it may have been created all the same, so it is noted then too. */
+/**
+ * Adds `entry` to the list of things to remove. It is taken off again only if the request was refused or never sent,
+ * because a request without an answer may have been carried out.
+ */
 async function created<T>(list: T[], entry: T, request: Promise<unknown>): Promise<void> {
   list.push(entry);
   try {

@@ -57,7 +57,7 @@ export class Reader implements FrameHandler {
   readonly #maxOffset = new NumberField('offset');
   readonly #record = new RecordView();
   #out: Buffer[] = [];
-  /** The broker has yet to say where this many queues end. */
+  /** The number of queues whose end offset has been asked for and has not arrived yet. */
   #endsAwaited = 0;
   #finishedQueues = 0;
   #readAt = 0;

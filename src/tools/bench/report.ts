@@ -8,7 +8,7 @@ import type { LoadRun } from './load-run.ts';
 import type { BenchOptions } from './options.ts';
 
 interface Bucket {
-  /** The bucket holds the latencies between the bound before it and this one. */
+  /** The bucket counts the latencies from the previous bucket's bound up to this bound. */
   belowMs: number;
   count: number;
 }

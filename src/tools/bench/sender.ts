@@ -18,8 +18,8 @@ import {
 } from './wire.ts';
 
 /**
- * Reading pauses only if this many requests are in flight on one connection, and at least the next limit on all
- * together. With fewer, the broker could run out of work.
+ * A connection may pause its reading (see `Connection`) only if its window has at least MIN_WINDOW_TO_PAUSE requests,
+ * and all windows together have at least MIN_IN_FLIGHT_TO_PAUSE. With fewer, the broker could run out of work.
  */
 const MIN_WINDOW_TO_PAUSE = 32;
 const MIN_IN_FLIGHT_TO_PAUSE = 256;
@@ -112,9 +112,9 @@ export class Sender implements FrameHandler {
   readonly #sentAt: Float64Array;
   readonly #freeSlots: number[];
   /**
-   * Requests are written from this ring of one window, where only their holes change, so no body is ever copied.
-   * Overwriting the oldest request is safe, because unsent requests are always the newest, and never fill the whole
-   * ring.
+   * This ring has room for the requests of one window. Each place holds a copy of the template, in which only the holes
+   * are filled anew, so no body is copied for a send. A place can be reused safely: the requests that the socket has
+   * not written yet are the newest ones, and a free slot means that they do not fill the ring.
    */
   readonly #ring: Buffer;
   readonly #frames: Buffer[] = [];
@@ -191,8 +191,9 @@ export class Sender implements FrameHandler {
   }
 
   /**
-   * Fills the window, or with a rate sends what is due. Then a request counts from its planned time, so that a stall
-   * of the broker is not hidden by the requests that were not sent meanwhile.
+   * Sends requests until the window is full. With a rate, it sends only those that are due, and their latency counts
+   * from the time at which they were due. Otherwise a stall of the broker would go unseen, because the requests that it
+   * holds back would start their clocks late.
    */
   send(now: number): void {
     const { rate, window, count: enough = Number.POSITIVE_INFINITY } = this.#shape;

@@ -1,6 +1,7 @@
 // Encodes and reads the frames of the load generator. A request is encoded once, with holes of fixed width for what
-// differs from one to the next. Of a response only code and opaque are read, and they are first looked for where they
-// were the last time. That keeps the generator's own cost at a fraction of a broker's.
+// differs from one to the next. Only the fields `code` and `opaque` of a response are read, and they are first looked
+// for at the positions that they had in the previous response. That keeps the generator's own cost at a fraction of a
+// broker's.
 //
 //   frame      length i32 | header length i32 (top byte: 0 = JSON) | header | body
 //   opaque     1,000,000,000 + slot, so that it has ten digits; a slot is one place in a connection's window

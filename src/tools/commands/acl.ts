@@ -196,7 +196,7 @@ async function explain(
   options: { action?: Action[]; from?: string },
 ): Promise<void> {
   const auth = await loadAuth();
-  // A refusal writes "User:shop".
+  // A broker's refusal names the user as "User:shop", so that form is accepted too.
   const username = auth.usernameOf(userOrSubject) ?? userOrSubject;
   const actions = options.action === undefined || options.action.includes('All') ? ACTIONS : options.action;
   const needs = actions.map((action) => needOf(auth, text, action));

@@ -116,8 +116,8 @@ function bucketForecast({ bucket, atMs, bootMs }: BrokerSnapshot, bytesPerDay: n
 }
 
 /**
- * Returns the bytes that are free below the limit, and the share of the log whose space is used again when it expires.
- * Read-only folders count for neither, and folders on one partition count once.
+ * Returns the bytes that are free below the limit. `share` is the fraction of the log that lies in writable folders,
+ * since only that space is used again when files expire. Folders on the same partition count once.
  */
 function spaceOf(
   { folders, files }: BrokerSnapshot['log'],
@@ -144,7 +144,8 @@ function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: n
     measuredMs: atMs - sinceMs,
   });
   const ofLog = over(log.watermarks.wrote - log.watermarks.minimum, log.firstMs ?? bootMs);
-  // This counts the bytes that were sent. The growth of the log would be too high on a slave that catches up.
+  // The rate since the start counts the bytes that producers sent. The growth of the log would overstate it on a slave
+  // that is catching up.
   const sinceStart = over(totals.bytesIn, bootMs);
   return sinceStart.perMs > ofLog.perMs ? sinceStart : ofLog;
 }

@@ -30,7 +30,10 @@ function problemsIn(findings: readonly Remark[]): number {
   return findings.filter(({ severity }) => severity !== 'note').length;
 }
 
-/** A line that says "healthy" about one broker must not be taken for the verdict on all. */
+/**
+ * Returns a last line with the number of all problems. Without it, the output could end with one broker's "healthy",
+ * which a reader would take for the verdict on the cluster.
+ */
 function totalText(all: readonly Diagnosis[]): string[] {
   const problems = problemsIn(all.flatMap(({ findings }) => findings));
   return all.length > 1 && problems > 0 ? [paint('red', `The cluster has ${countOf(problems, 'problem')}.`)] : [];

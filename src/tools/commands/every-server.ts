@@ -65,7 +65,7 @@ export async function brokersToChange(cluster: Cluster): Promise<string[]> {
   return addresses;
 }
 
-/** Prints the rows of all servers. Equal rows become one, which says on which servers it is. */
+/** Prints the rows of all servers. Equal rows are merged, and the column ON names the servers that have the row. */
 export function printMerged<Row extends object>(
   cluster: Cluster,
   result: Answers<readonly Row[]>,

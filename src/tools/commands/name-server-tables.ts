@@ -1,4 +1,5 @@
-// These commands change what name servers keep. Name servers don't talk to each other, so each of -n is asked.
+// These commands change what name servers keep. Name servers don't talk to each other, so every name server in -n is
+// asked.
 
 import type { Command } from 'commander';
 import { parseJson } from '../../common/index.ts';

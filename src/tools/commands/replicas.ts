@@ -184,7 +184,10 @@ async function elect(cluster: Cluster, brokerName: string, id: number, options: 
   else print(safeText(`${brokerName}: replica ${id} at ${masterAddress} is master in epoch ${masterEpoch}`));
 }
 
-/** RocketMQ's controller looks up heartbeats by the cluster's name. Gantry's needs none, and so no name server. */
+/**
+ * Returns the cluster of a broker group, or '' if no name server tells it. RocketMQ's controller needs the cluster's
+ * name to look up heartbeats. Gantry's controller does not, so with it the commands also work without a name server.
+ */
 async function clusterOf(cluster: Cluster, name: string): Promise<string> {
   if (cluster.options.cluster !== undefined) return cluster.options.cluster;
   const routes = await cluster.routes().catch(() => undefined);

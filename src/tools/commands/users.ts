@@ -14,7 +14,10 @@ interface UserOptions {
   passwordFile?: string;
 }
 
-/** Brokers send passwords to super users. They are dropped where an answer is read, so that no output can have one. */
+/**
+ * Brokers send passwords to super users. The password is removed as soon as an answer is read, so that no output can
+ * contain it.
+ */
 export type PublicUser = Omit<User, 'password'>;
 
 const PASSWORD_NOTES = `The password is the first line of --password-file, or else the variable GANTRY_PASSWORD. Without

@@ -42,7 +42,7 @@ export class BrokerContainer {
   /** The settings of each broker, by the name with which removeBroker asks for it: CLUSTER:NAME:ID. */
   readonly #brokers = new Map<string, Settings>();
   #claims: Claims;
-  /** Requests are carried out one after the other. This is the end of the last one. */
+  /** Requests are carried out one after the other. This promise resolves when the last one has ended. */
   #turn: Promise<void> = Promise.resolve();
   #waiting = 0;
   #isStopping = false;
@@ -129,7 +129,11 @@ export class BrokerContainer {
     });
   }
 
-  /** Brokers that ask for passwords must not be stopped by anyone who reaches the container, unless that is wanted. */
+  /**
+   * Refuses a request if a broker of the container has access control and the container's file does not mention
+   * gantrySignatureRequired. Otherwise anybody who reaches the container's port could stop that broker. An operator who
+   * accepts that sets it to false.
+   */
   #expectGuard(): void {
     if (this.#settings.isGiven('gantrySignatureRequired')) return;
     if (![...this.#brokers.values()].some((settings) => authConfigOf(settings).authentication.enabled)) return;
@@ -149,7 +153,10 @@ export class BrokerContainer {
     }));
   }
 
-  /** A request may name any path. Nearly every text passes as settings, so the file must also name its broker. */
+  /**
+   * Reads a broker's file. A request may name any path, and nearly any text can be parsed as properties. So the file
+   * must be a small plain file that has a brokerName.
+   */
   #read(member: { configFile: string; overrides: Override[] }): Settings {
     const path = member.configFile;
     const stat = statSync(path, { throwIfNoEntry: false });
@@ -170,8 +177,8 @@ export class BrokerContainer {
 }
 
 /**
- * As in RocketMQ, a member of a DLedger group has the number in its dLegerSelfId plus one, and a broker under a
- * controller has the brokerId of its file.
+ * Returns CLUSTER:NAME:ID, by which removeBroker names a broker. As in RocketMQ, the id of a DLedger member is the
+ * number in its dLegerSelfId plus one. Under a controller, the id is the brokerId in the broker's file.
  */
 function identityOf(settings: Settings): string {
   const id =

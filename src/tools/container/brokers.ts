@@ -13,7 +13,9 @@ import { MIN_PROCESS_BYTES, memoryLimit } from './member-settings.ts';
 import type { MemberSpec } from './messages.ts';
 
 const MAX_BROKERS = 64;
-/** A broker has ports from two below its listenPort to one above it. */
+/**
+ * The ports of two neighbouring brokers are this far apart. Each uses ports from two below its listenPort to one above.
+ */
 const PORT_STEP = 10;
 const PORTS = ['listenPort', 'haListenPort', 'gantryAdvertisedPort'];
 /** These settings name a place or a peer that only one broker can have. */
@@ -40,7 +42,10 @@ export function planLayout(
   return { brokers: count * replicas === 1 ? [first] : brokerNames(first, count, before), replicas };
 }
 
-/** Returns the number of brokers for `auto`: one for each core that has memory, and no fewer than the store has. */
+/**
+ * Returns the number of brokers for `auto`: one process for each core, as far as the memory allows, but never fewer
+ * brokers than the store has.
+ */
 function automaticCount(stored: number, replicas: number): number {
   const fit = Math.floor(memoryLimit() / MIN_PROCESS_BYTES) - 1;
   const processes = Math.min(availableParallelism(), coresOfControlGroup(), fit);
@@ -98,8 +103,8 @@ export function brokerSpecs(
 }
 
 /**
- * Under access control, brokers, proxy and dashboard need a user for their requests to each other. If the settings
- * name none, this returns the override that makes it the first administrator.
+ * Under access control, brokers, proxy and dashboard need a user for their requests to each other. If the settings name
+ * no such user, this returns an override that makes them sign as initAuthenticationUser.
  * @throws GantryError CONFIG_VALUE
  */
 export function innerUser(settings: Settings): Override[] {
@@ -119,7 +124,8 @@ const INHERITED = ['users', 'acls', 'subscriptionGroup.json'];
 export function inherit(first: string, folder: string): void {
   const names = INHERITED.filter((name) => fs.existsSync(`${first}/config/${name}`));
   if (names.length === 0) return;
-  // The folder appears with all of them or not at all, so a start that is cut short here is repeated.
+  // The files are copied into a temporary folder, which is then renamed. If the start is interrupted here, the broker's
+  // folder does not exist yet, and the next start copies them again.
   const draft = `${folder}.new`;
   fs.rmSync(draft, { recursive: true, force: true });
   for (const name of names) copyDurably(`${first}/config/${name}`, `${draft}/config/${name}`);

@@ -81,7 +81,8 @@ export function brokerNames(first: string, count: number, before: Layout | undef
  */
 export function checkLayout(store: string, wanted: Layout): string[] {
   const before = readLayout(store);
-  // More replicas copy what there is. With fewer, one that is left out could be the only one with the newest messages.
+  // Adding replicas is safe, since the new ones copy the log. Fewer are refused, because a replica that is left out
+  // could be the only one with the newest messages.
   const copies = foldersIn(`${store}/replicas`).filter(holdsMessages);
   const replicas = Math.max(before?.replicas ?? 1, ...copies.map((path) => Number(/-(\d)$/.exec(path)?.[1] ?? 0) + 1));
   if (replicas > wanted.replicas) {

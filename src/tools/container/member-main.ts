@@ -1,4 +1,5 @@
-// The program of a member. It opens the broker that its supervisor names, and runs until it is told to stop.
+// The program of a member, which is a child process that runs one broker. It opens the broker that its supervisor
+// names, and runs until it is told to stop.
 //
 // A member is a process and not a thread, so that a full heap, a fault in a native library or a kill ends only that
 // member, and the system then frees its store's lock, its mapped files and its RocksDB. Nor does it share Node's pool
@@ -52,8 +53,9 @@ function forwardingLogger(least: LogLevel): Logger {
 }
 
 /**
- * A kill of the supervisor is a kill of all its members, so that the next start finds ports and stores free. Linux
- * does that even for a member that is paused or busy. Elsewhere the member notices that its channel has closed.
+ * Makes this process end when its supervisor is killed, so that the next start finds the ports and stores free. On
+ * Linux the kernel sends SIGKILL, which also ends a member that is paused or busy. Elsewhere the member kills itself
+ * when its channel to the supervisor closes.
  */
 function endWithSupervisor(): void {
   const end = (): void => void process.kill(process.pid, 'SIGKILL');

@@ -38,7 +38,7 @@ export function metricsOfMembers(supervisor: Pick<Supervisor, 'members' | 'metri
   };
 }
 
-/** A histogram has lost its class on the way from the other process. */
+/** A histogram arrives from the other process as a plain object. This makes it an instance of `Buckets` again. */
 function revived(value: number | Buckets | undefined): number | Buckets | undefined {
   return typeof value === 'object' ? Object.assign(new Buckets(value.bounds), value) : value;
 }

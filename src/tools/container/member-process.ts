@@ -1,4 +1,4 @@
-// One life of a member, as its supervisor sees it: the process from its start to its end.
+// Represents one run of a member's process, from its start to its end, for the supervisor. A restart makes a new one.
 
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -20,7 +20,10 @@ export interface MemberLife {
 
 export type Launch = (spec: MemberSpec, household: Household, log: (line: LogLine) => void) => MemberLife;
 
-/** The reason of a process that Ctrl-C has hit while it was loading its program. Later it ignores that signal. */
+/**
+ * `ended` gives this reason if Ctrl-C came while the process was still loading its program. Once loaded, a member
+ * ignores SIGINT.
+ */
 export const INTERRUPTED = 'it was ended by SIGINT';
 
 /** This much is kept of what a member writes to stderr. Only Node and native libraries write there. */
@@ -37,7 +40,7 @@ export class MemberProcess implements MemberLife {
   #isUnwanted = false;
   #failure: string | undefined;
   #stderr = '';
-  /** Only one question is open at a time, so a member that hangs makes nothing pile up. */
+  /** Only one request for metrics is open at a time, so requests don't pile up while a member hangs. */
   #metrics: Promise<MemberMetrics | undefined> | undefined;
   #answerMetrics: (metrics: MemberMetrics | undefined) => void = () => {};
 

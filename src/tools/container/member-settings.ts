@@ -41,7 +41,7 @@ export function checkMemory(members: number, limit: number = memoryLimit()): voi
   );
 }
 
-/** Something that only one server can have, such as "port 10911", and the name of that server. */
+/** Maps each thing that only one server can have, such as "port 10911", to the name of the server that has it. */
 export type Claims = Map<string, string>;
 
 /**

@@ -1,5 +1,6 @@
-// Turns each broker of `gantry start` into a group of replicas, and starts those under a controller. The controller runs
-// in the supervisor's process: the members end with that process anyway, so a second controller would protect nothing.
+// Turns each broker of `gantry start` into a group of replicas, and starts those under a controller. The only
+// controller runs in the supervisor's process: the members end with that process anyway, so a second controller would
+// protect nothing.
 
 import { existsSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -25,19 +26,19 @@ import type { MemberSpec } from './messages.ts';
 import type { Supervisor } from './supervisor.ts';
 
 const MAX_REPLICAS = 5;
-/** The brokers are ten ports apart, so this leaves room for a hundred of them. */
+/** The replicas of one broker are this many ports apart. Brokers are ten apart, so there is room for a hundred. */
 const PORT_STEP = 1000;
-/** As RocketMQ's defaults are, 9876 and 9878. */
+/** The controller's port lies this far above the name server's, as RocketMQ's defaults 9878 and 9876 do. */
 const CONTROLLER_PORT_OFFSET = 2;
 /** Only the members need the controller, and they run on this machine. */
 const CONTROLLER_HOST = '127.0.0.1';
-/** A group that can take messages is given this long to get all its replicas in sync, before the start goes on. */
+/** The start waits this long for all replicas of a group to be in sync. After that, minInSyncReplicas are enough. */
 const ALL_IN_SYNC_MS = 2000;
-/** This is longer than a controller waits for an absent replica. */
+/** The start waits at most this long for a group. It is longer than a controller waits for an absent replica. */
 const MAX_WAIT_MS = 30_000;
 const PROGRESS_MS = 5000;
 const LOOK_MS = 25;
-/** These say that the file already describes a member of some other group. */
+/** A file with one of these values describes a member of some other broker group, so `--replicas` refuses it. */
 const OTHER_GROUPS = {
   enableControllerMode: true,
   enableDLegerCommitLog: true,
@@ -108,7 +109,10 @@ export async function planReplicas(
   return { groups, replicas, controllerPort, store, settings, warnings };
 }
 
-/** A file may choose how safe the group is, but not which group it is. */
+/**
+ * Whether the user's file may override this setting of `replicaSettings`. It may override those about safety, such as
+ * flushDiskType, but not those that define the group.
+ */
 function isChoice(key: string): boolean {
   return !['enableControllerMode', 'controllerAddr', 'totalReplicas'].includes(key);
 }
@@ -123,7 +127,7 @@ function replicaOf(broker: MemberSpec, at: number, settings: Settings, store: st
   const portOf = (key: string): number => Number(overridden(broker, key) ?? settings.number(key));
   const listenPort = portOf('listenPort');
   const haPort = (settings.isGiven('haListenPort') && portOf('haListenPort')) || (listenPort && listenPort + 1);
-  // No broker's name has this sign, whereas NAME-2 may be the second broker.
+  // The name uses #, which no broker's name contains. NAME-2 would be ambiguous, since it may be the second broker.
   const name = at === 0 ? broker.name : `${broker.name}#${at}`;
   return extended(
     { ...broker, name },
@@ -164,7 +168,7 @@ export async function startReplicas(plan: ReplicaPlan, deps: Dependencies): Prom
   const isClosed = authConfigOf(settings).authentication.enabled && !settings.isGiven('gantryHaLoginRequired');
   const shared: SettingTexts = {
     ...Object.fromEntries(safe.filter(([key]) => !(isChoice(key) && settings.isGiven(key)))),
-    // Who tries a failover often does so right after creating a topic, and the new master should have it.
+    // People often try a failover right after creating a topic. With this short interval, the new master has the topic.
     ...(!settings.isGiven('gantrySlaveSyncInterval') && { gantrySlaveSyncInterval: '500' }),
     ...(isClosed && { gantryHaLoginRequired: 'true' }),
   };
@@ -174,11 +178,13 @@ export async function startReplicas(plan: ReplicaPlan, deps: Dependencies): Prom
     const unfounded = groups.filter(([, ...others]) => !others.some(hasJoined)).map(([first]) => first!);
     for (const first of unfounded) {
       if (before !== undefined && before.replicas > 1 && before.brokers.includes(first.name)) continue;
-      // This broker has had no replicas at the last start. What is known of an earlier group is out of date.
+      // This broker ran without replicas at the last start. Whatever the controller and the broker's own files still
+      // say about an earlier group is out of date.
       await watch.forget(first.name);
       for (const name of MEMBERSHIP_FILES) rmSync(fileOf(first, name), { force: true });
     }
-    // A new group elects whoever asks first. If one replica has a store and the others are new, it must be that one.
+    // In a new group, the controller elects the first replica that asks. If one replica has a store already and the
+    // others are empty, that one must become the master, so it is started first.
     const founders = unfounded.filter((first) => existsSync(fileOf(first, 'config')));
     await start(founders);
     for (const { name } of founders) {
@@ -269,7 +275,9 @@ class GroupWatch {
     return this.#client.close();
   }
 
-  /** Only replicas that clients can find count. */
+  /**
+   * Returns the group's master and the number of replicas in sync. Only those that the name server lists are counted.
+   */
   async #look(name: string): Promise<{ master?: string; inSync: number }> {
     type Routes = { brokerAddrTable: Record<string, { brokerAddrs: Record<string, string> }> };
     const [{ body }, routes] = await Promise.all([

@@ -1,4 +1,5 @@
-// Runs a list of members, and starts one again if it ends. The others notice nothing of that but its absence.
+// Runs a list of members, which are child processes with one broker each. If one ends, it is started again, while the
+// others keep running.
 //
 // A member that fails its first start is not tried again: whoever asked for it gets the reason. One that has served
 // before is tried for ever, with growing pauses, because its trouble may pass, as a full disk does.
@@ -147,7 +148,8 @@ export class Supervisor {
     if (facts === undefined) {
       member.life = undefined;
       const reason = (await life.ended) ?? 'it was stopped';
-      // That is no fault of the member. The start goes on, and the command then stops in order, as after a later Ctrl-C.
+      // A member that Ctrl-C has ended while it was loading has not failed, so it is launched again. The supervisor got
+      // the same signal, and stops all members in order once the start is complete.
       return reason === INTERRUPTED && !member.isLeaving ? this.#launch(member, log) : reason;
     }
     const readyAt = clock.monotonic();

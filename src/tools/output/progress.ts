@@ -15,7 +15,10 @@ interface Output {
   write(text: string): unknown;
 }
 
-/** It needs no timer, so it also serves work that never yields to the event loop. */
+/**
+ * The output is written by `update` and not by a timer, so it also appears during work that never yields to the event
+ * loop.
+ */
 export class Progress {
   readonly #label: string;
   readonly #unit: (amount: number) => string;

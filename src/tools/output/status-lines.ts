@@ -1,4 +1,4 @@
-// Tells on stderr what a command waits for, when that has no measure for a progress bar.
+// Tells on stderr what a command waits for, in cases where there is no total for a progress bar.
 
 import { systemClock } from '../../common/index.ts';
 import { safeText } from './text.ts';

@@ -106,7 +106,10 @@ export function TopicField({ topic = '', required = true }: { topic: string | un
   );
 }
 
-/** Offers a choice only if there are several groups of brokers. `none` is the value and the text of making none. */
+/**
+ * Offers a choice only if there are several groups of brokers. `none` is the value and the label of the option that
+ * chooses no particular broker.
+ */
 export function BrokerField({ broker, none }: { broker?: string | undefined; none: [string, Phrase] }) {
   const { brokers } = useContext(Shared);
   const [chosen, setChosen] = useState(broker ?? none[0]);
