@@ -56,3 +56,21 @@ test('what waits is written when the process ends', () => {
   disk.settle();
   assert.equal(disk.text, 'second\nthird\nfirst\n');
 });
+
+test('lines that are dropped while a slow reader holds up a write are counted in the log', () => {
+  const written: string[] = [];
+  const pending: Array<() => void> = [];
+  const sink = new LogSink({
+    write(bytes, done) {
+      written.push(bytes.toString('utf8', 0, 40));
+      pending.push(() => done(null, bytes.length));
+    },
+    writeSync: (bytes) => bytes.length,
+  });
+  for (const line of ['first\n', `${'x'.repeat(5_000_000)}\n`, 'dropped\n', 'dropped\n']) sink.write(line);
+  pending.shift()!();
+  pending.shift()!();
+  sink.write('last\n');
+  assert.match(written[1]!, /^\n\(2 log lines could not be written\)\nx/);
+  assert.equal(written[2], 'last\n');
+});

@@ -56,13 +56,16 @@ export class LogSink {
     }
   }
 
+  /** Takes all waiting lines. `lines` counts what is lost if these bytes can't be written, earlier losses included. */
   #take(): { bytes: Buffer; lines: number } {
-    const lines = this.#waiting.length;
+    if (this.#waiting.length === 0) return { bytes: Buffer.alloc(0), lines: 0 };
+    const lines = this.#waiting.length + this.#lost;
     // The note begins with a line break, because the last line may have been written only in part.
-    const gap = this.#lost === 0 || lines === 0 ? '' : `\n(${this.#lost} log lines could not be written)\n`;
+    const gap = this.#lost === 0 ? '' : `\n(${this.#lost} log lines could not be written)\n`;
     const bytes = Buffer.from(gap + this.#waiting.join(''));
     this.#waiting = [];
     this.#waitingLength = 0;
+    this.#lost = 0;
     return { bytes, lines };
   }
 
@@ -83,7 +86,7 @@ export class LogSink {
         this.#write(bytes.subarray(written), lines);
         return;
       }
-      this.#lost = error === null ? 0 : this.#lost + lines;
+      if (error !== null) this.#lost += lines;
       this.#busy = false;
       this.#writeNext();
     });
