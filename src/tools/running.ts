@@ -46,7 +46,13 @@ export async function stopInOrder(running: Running, logger: Logger, onTick?: () 
     onTick?.();
     if (!watch.tick()) process.exit(ExitCode.FAILED);
   }, STOP_TICK_MS);
-  await running.undo();
+  try {
+    await running.undo();
+  } catch (error) {
+    // The step that failed may have left something open. The timer then still ends the process, but must not delay it.
+    timer.unref();
+    throw error;
+  }
   clearInterval(timer);
 }
 

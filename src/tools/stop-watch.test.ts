@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
 import { CollectingLogger } from '../common/index.ts';
 import { type StopState, StopWatch } from './stop-watch.ts';
@@ -35,4 +36,15 @@ test('a stop in which nothing has moved for 10 s is given up, with what is left'
   assert.deepEqual(logger.texts('error'), [
     'the stop is given up: there was no progress for 10 s, and 3 files still have to be flushed to disk; the next start checks the store',
   ]);
+});
+
+test('a stop with a step that fails ends with that failure, and is not taken for stalled', () => {
+  const script = `
+    import { Running, stopInOrder } from ${JSON.stringify(new URL('./running.js', import.meta.url))};
+    const running = new Running();
+    running.push(() => Promise.reject(new Error('the disk is full')));
+    await stopInOrder(running, console).catch((error) => console.log(error.message));`;
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
+  assert.match(stdout, /^the disk is full$/m);
+  assert.doesNotMatch(stderr, /given up/);
 });
