@@ -49,6 +49,9 @@ test('whatever weakens the cluster is said', () => {
   assert.match(warnings({ hosts: ['a1', 'a2'], replicas: 2 }), /group of two refuses.*\nno master is elected/);
   assert.match(warnings({ replicas: 1 }), /one copy/);
   assert.match(warnings({ secrets: undefined }), /--acl/);
+  assert.match(warnings({ store: 'data', tls: './tls' }), /^--store data is relative.*\n--tls \.\/tls is relative/);
+  assert.match(warnings({ settings: { gantryBucket: 'file:///backups' } }), /mount the same shared disk/);
+  assert.equal(warnings({ tls: '/etc/tls', settings: { gantryBucket: 's3://all/mq' } }), '');
 });
 
 test('a cluster that could not work is refused', () => {

@@ -223,5 +223,24 @@ function warningsOf(wish: ClusterWish, controllers: readonly string[]): string[]
   const warnings = weakenedSettings(wish.replicas, wish.settings);
   if (controllers.length < 3) warnings.push('no master is elected while a controller is away; three can spare one');
   if (wish.secrets === undefined) warnings.push('whoever reaches these ports can read and change all; see --acl');
+  return [...warnings, ...pathWarnings(wish)];
+}
+
+/** These paths can work on a machine that is prepared for them, so they are not refused. */
+function pathWarnings({ settings, store, tls }: ClusterWish): string[] {
+  const warnings: string[] = [];
+  for (const [option, path] of [['--store', store] as const, ['--tls', tls] as const]) {
+    if (path === undefined || /^[/~]/.test(path)) continue;
+    warnings.push(
+      `${option} ${path} is relative, so it depends on each server's working directory: /var/lib/gantry under the ` +
+        'systemd units, and in a container probably a folder outside the volume; use an absolute path',
+    );
+  }
+  if (settings['gantryBucket']?.trim().startsWith('file:')) {
+    warnings.push(
+      'gantryBucket names a directory: mount the same shared disk there on every machine or container of the brokers. ' +
+        'Otherwise each master has a backup of its own, which is lost with its machine or container. s3:// needs no mount',
+    );
+  }
   return warnings;
 }

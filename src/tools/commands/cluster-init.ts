@@ -10,7 +10,7 @@ export function addInit(cluster: Command): void {
     .option('--out <directory>', 'write a folder for each machine here', 'gantry-cluster')
     .option('--only <host>', "write only this machine's files, straight into that directory")
     .option('--force', 'overwrite files in that directory')
-    .option('--store <path>', 'where each machine keeps its data', path, '/var/lib/gantry')
+    .option('--store <path>', 'the absolute path at which each machine keeps its data', path, '/var/lib/gantry')
     .option('--listen <address>', "listen on this address, such as 0.0.0.0 (default: each machine's own)")
     .option('--port <port>', 'port of the brokers; replicas use the next one', wholeNumber, 10_911)
     .option('--namesrv-port <port>', 'port of the name servers', wholeNumber, 9876)
