@@ -32,6 +32,14 @@ test('status, top and dead letters show what clients have done', async () => {
   assert.equal((await gantry.json('dlq replay pushers --to later')).topic, 'later');
 });
 
+test('topics show tells how long a topic keeps its messages', async () => {
+  await gantry.run('topics create clicks --queues 1');
+  assert.doesNotMatch(await gantry.run('topics show clicks'), /KEEP/);
+  await gantry.run('topics set clicks --keep 2h');
+  assert.match(await gantry.run('topics show clicks'), /KEEP\n.* 2h\n$/);
+  assert.equal((await gantry.json('topics show clicks'))[0].keep, '2h');
+});
+
 test('a replayed dead letter reaches a group that pops', async () => {
   const group = 'workers';
   await broker.publish('jobs', 'hard');

@@ -58,6 +58,7 @@ export function addTopics(program: Command): void {
     .option('--all', 'also system, retry and dead-letter topics')
     .action(onCluster(list));
   clusterCommand(topics, 'show <topic>', 'Print the queues of a topic.', {
+    notes: 'The column KEEP appears if "gantry topics set --keep" has given the topic a retention of its own.',
     examples: ['gantry topics show orders'],
   }).action(onCluster(show));
   clusterCommand(topics, 'route <topic>', 'Print where the name server sends clients.', {
@@ -141,12 +142,21 @@ async function list(cluster: Cluster, { all }: { all?: boolean }): Promise<void>
 }
 
 async function show(cluster: Cluster, topic: string): Promise<void> {
-  printRows(cluster, await cluster.queues(topic), '', [
+  const queues = await cluster.queues(topic);
+  const keeps = new Map<string, string | undefined>();
+  for (const address of new Set(queues.map((queue) => queue.address))) {
+    const config = await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic });
+    keeps.set(address, config?.attributes?.[KEEP_ATTRIBUTE]);
+  }
+  const rows = queues.map((queue) => ({ ...queue, keep: keeps.get(queue.address) }));
+  const keepColumn = { title: 'KEEP', text: (row: { keep: string | undefined }) => row.keep ?? 'default' };
+  printRows(cluster, rows, '', [
     { title: 'BROKER', text: (row) => row.brokerName },
     figure('QUEUE', (row) => row.queueId),
     figure('FIRST', (row) => row.minOffset),
     figure('END', (row) => row.maxOffset),
     { title: 'LAST MESSAGE', text: (row) => timeText(row.lastMs) },
+    ...(rows.some(({ keep }) => keep !== undefined) ? [keepColumn] : []),
   ]);
 }
 
