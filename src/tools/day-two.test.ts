@@ -30,7 +30,7 @@ async function secured(t: TestContext) {
     assert.equal(await command.end(), exitCode, command.stdout + command.stderr);
     return exitCode === 0 ? command.stdout : command.stderr;
   };
-  return { group, run, start };
+  return { group, run, start, environment };
 }
 
 test('handover shows a preview, moves the master, and has nothing to do on a slave', async (t) => {
@@ -78,4 +78,16 @@ test('drain shows a preview, names what it waits for, says when the broker may g
   assert.match(await run('drain broker-a --yes --timeout 0', 1), /the drain goes on, and waits for: Unread/);
   assert.equal(JSON.parse(await run(`drain ${broker.address} --undo --json`)).isDraining, false);
   assert.equal(await group.send(broker), 0);
+});
+
+test('the deletion of a super user warns that the brokers may sign with it', async (t) => {
+  const { group, environment } = await secured(t);
+  await group.start();
+  const users = async (...words: string[]): Promise<string> => {
+    const command = new Run(['users', ...words], { ...environment, GANTRY_PASSWORD: 'secret-of-other' });
+    assert.equal(await command.end(), 0, command.stderr);
+    return command.stderr;
+  };
+  assert.doesNotMatch(await users('create', 'other', '--super', 'true'), /innerClient/);
+  assert.match(await users('delete', 'other'), /super user other \(innerClientAuthenticationCredentials\)/);
 });

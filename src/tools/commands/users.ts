@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import type { User } from '../../auth/index.ts';
 import { parseJson } from '../../common/index.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
-import type { Column } from '../output/index.ts';
+import { type Column, safeText } from '../output/index.ts';
 import { type Cluster, clusterCommand, onCluster, trueOrFalse } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
 import { command } from './frame.ts';
@@ -115,6 +115,20 @@ function refuseLockOut(username: string): void {
   if (isCaller(username)) throw new CommandFailure(`${username} would lock itself out; do this as another super user`);
 }
 
+/**
+ * Brokers keep innerClientAuthenticationCredentials secret, so no command can tell which user they sign their own
+ * requests with. That user is a super user, though, so this warns after any super user was deleted, disabled or
+ * demoted, or has got a new password.
+ */
+function warnIfSuper(users: readonly PublicUser[]): void {
+  const user = users.find(({ userType }) => userType === 'Super');
+  if (user === undefined) return;
+  const warning =
+    `if brokers or proxies sign their own requests as the super user ${user.username} ` +
+    '(innerClientAuthenticationCredentials), those requests are now refused, until the user matches that setting again';
+  process.stderr.write(`gantry: ${safeText(warning)}\n`);
+}
+
 async function list(cluster: Cluster): Promise<void> {
   const found = await askAll(cluster, await cluster.addresses('broker'), async (address) => {
     const users = (await accountJson<User[]>(cluster, address, 'AUTH_LIST_USER', {})) ?? [];
@@ -155,7 +169,7 @@ async function set(cluster: Cluster, username: string, options: UserOptions): Pr
   }
   if (options.enabled === false || options.super === false) refuseLockOut(username);
   const addresses = await brokersToChange(cluster);
-  await expectUser(cluster, addresses, username);
+  const before = await expectUser(cluster, addresses, username);
   const { readPassword } = await import('../password.ts');
   const change = {
     username,
@@ -166,15 +180,17 @@ async function set(cluster: Cluster, username: string, options: UserOptions): Pr
   await changeAll(cluster, addresses, `user ${username} is changed`, (address) =>
     saveUser(cluster, address, 'UPDATE', change),
   );
+  if (hasPassword || options.enabled === false || options.super === false) warnIfSuper(before);
 }
 
 async function remove(cluster: Cluster, username: string): Promise<void> {
   refuseLockOut(username);
   const addresses = await brokersToChange(cluster);
-  await expectUser(cluster, addresses, username);
+  const before = await expectUser(cluster, addresses, username);
   await changeAll(cluster, addresses, `user ${username} is deleted`, (address) =>
     cluster.ask(address, 'AUTH_DELETE_USER', { username }),
   );
+  warnIfSuper(before);
 }
 
 async function copy(cluster: Cluster, source: string): Promise<void> {
