@@ -24,6 +24,7 @@ export {
   type ControllerGroup,
   type ControllerState,
   type ReplicaSet,
+  replicaPlaces,
   type Survey,
   surveyCluster,
 } from './survey.ts';

@@ -41,6 +41,21 @@ const NOT_THERE: readonly number[] = [
   ResponseCode.CONSUMER_NOT_ONLINE,
 ];
 
+const NO_MESSAGES: readonly number[] = [
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_OFFSET_MOVED,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+];
+/** The flag 4 says that the subscription comes with the pull. The flags for committing and waiting are not set. */
+const PULL = {
+  sysFlag: 4,
+  commitOffset: 0,
+  suspendTimeoutMillis: 0,
+  subscription: '*',
+  subVersion: 0,
+  expressionType: 'TAG',
+};
+
 export class AdminRequests {
   readonly #invoke: Invoke;
   readonly #timeoutMs: number;
@@ -77,6 +92,20 @@ export class AdminRequests {
   async json<T>(address: string, request: Request, fields: Fields = null): Promise<T | undefined> {
     const body = await this.find(address, request, fields);
     return body && (parseJson(body) as T);
+  }
+
+  /**
+   * Reads records from a queue without moving the group's offset. `next` is the offset at which to go on. An answer
+   * with one of the `allowed` codes counts as one without records.
+   */
+  async pull(
+    address: string,
+    fields: { consumerGroup: string; topic: string; queueId: number; queueOffset: number; maxMsgNums: number },
+    allowed: readonly number[] = [],
+  ): Promise<{ records: Uint8Array; next: number }> {
+    const more = { allowed: [...NO_MESSAGES, ...allowed] };
+    const { body, ext } = await this.ask(address, 'PULL_MESSAGE', { ...PULL, ...fields }, more);
+    return { records: body, next: Number(ext['nextBeginOffset'] ?? fields.queueOffset) };
   }
 
   /** Returns the rows of an answer that has a value for each queue, ordered by topic and queue. */

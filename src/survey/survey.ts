@@ -116,7 +116,7 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
     askControllerGroups(quick, [...members.values()]),
   ]);
   nameServers.push(...more);
-  await visit([...placesIn(nameServers), ...replicasOf(controllers, [...members.values()])]);
+  await visit([...placesIn(nameServers), ...replicaPlaces(controllers, [...members.values()])]);
 
   const groups = byKey(members.values(), ({ brokerName }) => brokerName);
   const [compared, lag] = await Promise.all([
@@ -253,7 +253,8 @@ async function askController(requests: AdminRequests, address: string): Promise<
   }
 }
 
-function replicasOf(controllers: readonly ControllerGroup[], members: readonly MemberState[]): BrokerPlace[] {
+/** Returns all replicas that the controllers know, including those that are down. `members` tell their clusters. */
+export function replicaPlaces(controllers: readonly ControllerGroup[], members: readonly BrokerPlace[]): BrokerPlace[] {
   return controllers.flatMap(({ sets = {} }) =>
     Object.entries(sets).flatMap(([brokerName, { inSyncReplicas = [], notInSyncReplicas = [] }]) => {
       const cluster = members.find((member) => member.brokerName === brokerName)?.cluster ?? '';

@@ -5,7 +5,6 @@ import { AdminClient, ClientInstance, type MessageQueue, ReceivedMessage } from 
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
 import { TOOLS_GROUP } from '../protocol/index.ts';
-import { ResponseCode } from '../remoting/index.ts';
 import {
   AdminRequests,
   type BrokerPlace,
@@ -30,21 +29,6 @@ export interface ClusterOptions {
   json?: boolean;
 }
 
-const PULL_ANSWERS: readonly number[] = [
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_OFFSET_MOVED,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-];
-/** The flag 4 says that the subscription comes with the pull. Nothing is committed. */
-const PULL = {
-  consumerGroup: TOOLS_GROUP,
-  sysFlag: 4,
-  commitOffset: 0,
-  suspendTimeoutMillis: 0,
-  subscription: '*',
-  subVersion: 0,
-  expressionType: 'TAG',
-};
 const PULL_MESSAGES = 32;
 
 export class Cluster extends AdminRequests {
@@ -155,10 +139,10 @@ export class Cluster extends AdminRequests {
     const { address, topic, queueId } = queue;
     const messages: ReceivedMessage[] = [];
     for (let queueOffset = from; queueOffset < to; ) {
-      const fields = { ...PULL, topic, queueId, queueOffset, maxMsgNums: Math.min(PULL_MESSAGES, to - queueOffset) };
-      const { body, ext } = await this.ask(address, 'PULL_MESSAGE', fields, { allowed: PULL_ANSWERS });
-      messages.push(...this.messagesIn(body, queue.brokerName));
-      const next = Number(ext['nextBeginOffset']);
+      const maxMsgNums = Math.min(PULL_MESSAGES, to - queueOffset);
+      const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums };
+      const { records, next } = await this.pull(address, fields);
+      messages.push(...this.messagesIn(records, queue.brokerName));
       queueOffset = next > queueOffset ? next : to;
     }
     return messages;

@@ -66,6 +66,10 @@ async function operate(transRocksDBEnable: boolean): Promise<void> {
     assert.equal(store.maxOffsetInQueue('T', 0), 1);
     await transactions.check();
     assert.deepEqual(await listed(), ['u3']);
+    assert.equal(await gantry('list', '--parked', '-b', server.broker.context.config.brokerName), '');
+    // A broker that refuses to be read must not look like one without open transactions.
+    server.faults.busy = true;
+    await assert.rejects(gantry('list'), /SYSTEM_BUSY/);
   } finally {
     await client.close();
     await server.stop();

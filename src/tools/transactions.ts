@@ -1,9 +1,10 @@
-// gantry transactions list|commit|rollback|recheck shows and resolves a cluster's open transactions. It uses ordinary
-// client requests, so it works with RocketMQ too. It lists the half messages from the saved position on that have no
-// end record. Transactions that ended in the last seconds have no such record yet.
+// Does the work of `gantry transactions`, which lists a cluster's open transactions and ends them. It needs only the
+// requests of ordinary clients.
+//
+// A transaction is open if its half message has no end record. Both kinds of records are read from the position that
+// the broker's own check has saved. A broker writes end records in batches, so a transaction that ended a few seconds
+// ago may still be listed.
 
-import { AdminClient, clientSecurity } from '../client/index.ts';
-import { systemClock } from '../common/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../message/index.ts';
 import {
   ROCKSDB_TRANS_HALF_TOPIC,
@@ -13,21 +14,14 @@ import {
   TRANS_HALF_TOPIC,
   TRANS_OP_HALF_TOPIC,
 } from '../protocol/index.ts';
-import { type ExtFields, RemotingClient, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
-import { clientAddress, quietLogger, withHints } from './client-side.ts';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { ResponseCode } from '../remoting/index.ts';
+import type { Cluster } from './cluster.ts';
+import { CommandFailure } from './exit.ts';
+import { print, printJson, safeText } from './output/index.ts';
 
-/** This flag says that the subscription comes with the pull. */
-const FLAG_SUBSCRIPTION = 4;
-const REQUEST_TIMEOUT_MS = 5000;
 const PULL_MESSAGES = 32;
-
-export interface TransactionOptions {
-  namesrvAddr?: string;
-  broker?: string;
-  parked?: boolean;
-  json?: boolean;
-}
+/** A broker creates some of these system topics only when it first needs them. */
+const NO_TOPIC = [ResponseCode.TOPIC_NOT_EXIST];
 
 export type TransactionAction = 'list' | 'commit' | 'rollback' | 'recheck';
 
@@ -40,61 +34,38 @@ interface Found {
 
 /** Runs the action. `ids` are unique keys or offset message ids. @throws CommandFailure, GantryError */
 export async function transactions(
+  cluster: Cluster,
   action: TransactionAction,
   ids: readonly string[],
-  options: TransactionOptions,
-): Promise<number> {
-  const namesrvAddr = clientAddress(options.namesrvAddr);
-  const client = new RemotingClient({ clock: systemClock, logger: quietLogger, ...clientSecurity() });
-  try {
-    return await withHints(namesrvAddr, async () => {
-      const brokers = options.broker === undefined ? await masters(namesrvAddr) : [options.broker];
-      const parked = options.parked === true || action === 'recheck';
-      const found: Found[] = [];
-      for (const broker of brokers) {
-        const onBroker = new BrokerTransactions(client, broker);
-        if (options.parked !== true) found.push(...(await onBroker.open()));
-        if (parked) found.push(...(await onBroker.parked()));
-      }
-      if (action === 'list') for (const one of found) print(one, options.json === true);
-      else for (const id of ids) await act(client, action, id, found, options.json === true);
-      return ExitCode.OK;
-    });
-  } finally {
-    await client.close();
+  onlyParked: boolean,
+): Promise<void> {
+  const found: Found[] = [];
+  for (const broker of await cluster.addresses()) {
+    const onBroker = new BrokerTransactions(cluster, broker);
+    if (!onlyParked) found.push(...(await onBroker.open()));
+    if (onlyParked || action === 'recheck') found.push(...(await onBroker.parked()));
   }
-}
-
-async function masters(namesrvAddr: string): Promise<string[]> {
-  const admin = new AdminClient({ namesrvAddr, zoneMode: false, logger: quietLogger });
-  await admin.start();
-  try {
-    const { brokers } = await admin.clusterInfo();
-    return Object.values(brokers).flatMap(({ brokerAddrs }) => brokerAddrs['0'] ?? []);
-  } finally {
-    await admin.close();
-  }
+  if (action === 'list') for (const one of found) printFound(one, cluster.options.json === true);
+  else for (const id of ids) await act(cluster, action, id, found);
 }
 
 async function act(
-  client: RemotingClient,
+  cluster: Cluster,
   action: Exclude<TransactionAction, 'list'>,
   id: string,
   found: readonly Found[],
-  json: boolean,
 ): Promise<void> {
   // A checked message may have several copies. The last one is the newest.
   const one = found.findLast(({ message }) => message.messageId === id || message.offsetMessageId === id);
   if (one === undefined) throw new CommandFailure(`no open transaction ${id}; "gantry transactions list" shows them`);
   const { broker, message } = one;
-  const onBroker = new BrokerTransactions(client, broker);
   if (action === 'recheck') {
-    await onBroker.ask(RequestCode.RESUME_CHECK_HALF_MESSAGE, {
+    await cluster.ask(broker, 'RESUME_CHECK_HALF_MESSAGE', {
       topic: message.properties.get(PropertyName.REAL_TOPIC),
       msgId: message.offsetMessageId,
     });
   } else {
-    await onBroker.ask(RequestCode.END_TRANSACTION, {
+    await cluster.ask(broker, 'END_TRANSACTION', {
       producerGroup: message.properties.get(PropertyName.PGROUP),
       tranStateTableOffset: message.queueOffset,
       commitLogOffset: message.physicalOffset,
@@ -104,11 +75,11 @@ async function act(
       transactionId: message.messageId,
     });
   }
-  const line = json ? JSON.stringify({ action, id, broker, done: true }) : `${action}: ${id} on ${broker}`;
-  process.stdout.write(`${line}\n`);
+  if (cluster.options.json) printJson({ action, id, broker, done: true });
+  else print(safeText(`${action}: ${id} on ${broker}`));
 }
 
-function print({ broker, message, parked }: Found, json: boolean): void {
+function printFound({ broker, message, parked }: Found, json: boolean): void {
   const { properties } = message;
   const row = {
     id: message.messageId,
@@ -127,22 +98,24 @@ function print({ broker, message, parked }: Found, json: boolean): void {
     bytes: message.body.length,
     parked,
   };
-  const text = `${row.id}\t${row.topic}\t${row.group}\t${row.checks ?? '?'} checks\t${row.born}\t${row.bornHost}\t${broker}`;
-  process.stdout.write(`${json ? JSON.stringify(row) : text}${json || !parked ? '' : '\tparked'}\n`);
+  if (json) return printJson(row);
+  const cells = [row.id, row.topic, row.group, `${row.checks ?? '?'} checks`, row.born, row.bornHost, broker];
+  print([...cells, ...(parked ? ['parked'] : [])].map((cell) => safeText(String(cell))).join('\t'));
 }
 
 /** Reads the transactions of one broker. */
 class BrokerTransactions {
-  readonly #client: RemotingClient;
+  readonly #cluster: Cluster;
   readonly #broker: string;
 
-  constructor(client: RemotingClient, broker: string) {
-    this.#client = client;
+  constructor(cluster: Cluster, broker: string) {
+    this.#cluster = cluster;
     this.#broker = broker;
   }
 
   /**
-   * Returns the half messages without an end record. Of one that was stored again, only the newest copy is returned.
+   * Returns the half messages without an end record. A check stores a half message again, and only its newest copy
+   * is returned.
    */
   async open(): Promise<Found[]> {
     const ended = new Set<number>();
@@ -164,7 +137,7 @@ class BrokerTransactions {
     const halves = await this.#all(ROCKSDB_TRANS_HALF_TOPIC, await this.#position(ROCKSDB_TRANS_HALF_TOPIC));
     if (halves[0] === undefined) return [];
     const since = { topic: ROCKSDB_TRANS_OP_HALF_TOPIC, queueId: 0, timestamp: halves[0].storeTimestamp };
-    const { ext } = await this.ask(RequestCode.SEARCH_OFFSET_BY_TIMESTAMP, since);
+    const { ext } = await this.#cluster.ask(this.#broker, 'SEARCH_OFFSET_BY_TIMESTAMP', since);
     const ends = await this.#all(ROCKSDB_TRANS_OP_HALF_TOPIC, Number(ext['offset']));
     const ended = new Set(ends.map(({ properties }) => Number(properties.get(PropertyName.TRANS_OFFSET))));
     return halves.filter(({ physicalOffset }) => !ended.has(physicalOffset));
@@ -175,50 +148,23 @@ class BrokerTransactions {
     return messages.map((message) => ({ broker: this.#broker, message, parked: true }));
   }
 
-  /** @throws CommandFailure when the broker refuses. */
-  async ask(code: number, ext: ExtFields): Promise<RemotingResponse> {
-    const answer = await this.#invoke(code, ext);
-    if (answer.code !== ResponseCode.SUCCESS) {
-      throw new CommandFailure(`${this.#broker} answers ${answer.code}${answer.remark ? `: ${answer.remark}` : ''}`);
-    }
-    return answer;
-  }
-
-  #invoke(code: number, ext: ExtFields): Promise<RemotingResponse> {
-    return this.#client.invoke(this.#broker, code, ext, null, REQUEST_TIMEOUT_MS);
-  }
-
+  /** Returns the offset up to which the broker has checked a topic, or 0 if it has saved none. */
   async #position(topic: string): Promise<number> {
-    const saved = await this.#invoke(RequestCode.QUERY_CONSUMER_OFFSET, {
-      consumerGroup: TRANS_GROUP,
-      topic,
-      queueId: 0,
-    });
+    const fields = { consumerGroup: TRANS_GROUP, topic, queueId: 0 };
+    const allowed = [...NO_TOPIC, ResponseCode.QUERY_NOT_FOUND];
+    const saved = await this.#cluster.ask(this.#broker, 'QUERY_CONSUMER_OFFSET', fields, { allowed });
     return saved.code === ResponseCode.SUCCESS ? Number(saved.ext['offset']) : 0;
   }
 
   /** Reads the messages of queue 0 from an offset on. */
   async #all(topic: string, from: number): Promise<StoredMessage[]> {
     const all: StoredMessage[] = [];
-    for (let offset = from; ; ) {
-      const answer = await this.#invoke(RequestCode.PULL_MESSAGE, {
-        consumerGroup: TRANS_GROUP,
-        topic,
-        queueId: 0,
-        queueOffset: offset,
-        maxMsgNums: PULL_MESSAGES,
-        sysFlag: FLAG_SUBSCRIPTION,
-        commitOffset: 0,
-        suspendTimeoutMillis: 0,
-        subscription: '*',
-        subVersion: 0,
-        expressionType: 'TAG',
-      });
-      if (answer.code === ResponseCode.SUCCESS) all.push(...decodeMessages(answer.body));
-      const next = Number(answer.ext['nextBeginOffset'] ?? offset);
-      const ended = answer.code !== ResponseCode.SUCCESS && answer.code !== ResponseCode.PULL_OFFSET_MOVED;
-      if (next <= offset || ended) return all;
-      offset = next;
+    for (let queueOffset = from; ; ) {
+      const fields = { consumerGroup: TRANS_GROUP, topic, queueId: 0, queueOffset, maxMsgNums: PULL_MESSAGES };
+      const { records, next } = await this.#cluster.pull(this.#broker, fields, NO_TOPIC);
+      all.push(...decodeMessages(records));
+      if (next <= queueOffset) return all;
+      queueOffset = next;
     }
   }
 }

@@ -14,19 +14,6 @@ import { foundIn } from './records.ts';
 import type { Shelf } from './shelf.ts';
 import type { Visitor } from './visitor.ts';
 
-/** The flag 4 says that the subscription comes with the pull. */
-const PULL = {
-  consumerGroup: TOOLS_GROUP,
-  maxMsgNums: 1,
-  sysFlag: 4,
-  commitOffset: 0,
-  suspendTimeoutMillis: 0,
-  subscription: '*',
-  subVersion: 0,
-  expressionType: 'TAG',
-};
-const NO_MESSAGE = [ResponseCode.PULL_NOT_FOUND, ResponseCode.PULL_RETRY_IMMEDIATELY, ResponseCode.PULL_OFFSET_MOVED];
-
 export interface JavaBroker {
   /** These are signed with the visitor's key. */
   readonly requests: AdminRequests;
@@ -81,13 +68,9 @@ function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
       const range = (await queuesOf(topic))[queueId];
       const queueOffset = Math.max(offset, range?.minOffset ?? 0);
       if (range === undefined || queueOffset >= range.maxOffset) return undefined;
-      const answer = await requests.ask(
-        address,
-        'PULL_MESSAGE',
-        { ...PULL, topic, queueId, queueOffset },
-        { allowed: NO_MESSAGE },
-      );
-      return foundIn(answer.body, queueOffset, Number(answer.ext['nextBeginOffset']));
+      const fields = { consumerGroup: TOOLS_GROUP, topic, queueId, queueOffset, maxMsgNums: 1 };
+      const { records, next } = await requests.pull(address, fields);
+      return foundIn(records, queueOffset, next);
     },
     async offsetAt(topic, queueId, timestamp) {
       const { ext } = await requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp });

@@ -9,10 +9,10 @@ import {
   askControllerGroups,
   type BrokerPlace,
   byKey,
-  type ControllerGroup,
   MASTER_ID,
   type ReplicaSet,
   type Routes,
+  replicaPlaces,
   routesAt,
 } from '../../survey/index.ts';
 import type { BrokerGroup, ClusterMap, Copy } from '../api.ts';
@@ -76,7 +76,7 @@ export class Roster {
     const heard = await this.#askAll(this.#placesIn(routes));
     const controllers = await askControllerGroups(this.#requests, heard).catch(() => []);
     const known = new Set(heard.map(({ address }) => address));
-    heard.push(...(await this.#askAll(replicasIn(controllers, heard).filter(({ address }) => !known.has(address)))));
+    heard.push(...(await this.#askAll(replicaPlaces(controllers, heard).filter(({ address }) => !known.has(address)))));
 
     const sets = new Map(controllers.flatMap(({ sets }) => Object.entries(sets ?? {})));
     const groups = byKey(heard, ({ brokerName }) => brokerName)
@@ -153,16 +153,6 @@ export class Roster {
 
 function numberIn(text: string | undefined): number | undefined {
   return Number(text) >= 0 ? Number(text) : undefined;
-}
-
-/** A controller also knows the replicas that are down. */
-function replicasIn(controllers: readonly ControllerGroup[], heard: readonly Heard[]): BrokerPlace[] {
-  return controllers.flatMap(({ sets = {} }) =>
-    Object.entries(sets).flatMap(([brokerName, set]) => {
-      const cluster = heard.find((one) => one.brokerName === brokerName)?.cluster ?? '';
-      return replicasOf(set).map(({ brokerAddress: address }) => ({ cluster, brokerName, address }));
-    }),
-  );
 }
 
 function replicasOf(set: ReplicaSet | undefined): ReplicaSet['inSyncReplicas'] {

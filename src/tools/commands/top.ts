@@ -35,8 +35,8 @@ export function addTop(program: Command, ends: Ends): void {
     failsIf: 'a server did not answer the last time',
     examples: ['gantry top', 'gantry top --json --count 60 > minute.jsonl'],
   })
-    .option('--interval <seconds>', 'time between two checks', wholeNumber, 1)
-    .option('--count <n>', 'end after so many looks', wholeNumber)
+    .option('--interval <seconds>', 'time between two updates', wholeNumber, 1)
+    .option('--count <n>', 'end after so many updates', wholeNumber)
     .action(onCluster(async (cluster, options: TopOptions) => ends(await top(cluster, options))));
 }
 
