@@ -102,7 +102,8 @@ export const is = {
 
 /**
  * Returns the argument if it passes its rule. With `warn`, a mistake whose meaning is clear is corrected, and a wrong
- * value of a harmless rule is ignored. @throws GantryError with `code`
+ * value of a harmless rule is ignored.
+ * @throws GantryError with `code`
  */
 export function checkArgument<T>(name: string, value: T, rule: Rule, warn?: Warn, code: ErrorCode = 'CONFIG_VALUE'): T {
   if (rule.passes(value)) return value;
