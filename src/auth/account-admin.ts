@@ -1,11 +1,19 @@
 // Serves the ten requests with which mqadmin manages users and ACLs. RocketMQ calls this AdminBrokerProcessor.
 
-import { GantryError } from '../common/index.ts';
-import { type RemotingServer, type Request, RequestCode, ResponseCode, withBodyLimit } from '../remoting/index.ts';
+import { GantryError, type Logger } from '../common/index.ts';
+import {
+  type Credentials,
+  type RemotingServer,
+  type Request,
+  RequestCode,
+  ResponseCode,
+  withBodyLimit,
+} from '../remoting/index.ts';
 import type { AccessControl } from './access-control.ts';
 import { Account } from './account.ts';
 import { aclInfo, choice, readAclInfo, readUserInfo } from './account-info.ts';
 import type { AccountStore } from './account-store.ts';
+import { quoted } from './audit-log.ts';
 import { parseObject, refuse, textIn } from './fields.ts';
 import {
   mergeEntries,
@@ -22,6 +30,9 @@ interface Call {
   readonly store: AccountStore;
   /** Whether the caller is a super user. Without access control everybody is. */
   readonly isSuper: boolean;
+  /** The inner user, with which brokers and proxies sign their own requests, if the settings name one. */
+  readonly inner: Credentials | undefined;
+  readonly logger: Logger;
   changed(what: string): void;
 }
 
@@ -47,6 +58,7 @@ export function registerAccountAdmin(
   server: RemotingServer,
   access: AccessControl,
   store: AccountStore | undefined,
+  inner: Credentials | undefined,
 ): void {
   for (const [code, handle] of HANDLERS) {
     const answer = (request: Request): void => {
@@ -55,6 +67,8 @@ export function registerAccountAdmin(
         request,
         store: store ?? fail(ResponseCode.SYSTEM_ERROR, OFF),
         isSuper: !access.enabled || store?.get(caller)?.isSuper === true,
+        inner,
+        logger: access.logger,
         changed: (what) => access.audit.changed(caller, request.channel.remoteAddress, what),
       });
       const isEmpty = result === undefined || (Array.isArray(result) && result.length === 0);
@@ -82,7 +96,7 @@ function createUser({ changed, isSuper, request, store }: Call): void {
   changed(`created User:${user.username} (${user.userType})`);
 }
 
-function updateUser({ changed, isSuper, request, store }: Call): void {
+function updateUser({ changed, inner, isSuper, logger, request, store }: Call): void {
   const old = store.get(usernameIn(request)) ?? refuse('The user is not exist');
   const user = readUserInfo(old.user.username, parseObject(request.bodyCopy()), old.user);
   if (old.isSuper && !isSuper) refuse(ONLY_SUPER);
@@ -90,13 +104,37 @@ function updateUser({ changed, isSuper, request, store }: Call): void {
   store.put(new Account(user, old.entries));
   const password = user.password === old.user.password ? '' : ', new password';
   changed(`updated User:${user.username} (${user.userType}, ${user.userStatus}${password})`);
+  const fault = user.username === inner?.accessKey ? innerUserFault(user, inner) : undefined;
+  if (fault !== undefined)
+    logger.warn(
+      innerUserWarning(user.username, fault, 'It must be an enabled super user with the password of that setting'),
+    );
 }
 
-function deleteUser({ changed, isSuper, request, store }: Call): void {
+/** Returns what keeps the inner user from doing its work, or undefined. */
+function innerUserFault({ password, userStatus, userType }: User, inner: Credentials): string | undefined {
+  if (userStatus === 'disable') return 'is disabled';
+  if (password !== inner.secretKey) return 'has another password than in the settings';
+  return userType === 'Super' ? undefined : 'is not a super user';
+}
+
+/** Such a change is allowed, because it may be one step of replacing the inner user or its password. */
+function innerUserWarning(username: string, fault: string, advice: string): string {
+  return (
+    `the inner user ${quoted(username)} ${fault}: brokers and proxies sign their own requests with it ` +
+    `(innerClientAuthenticationCredentials), so access control may now refuse those requests. ${advice}`
+  );
+}
+
+function deleteUser({ changed, inner, isSuper, logger, request, store }: Call): void {
   const username = request.header.get('username') || refuse('username can not be blank');
   if (store.get(username)?.isSuper && !isSuper) refuse(ONLY_SUPER);
   store.delete(username);
   changed(`deleted User:${username}`);
+  if (username === inner?.accessKey) {
+    const advice = 'Create it again as a super user with the password of that setting; the next start does so too';
+    logger.warn(innerUserWarning(username, 'is deleted', advice));
+  }
 }
 
 /** Hides the password from all but super users. Unlike us, RocketMQ shows it to everybody who may read the cluster. */

@@ -37,7 +37,7 @@ export async function protectBroker(server: RemotingServer, options: BrokerAcces
     logger.warn('clients can claim to be any user, because passwords are not checked: set authenticationEnabled=true');
   }
   if (access.enabled) server.setGuard(new RemotingGuard(access, cluster, topicAt));
-  registerAccountAdmin(server, access, store);
+  registerAccountAdmin(server, access, store, innerCredentials(settings));
   return access;
 }
 

@@ -140,6 +140,38 @@ test('a manager who is no super user learns no password and cannot become one', 
   assert.doesNotMatch(JSON.stringify(world.logger.lines), /-secret/);
 });
 
+test('the log warns when the inner user is deleted or made unusable, and a start creates it again', async (t) => {
+  const inner = { accessKey: 'cluster', secretKey: 'cluster-secret' };
+  const conf = {
+    initAuthenticationUser: JSON.stringify({ username: ADMIN.accessKey, password: ADMIN.secretKey }),
+    innerClientAuthenticationCredentials: JSON.stringify(inner),
+  };
+  const { admin, as, broker, world } = await setUp(t, conf);
+  const warnings = () => world.logger.texts('warn').flatMap((text) => /the inner user (.*?):/.exec(text)?.[1] ?? []);
+  const update = (change: object) => ok(admin('AUTH_UPDATE_USER', { username: 'cluster' }, change));
+  await ok(admin('AUTH_UPDATE_USER', { username: 'shop' }, { userStatus: 'disable' }));
+  await ok(admin('AUTH_DELETE_USER', { username: 'shop' }));
+  await update({ password: inner.secretKey });
+  assert.deepEqual(warnings(), []);
+
+  await update({ userStatus: 'disable' });
+  await update({ userStatus: 'enable', password: 'other-secret' });
+  await update({ password: inner.secretKey, userType: 'Normal' });
+  await ok(admin('AUTH_DELETE_USER', { username: 'cluster' }));
+  assert.deepEqual(warnings(), [
+    'cluster is disabled',
+    'cluster has another password than in the settings',
+    'cluster is not a super user',
+    'cluster is deleted',
+  ]);
+  assert.doesNotMatch(JSON.stringify(world.logger.lines), /-secret/);
+  await refused(as(inner)('GET_BROKER_CONFIG'), /is not found/);
+
+  await broker.stop();
+  const restarted = await world.broker({ ...ACL_CONF, ...conf });
+  await ok(world.asker(restarted.address, inner)('GET_BROKER_CONFIG'));
+});
+
 test('the audit log names changes and refusals, and a name cannot forge a line', async (t) => {
   const { as, shop, world } = await setUp(t);
   await shop(SEND, sendFields('secret'));
