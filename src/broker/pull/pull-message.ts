@@ -6,23 +6,14 @@
 //
 // A pull allocates a few objects, and none for each message.
 
-import { assert, type GantryError, reportBroken } from '../../common/index.ts';
+import { assert, type GantryError } from '../../common/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';
-import {
-  type Channel,
-  type ExtFields,
-  FrameWriter,
-  type Request,
-  RequestCode,
-  ResponseCode,
-} from '../../remoting/index.ts';
-import { GetMessageStatus, type GetRequest, GetResult, getStatusName, type TagFilter } from '../../store/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import type { ColdPull } from '../colddata/cold-data-control.ts';
 import { restAfter } from '../filter/heavy-expressions.ts';
-import type { HeldPull, PullRequestHold } from '../longpolling/pull-request-hold.ts';
+import type { PullRequestHold } from '../longpolling/pull-request-hold.ts';
 import { InitialOffset } from '../offset/broadcast-offset-manager.ts';
-import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { forwardPull } from '../statictopic/forwarded-pull.ts';
 import { MappedPull } from '../statictopic/mapped-pull.ts';
@@ -30,6 +21,8 @@ import { logicQueueOf, staticTopicOf } from '../statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
+import { Pull, type PullWants } from './pull.ts';
+import { PullAnswers } from './pull-answers.ts';
 import { checkPull, type PullRefusal, refusalOfNonMember } from './pull-checks.ts';
 import { pullCode } from './pull-code.ts';
 import { PullFilters } from './pull-filters.ts';
@@ -66,39 +59,23 @@ export const SUBSCRIPTION = 4;
 
 /** A pull takes at most this many bytes, whatever it asks for. */
 const MAX_PULL_BYTES = 128 * 1024 * 1024;
-const SPARE_RESULTS = 64;
-const MASTER_ID = 0;
 /** The field requestSource has this value if a proxy pulls for a broadcasting client. */
 const PROXY_FOR_BROADCAST = 1;
 
 const COLD_DATA_REMARK =
   'This consumer group is reading cold data. It has been flow control (coldDataFlowControlEnable is true; see cgColdReadThreshold)';
 
-/** Enough for a response header, plus the spare room that its writer reserves. */
-const HEADER_ROOM = 1024;
-/** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */
-const OUTPUT_BYTES = 64 * 1024;
-
-const GROUP_SYS_FLAG = Buffer.from('"groupSysFlag":"');
-const MAX_OFFSET = Buffer.from('"maxOffset":"');
-const MIN_OFFSET = Buffer.from('"minOffset":"');
-const NEXT_BEGIN_OFFSET = Buffer.from('"nextBeginOffset":"');
-const OFFSET_DELTA = Buffer.from('"offsetDelta":"');
-const SUGGESTED_BROKER = Buffer.from('"suggestWhichBrokerId":"');
-const TOPIC_SYS_FLAG = Buffer.from('"topicSysFlag":"');
-
 export class PullMessageProcessor {
   readonly #context: Context;
   readonly #filters: PullFilters;
   readonly #hold: PullRequestHold;
-  #result = new GetResult();
-  /** Pulls that had to wait for the disk have left these result objects for reuse. */
-  readonly #spareResults: GetResult[] = [];
+  readonly #answers: PullAnswers;
 
   constructor(context: Context, hold: PullRequestHold) {
     this.#context = context;
     this.#filters = new PullFilters(context);
     this.#hold = hold;
+    this.#answers = new PullAnswers(context);
   }
 
   register(registry: HandlerRegistry): void {
@@ -288,14 +265,14 @@ export class PullMessageProcessor {
     try {
       this.#step(pull, mayHold);
     } catch (error) {
-      this.#answerBroken(pull, error);
+      this.#answers.answerBroken(pull, error);
     }
   }
 
   #step(pull: Pull, mayHold: boolean): void {
     const { wants } = pull;
     const { config, logger, store, offsets, stats } = this.#context;
-    const result = this.#result;
+    const result = this.#answers.result;
     const again = (error?: GantryError): void => {
       if (error === undefined) this.step(pull, mayHold);
       else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
@@ -325,7 +302,7 @@ export class PullMessageProcessor {
       assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', logger);
       const entry = offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
       if (config.disableConsumeIfConsumerReadSlowly) this.#noteBehind(wants, result);
-      this.#found(pull, result, entry);
+      this.#answers.answerFound(pull, result, entry);
       return;
     }
     stats.getMissed++;
@@ -338,15 +315,7 @@ export class PullMessageProcessor {
       return;
     }
     offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
-    this.#answer(pull, code, result);
-  }
-
-  /** Answers a pull that has met a broken invariant, since no request handler does that. Other errors are thrown on. */
-  #answerBroken(pull: Pull, error: unknown): void {
-    const { logger } = this.#context;
-    if (!reportBroken(logger, error)) throw error;
-    pull.channel.output?.abandon();
-    pull.answer(ResponseCode.SYSTEM_ERROR, logger.failStop!.failure!.message);
+    this.#answers.answerEmpty(pull, code, result);
   }
 
   /** Records the requested offset as the client's progress. RocketMQ calls this updateBroadcastPulledOffset. */
@@ -369,7 +338,7 @@ export class PullMessageProcessor {
   #isPutOff(pull: Pull, result: GetResult): boolean {
     if (result.count === 0 || pull.channel.isBackedUp !== true) return false;
     this.#moveTo(pull, result, pull.wants.offset);
-    this.#answer(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
+    this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
     return true;
   }
 
@@ -395,223 +364,8 @@ export class PullMessageProcessor {
     pull.answer(ResponseCode.SYSTEM_BUSY, COLD_DATA_REMARK);
     return true;
   }
-
-  /**
-   * Writes the answer straight into the connection's output, or into its own buffer if it must wait for the disk.
-   */
-  #found(pull: Pull, result: GetResult, entry: GroupOffsets): void {
-    const { channel } = pull;
-    const output = pull.oneway || result.totalBytes > OUTPUT_BYTES ? undefined : channel.output;
-    let writer = output ?? new FrameWriter(channel.slabs);
-    let at = this.#begin(writer, pull, result);
-    let reserved = 0;
-    const copy = (error?: GantryError): void => {
-      if (reserved > 0) channel.reserveOutput?.(-reserved);
-      if (error !== undefined) {
-        this.#endEarly(pull, result, error);
-      } else if (this.#context.store.copyRecords(result, writer.bytes, at, copyAfterRead)) {
-        this.#keepResult(result);
-        if (result.count === 0) {
-          // All records are damaged. The client continues after them.
-          if (writer === output) output.abandon();
-          this.#context.stats.getMissed++;
-          this.#answer(pull, pullCode(result.status, 0), result);
-          return;
-        }
-        this.#count(result, entry);
-        writer.length = at + result.totalBytes;
-        writer.endFrame();
-        if (writer === output) {
-          channel.drop(1);
-          return;
-        }
-        const { bytes, slab } = writer.take();
-        pull.send(bytes, slab);
-      } else {
-        if (writer === output) {
-          const copied = output.bytes.subarray(at, at + result.totalBytes);
-          writer = new FrameWriter(channel.slabs);
-          at = this.#begin(writer, pull, result);
-          writer.bytes.set(copied, at);
-          output.abandon();
-        }
-        reserved = result.totalBytes;
-        channel.reserveOutput?.(reserved);
-        // This pull keeps the result object, so other pulls need another one.
-        if (this.#result === result) this.#result = this.#spareResults.pop() ?? new GetResult();
-      }
-    };
-    const copyAfterRead = (error?: GantryError): void => {
-      try {
-        copy(error);
-      } catch (thrown) {
-        this.#answerBroken(pull, thrown);
-      }
-    };
-    copy();
-  }
-
-  /** Writes the header of a response with messages. Returns the position for the messages. */
-  #begin(writer: FrameWriter, pull: Pull, result: GetResult): number {
-    writer.ensure(HEADER_ROOM + result.totalBytes);
-    this.#header(writer, ResponseCode.SUCCESS, pull, result);
-    return writer.reserve(result.totalBytes);
-  }
-
-  /** Handles a pull whose selected records could not all be read. */
-  #endEarly(pull: Pull, result: GetResult, error: GantryError): void {
-    const { copied } = result;
-    this.#keepResult(result);
-    if (error.code === 'REMOVED') {
-      // Retention removed the records meanwhile. The response gives the queue's new start.
-      this.step(pull, false);
-    } else if (copied > 0) {
-      // Respond with the records before the error. The next pull starts at the failed one.
-      pull.wants.maxMessages = copied;
-      this.step(pull, false);
-    } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
-  }
-
-  /** Counts the messages of a response. A partly answered or retried pull counts once. */
-  #count(result: GetResult, entry: GroupOffsets): void {
-    const { stats, traffic, coldData } = this.#context;
-    const messages = result.count + result.batched;
-    entry.got ??= traffic.gets.of(traffic.groupKey(entry.topic, entry.group));
-    entry.got.messages += messages;
-    entry.got.bytes += result.totalBytes;
-    entry.got.requests++;
-    stats.getFound++;
-    stats.getMessages += messages;
-    if (result.suggestPullingFromSlave) stats.readCold(entry.group, result.totalBytes);
-    if (result.coldBytes > 0) coldData.add(entry.group, result.coldBytes);
-  }
-
-  #keepResult(result: GetResult): void {
-    if (result !== this.#result && this.#spareResults.length < SPARE_RESULTS) this.#spareResults.push(result);
-  }
-
-  #suggestedBroker(wants: PullWants, result: GetResult): number {
-    if (!this.#context.config.slaveReadEnable) return MASTER_ID;
-    if (result.suggestPullingFromSlave) return wants.slowBrokerId;
-    return this.#context.role.hasMaster ? MASTER_ID : wants.brokerId;
-  }
-
-  #answer(pull: Pull, code: number, result: GetResult): void {
-    const writer = new FrameWriter();
-    this.#header(writer, code, pull, result);
-    writer.endFrame();
-    pull.send(writer.take().bytes);
-  }
-
-  /** Writes a response header with the queue's offsets. */
-  #header(writer: FrameWriter, code: number, { opaque, wants }: Pull, result: GetResult): void {
-    const { mapped } = wants;
-    const place = mapped === undefined ? result : mapped.placeOf(code, result);
-    writer.begin(code, opaque);
-    writer.numberAfter(GROUP_SYS_FLAG, wants.groupSysFlag);
-    writer.numberAfter(MAX_OFFSET, place.maxOffset);
-    writer.numberAfter(MIN_OFFSET, place.minOffset);
-    writer.numberAfter(NEXT_BEGIN_OFFSET, place.nextBeginOffset);
-    if (mapped !== undefined) writer.numberAfter(OFFSET_DELTA, mapped.offsetDelta);
-    writer.numberAfter(SUGGESTED_BROKER, this.#suggestedBroker(wants, result));
-    writer.numberAfter(TOPIC_SYS_FLAG, wants.topicSysFlag);
-    writer.endHeader(getStatusName(result.status));
-  }
 }
 
 function refuse(request: Request, { code, remark, forbiddenType }: PullRefusal): void {
   request.respond(code, remark, { forbiddenType });
-}
-
-/** What a pull asks for. `topic` names the queue in the store, which may be a light queue. */
-interface PullWants extends GetRequest {
-  group: string;
-  /** The topic in the request. Permissions and offsets use this name. */
-  askedTopic: string;
-  /** True if the pull uses the group's subscription instead of its own. */
-  ofGroup: boolean;
-  /** The subscription's version that its client knows. */
-  subVersion: number;
-  /**
-   * With `slaveReadEnable`, the client is sent to the first broker, or to the second for messages that are no longer in
-   * memory.
-   */
-  brokerId: number;
-  slowBrokerId: number;
-  /** The client of a broadcasting group whose offsets are kept. It is undefined for all others. */
-  broadcaster: string | undefined;
-  fromProxy: boolean;
-  /** The pull commits this offset, unless it is -1. */
-  commitOffset: number;
-  /** The pull may wait until this time of the monotonic clock. With 0 it may not wait. */
-  deadline: number;
-  topicSysFlag: number;
-  groupSysFlag: number;
-  /** For a static topic, this is the part of the logic queue to read. */
-  mapped: MappedPull | undefined;
-}
-
-class Pull implements HeldPull, ColdPull {
-  /** True if the pull was already delayed because its group read too much old data. */
-  hasBeenCold = false;
-  /** Whether its queue's first message is recent, once that has been looked up. */
-  youngQueue: boolean | undefined;
-  readonly requestCode: number;
-  readonly channel: Channel;
-  readonly opaque: number;
-  readonly wants: PullWants;
-  readonly #processor: PullMessageProcessor;
-  readonly oneway: boolean;
-
-  constructor(processor: PullMessageProcessor, request: Request, wants: PullWants) {
-    this.#processor = processor;
-    this.requestCode = request.code;
-    this.channel = request.channel;
-    this.opaque = request.opaque;
-    this.oneway = request.oneway;
-    this.wants = wants;
-  }
-
-  get topic(): string {
-    return this.wants.topic;
-  }
-  get queueId(): number {
-    return this.wants.queueId;
-  }
-  get offset(): number {
-    return this.wants.offset;
-  }
-  get filter(): TagFilter {
-    return this.wants.filter;
-  }
-  get deadline(): number {
-    return this.wants.deadline;
-  }
-  get isWanted(): boolean {
-    return this.channel.isOpen;
-  }
-
-  run(mayHold: boolean): void {
-    this.#processor.step(this, mayHold);
-  }
-
-  resume(): void {
-    this.#processor.resume(this);
-  }
-
-  forget(): void {
-    this.channel.drop(1);
-  }
-
-  answer(code: number, remark: string, fields: ExtFields = {}): void {
-    const writer = new FrameWriter();
-    writer.response(code, this.opaque, remark, fields);
-    this.send(writer.take().bytes);
-  }
-
-  /** Sends the response, unless the request was one-way. */
-  send(frame: Uint8Array, slab?: Buffer): void {
-    if (this.oneway) this.channel.drop(1);
-    else this.channel.send(frame, 1, slab);
-  }
 }

@@ -1,0 +1,107 @@
+// A pull between its request and its answer. The server reuses the request object, so a pull keeps its own copy of all
+// that it needs after a wait for messages or for the disk.
+
+import { type Channel, type ExtFields, FrameWriter, type Request } from '../../remoting/index.ts';
+import type { GetRequest, TagFilter } from '../../store/index.ts';
+import type { ColdPull } from '../colddata/cold-data-control.ts';
+import type { HeldPull } from '../longpolling/pull-request-hold.ts';
+import type { MappedPull } from '../statictopic/mapped-pull.ts';
+
+/** What a pull asks for. `topic` names the queue in the store, which may be a light queue. */
+export interface PullWants extends GetRequest {
+  group: string;
+  /** The topic in the request. Permissions and offsets use this name. */
+  askedTopic: string;
+  /** True if the pull uses the group's subscription instead of its own. */
+  ofGroup: boolean;
+  /** The subscription's version that its client knows. */
+  subVersion: number;
+  /**
+   * With `slaveReadEnable`, the client is sent to the first broker, or to the second for messages that are no longer in
+   * memory.
+   */
+  brokerId: number;
+  slowBrokerId: number;
+  /** The client of a broadcasting group whose offsets are kept. It is undefined for all others. */
+  broadcaster: string | undefined;
+  fromProxy: boolean;
+  /** The pull commits this offset, unless it is -1. */
+  commitOffset: number;
+  /** The pull may wait until this time of the monotonic clock. With 0 it may not wait. */
+  deadline: number;
+  topicSysFlag: number;
+  groupSysFlag: number;
+  /** For a static topic, this is the part of the logic queue to read. */
+  mapped: MappedPull | undefined;
+}
+
+/** The processor that runs pulls. A pull that has waited goes on through it. */
+interface PullRunner {
+  step(pull: Pull, mayHold: boolean): void;
+  resume(pull: Pull): void;
+}
+
+export class Pull implements HeldPull, ColdPull {
+  /** True if the pull was already delayed because its group read too much old data. */
+  hasBeenCold = false;
+  /** Whether its queue's first message is recent, once that has been looked up. */
+  youngQueue: boolean | undefined;
+  readonly requestCode: number;
+  readonly channel: Channel;
+  readonly opaque: number;
+  readonly wants: PullWants;
+  readonly #processor: PullRunner;
+  readonly oneway: boolean;
+
+  constructor(processor: PullRunner, request: Request, wants: PullWants) {
+    this.#processor = processor;
+    this.requestCode = request.code;
+    this.channel = request.channel;
+    this.opaque = request.opaque;
+    this.oneway = request.oneway;
+    this.wants = wants;
+  }
+
+  get topic(): string {
+    return this.wants.topic;
+  }
+  get queueId(): number {
+    return this.wants.queueId;
+  }
+  get offset(): number {
+    return this.wants.offset;
+  }
+  get filter(): TagFilter {
+    return this.wants.filter;
+  }
+  get deadline(): number {
+    return this.wants.deadline;
+  }
+  get isWanted(): boolean {
+    return this.channel.isOpen;
+  }
+
+  run(mayHold: boolean): void {
+    this.#processor.step(this, mayHold);
+  }
+
+  resume(): void {
+    this.#processor.resume(this);
+  }
+
+  forget(): void {
+    this.channel.drop(1);
+  }
+
+  answer(code: number, remark: string, fields: ExtFields = {}): void {
+    const writer = new FrameWriter();
+    writer.response(code, this.opaque, remark, fields);
+    this.send(writer.take().bytes);
+  }
+
+  /** Sends the response, unless the request was one-way. */
+  send(frame: Uint8Array, slab?: Buffer): void {
+    if (this.oneway) this.channel.drop(1);
+    else this.channel.send(frame, 1, slab);
+  }
+}
