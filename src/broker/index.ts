@@ -1,10 +1,11 @@
 export { topicNames } from '../protocol/index.ts';
 export type { DoubleWriteReport } from './admin/double-write-admin.ts';
 export { runtimeTable } from './admin/runtime-info.ts';
-export { Broker, type BrokerDependencies, type BrokerOptions } from './broker.ts';
+export { Broker } from './broker.ts';
 export { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
 export { type BrokerContext, type BrokerContextOptions, createBrokerContext } from './broker-context.ts';
 export type { BrokerEvents } from './broker-events.ts';
+export type { BrokerDependencies, BrokerOptions } from './broker-options.ts';
 export { ConfigManager } from './config-manager.ts';
 export { CheckStatus } from './doublewrite/double-write-check.ts';
 export type { DrainState } from './drain/drain-requests.ts';

@@ -1,0 +1,266 @@
+// Creates the parts of a broker and connects them: access control, the store and its tables, the registration with name
+// servers, replication, and the request handlers. `Broker.start` then sets them running.
+//
+// The order matters. Settings are checked before the store is touched, and tables are loaded before the handlers that
+// could change them are registered.
+
+import {
+  type AccessControl,
+  innerCredentials,
+  protectBroker,
+  ReplicaAccess,
+  reportExposure,
+  tlsOf,
+} from '../auth/index.ts';
+import { withWallTime } from '../common/index.ts';
+import type { NameServerList } from '../discovery/index.ts';
+import { hostField } from '../message/index.ts';
+import { clientOptionsOf, RemotingClient, RemotingServer, serverOptionsOf } from '../remoting/index.ts';
+import { refuseHalfChangedStore } from '../store/index.ts';
+import type { OpenTables } from '../tables/index.ts';
+import { TopicRoutes } from './assignment/topic-routes.ts';
+import { warnOfBucket } from './backup/bucket-warnings.ts';
+import { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
+import { type BrokerContext, createBrokerContext } from './broker-context.ts';
+import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
+import { openJavaTier } from './java-tier.ts';
+import type { LedgerRole } from './ledger-role.ts';
+import { PullRequestHold } from './longpolling/pull-request-hold.ts';
+import type { NameServers } from './name-servers.ts';
+import { loadTables, openStore } from './open-store.ts';
+import { createRegistration } from './register/create-registration.ts';
+import { findNameServers } from './register/find-name-servers.ts';
+import type { NameServerRegistration } from './register/name-server-registration.ts';
+import { TopicSpread } from './register/topic-spread.ts';
+import { LogCopies } from './repair/log-copies.ts';
+import { type ProcessorServices, registerRequestProcessors } from './request-processors.ts';
+import type { Replication } from './role/replication.ts';
+import { takeBackProgress } from './role/take-back.ts';
+import { topicAt } from './topic-at.ts';
+
+/** A Java master sends its slave all consumer offsets in one answer, however many they are. */
+const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
+
+/** Everything that a broker consists of. */
+export interface BrokerParts {
+  readonly host: string;
+  readonly port: number;
+  /** True if the system had to choose the port. The server then listens already. */
+  readonly isListening: boolean;
+  readonly copies: LogCopies;
+  readonly access: AccessControl;
+  readonly context: BrokerContext;
+  readonly tables: OpenTables;
+  readonly server: RemotingServer;
+  readonly client: RemotingClient;
+  readonly nameServerList: NameServerList;
+  readonly ownNamesrvAddr: string | undefined;
+  readonly registration: NameServerRegistration;
+  readonly replication: Replication | undefined;
+  readonly ledger: LedgerRole | undefined;
+  readonly spread: TopicSpread;
+  readonly tier: { close(): void } | undefined;
+  readonly routes: TopicRoutes;
+  readonly hold: PullRequestHold;
+}
+
+/** Closes one thing that a start has opened. */
+export type UndoStep = () => Promise<unknown>;
+
+/**
+ * Creates the parts and connects them. For everything that it opens, it adds a step to `undo`. If this function or a
+ * later part of the start fails, the caller must run those steps in reverse order.
+ */
+export async function assembleBroker(
+  options: BrokerOptions,
+  deps: ResolvedDependencies,
+  undo: UndoStep[],
+): Promise<BrokerParts> {
+  const { clock, peerClock, logger } = deps;
+  const config: BrokerConfig = { ...defaultBrokerConfig(), ...options.config };
+  const host = options.host ?? '0.0.0.0';
+  const { settings } = options;
+  const tls = tlsOf(settings, { ...deps, clock: peerClock });
+  // The time of a request becomes the store time of its message.
+  const server = new RemotingServer({
+    clock: withWallTime(peerClock, clock),
+    logger,
+    tls,
+    ...serverOptionsOf(settings),
+  });
+  const client = new RemotingClient({
+    clock: peerClock,
+    logger,
+    tls,
+    ...clientOptionsOf(settings, { frameLimit: MAX_ANSWER_BYTES }),
+    credentials: innerCredentials(settings),
+    dial: deps.dial,
+  });
+  undo.push(() => client.close());
+  undo.push(() => server.close(0));
+
+  refuseHalfChangedStore(deps.fs, options.storeConfig.storePathRootDir);
+  const backups = config.gantryBucket === '' ? undefined : await import('./backup/broker-backup.ts');
+  // An address that can't be used must prevent the start before the store is touched.
+  if (deps.bucket === undefined) backups?.bucketOf({ ...deps, config }).close();
+  const access = await protectBroker(server, {
+    ...deps,
+    clock: peerClock,
+    settings,
+    cluster: config.brokerClusterName,
+    folder: `${options.storeConfig.storePathRootDir}/config`,
+    topicAt: async (offset) => topicAt(store, offset),
+  });
+  const replicaAccess = new ReplicaAccess(settings, tls, { clock: peerClock, logger });
+  const hasReplicaPort = options.haPort !== undefined || options.storeConfig.enableDLegerCommitLog === true;
+  const hasOpenReplicaPort = hasReplicaPort && !replicaAccess.isRestricted;
+  const authenticates = access.config.authentication.enabled;
+  const exposure = reportExposure({ host, authenticates, hasOpenReplicaPort }, logger);
+  // Stored messages contain the broker's port. With port 0 the system chooses it, so the server must listen first.
+  const early = config.listenPort === 0 ? await server.listen(host, 0) : undefined;
+  const port = early ?? config.listenPort;
+  // All parts share this object, so that a change at run time reaches them.
+  const shared: BrokerConfig = { ...config, listenPort: options.advertisedPort ?? port };
+  const invoke: NameServers['invoke'] = (...request) => client.invoke(...request);
+  const copies = new LogCopies({ ...options, ...deps, config: shared, invoke, hasReplicas: hasReplicaPort });
+  const opening = openStore(options.storeConfig, shared, { ...deps, repair: copies.forStore });
+  const { store, tables, filters, useTopics } = await opening.finally(() => copies.endStart());
+  undo.push(() => store.close());
+  undo.push(() => tables.close());
+  await tables.open(Math.max(1000, config.memTableFlushIntervalMs));
+
+  // Context and registration need each other: the context gets functions that look the registration up when they
+  // are called.
+  let registration: NameServerRegistration | undefined;
+  let spread: TopicSpread | undefined;
+  let replication: Replication | undefined;
+  let ledger: LedgerRole | undefined;
+  const nameServers: NameServers = {
+    invoke,
+    nameServers: () => registration?.knownAt() ?? [],
+  };
+  const context = createBrokerContext({
+    ...deps,
+    config: shared,
+    store,
+    tables,
+    storeHost: hostField(shared.brokerIP1, shared.listenPort),
+    filters,
+    ...(options.settings === undefined ? {} : { settings: options.settings }),
+    reach: nameServers,
+    createBackup: backups && ((parts) => new backups.BrokerBackup(parts, deps.bucket)),
+    hasHaPort: options.haPort !== undefined,
+    serverState: {
+      network: () => ({
+        listenHost: host,
+        connections: server.channels.size,
+        nameServers: registration?.states() ?? [],
+        exposure,
+      }),
+      haInfo: () => replication?.ha.runtimeInfo(),
+      ledgerInfo: () => ledger?.replication,
+    },
+    announce: async () => registration?.start(),
+    isFollowing: () => (replication?.ha ?? ledger)?.isFollowing ?? true,
+    registerTopics: (topics) => void registration?.registerTopics(topics.map((topic) => topic.topicName)),
+    spreadTopic: (topic) => {
+      if (context.config.gantrySpreadNewTopics) spread?.add(topic);
+    },
+  });
+  undo.push(() => context.pop.close());
+  undo.push(async () => context.backup?.close());
+  warnOfBucket(context);
+  loadTables(context);
+  undo.push(async () => context.timer.release());
+  await context.timer.load();
+  useTopics(context.topics);
+  const tier = await openJavaTier(context);
+  undo.push(async () => tier?.close());
+  const lowered = context.offsets.clampTo(store);
+  if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
+
+  undo.push(async () => (replication ?? ledger)?.close());
+  const { namesrvAddrs: given = '', ownNamesrvAddr } = options;
+  const nameServerList = findNameServers(context, {
+    given,
+    hasOwn: ownNamesrvAddr !== undefined,
+    network: deps.lookupNetwork,
+  });
+  undo.push(async () => nameServerList.stop());
+  await nameServerList.refresh();
+  registration = createRegistration(context, client, nameServerList, options, () => replication?.haAddress);
+  if (store.ledger !== undefined) {
+    const { LedgerRole } = await import('./ledger-role.ts');
+    ledger = new LedgerRole(context, registration, { tls, access: replicaAccess });
+  } else if (options.haPort !== undefined) {
+    const { Replication } = await import('./role/replication.ts');
+    replication = new Replication(context, registration, client, replicaAccess);
+    await takeBackProgress(context, registration);
+    await replication.listen(host, options.haPort);
+  }
+  spread = createTopicSpread(context, nameServers);
+  const elector = ledger ?? replication?.elector;
+  const elections = elector && { elector, registration };
+  const serving = await serveRequests(server, context, nameServers, deps.processId ?? process.pid, elections);
+  replication?.register(server);
+
+  return {
+    host,
+    port,
+    isListening: early !== undefined,
+    copies,
+    access,
+    context,
+    tables,
+    server,
+    client,
+    nameServerList,
+    ownNamesrvAddr,
+    registration,
+    replication,
+    ledger,
+    spread,
+    tier,
+    ...serving,
+  };
+}
+
+function createTopicSpread({ clock, config, logger, topics }: BrokerContext, peers: NameServers): TopicSpread {
+  return new TopicSpread(
+    {
+      clusterName: config.brokerClusterName,
+      brokerName: config.brokerName,
+      nameServers: peers.nameServers,
+      select: (topic) => topics.select(topic),
+    },
+    { clock, logger, invoke: peers.invoke },
+  );
+}
+
+/** Registers the request handlers, and returns the services that they need. */
+async function serveRequests(
+  server: RemotingServer,
+  context: BrokerContext,
+  nameServers: NameServers,
+  processId: number,
+  elections: ProcessorServices['elections'],
+): Promise<Pick<BrokerParts, 'routes' | 'hold'>> {
+  const { clock, config, logger, peerClock, store } = context;
+  const routes = new TopicRoutes({ clock, logger, ...nameServers }, config.loadBalancePollNameServerInterval);
+  const hold = new PullRequestHold(peerClock, store, context.arrivals);
+  context.topics.whenDeleted((topic) => hold.answer(topic));
+  await registerRequestProcessors(server, context, { elections, hold, routes, processId });
+  connectServer(server, context);
+  return { routes, hold };
+}
+
+/** Makes the server hold back heavy senders while the store is behind, and counts connections. */
+function connectServer(server: RemotingServer, { config, store, traffic }: BrokerContext): void {
+  server.holdWhile(
+    () => store.pressed,
+    () => (config.brokerFastFailureEnable ? config.waitTimeMillsInSendQueue : Number.POSITIVE_INFINITY),
+  );
+  store.onProgress(() => server.ease());
+  server.onConnect(() => traffic.channels.add('CONNECT'));
+  server.onDisconnect(() => traffic.channels.add('CLOSE'));
+}

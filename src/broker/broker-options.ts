@@ -1,0 +1,95 @@
+// What a caller passes to `Broker.start`.
+
+import type { Bucket } from '../bucket/index.ts';
+import type { Settings } from '../common/config/index.ts';
+import {
+  type Clock,
+  guardedClock,
+  type Logger,
+  type Random,
+  silentLogger,
+  systemClock,
+  systemRandom,
+  withFailStop,
+  withFindings,
+} from '../common/index.ts';
+import type { LookupNetwork } from '../discovery/index.ts';
+import { type FileSystem, nodeFileSystem } from '../io/index.ts';
+import type { Dial } from '../remoting/index.ts';
+import type { MessageStoreConfig } from '../store/index.ts';
+import type { Broker } from './broker.ts';
+import type { BrokerConfig } from './broker-config.ts';
+
+export interface BrokerOptions {
+  /**
+   * RocketMQ's defaults fill in what is missing. `brokerIP1` must be a literal IP address, since clients are told to
+   * connect to it.
+   */
+  config?: Partial<BrokerConfig>;
+  /** `config` was read from these settings. Changes at run time are checked against them and saved in their file. */
+  settings?: Settings;
+  /** RocketMQ's defaults fill in what is missing. */
+  storeConfig: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>;
+  /**
+   * The name servers are written as in `a:1;b:2`, or in another form of namesrvAddr. They count until a request changes
+   * that setting. Without any, the broker registers nowhere, unless fetchNamesrvAddrByAddressServer is on.
+   */
+  namesrvAddrs?: string;
+  /** The broker registers with this name server of its own process too, whatever the others are. */
+  ownNamesrvAddr?: string | undefined;
+  /** The name servers are told that the broker is in this zone. The command line takes it from ROCKETMQ_ZONE. */
+  zone?: string | undefined;
+  /** The broker listens on this address. The default is 0.0.0.0. */
+  host?: string;
+  /** Clients are told this port, if it differs from the one that the broker listens on, as with port mapping. */
+  advertisedPort?: number;
+  /** Unless this is false, the broker also listens on `listenPort - 2`, which old clients use (vipChannelEnabled). */
+  vipPort?: boolean;
+  /** Slaves copy the log from this port, and 0 means any free one. Without it, the broker is alone in its group. */
+  haPort?: number;
+  /** Called before the broker serves clients and before its services start. */
+  beforeServing?: (broker: Broker) => Promise<void>;
+  deps?: BrokerDependencies;
+}
+
+/** Each of these has a real default. Tests pass their own. */
+export interface BrokerDependencies {
+  fs?: FileSystem;
+  clock?: Clock;
+  /**
+   * Measures waits and silence of clients. Default: `clock`. A test that sets only `clock` ahead keeps its clients
+   * connected.
+   */
+  peerClock?: Clock;
+  random?: Random;
+  logger?: Logger;
+  /** Finds name servers by DNS and by address server. */
+  lookupNetwork?: LookupNetwork;
+  /** @internal Opens the connections to name servers, controllers and other brokers. */
+  dial?: Dial;
+  /** Takes the place of the bucket that gantryBucket names, if that is set. */
+  bucket?: Bucket;
+  memoryBytes?: number;
+  processId?: number;
+}
+
+/** The dependencies of a broker after the defaults have been filled in. */
+export type ResolvedDependencies = BrokerDependencies &
+  Required<Pick<BrokerDependencies, 'fs' | 'clock' | 'peerClock' | 'random' | 'logger'>>;
+
+/**
+ * Fills in the real disk, clock and randomness. Logger and clocks are wrapped, so that a broken invariant fails only
+ * this broker and not the program around it.
+ */
+export function withDefaults(deps: BrokerDependencies): ResolvedDependencies {
+  const logger = withFailStop(withFindings(deps.logger ?? silentLogger, deps.peerClock ?? deps.clock ?? systemClock));
+  const clock = guardedClock(logger, deps.clock ?? systemClock);
+  return {
+    ...deps,
+    fs: deps.fs ?? nodeFileSystem,
+    clock,
+    peerClock: deps.peerClock === undefined ? clock : guardedClock(logger, deps.peerClock),
+    random: deps.random ?? systemRandom,
+    logger,
+  };
+}

@@ -1,0 +1,109 @@
+// Opens a broker's store, and reads the tables in its folder `config`.
+
+import { type Clock, silentLogger } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import { checkTimerFiles, type FilterBits, MessageStore, type StoreDependencies } from '../store/index.ts';
+import { layoutOf, OpenTables } from '../tables/index.ts';
+import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
+import type { BrokerConfig } from './broker-config.ts';
+import type { BrokerContext } from './broker-context.ts';
+import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
+import type { ConfigManager } from './config-manager.ts';
+import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
+import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
+import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
+import { TopicQueueMappingManager } from './statictopic/topic-queue-mapping-manager.ts';
+import { SubscriptionGroupManager } from './subscription/subscription-group-manager.ts';
+import { TopicConfigManager } from './topic/topic-config-manager.ts';
+
+interface OpenedStore {
+  readonly store: MessageStore;
+  readonly tables: OpenTables;
+  readonly filters: ConsumerFilterManager;
+  /** From now on the store asks this table about its topics. */
+  readonly useTopics: (topics: TopicConfigManager) => void;
+}
+
+/**
+ * Opens the store. Recovery may have to rebuild queues and filter bits, so topics and filters are read first; the
+ * context's own topic table is loaded later, and then replaces that one.
+ */
+export async function openStore(
+  storeConfig: BrokerOptions['storeConfig'],
+  config: BrokerConfig,
+  deps: ResolvedDependencies & Pick<StoreDependencies, 'repair'>,
+): Promise<OpenedStore> {
+  const { fs, clock, logger } = deps;
+  const { storePathRootDir: root, enableLmq = false } = storeConfig;
+  const tables = new OpenTables(deps, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
+  let topics = checkTables(storeConfig, config, fs, clock, tables);
+  const filters = new ConsumerFilterManager(
+    { fs, clock, logger, folder: `${storeConfig.storePathRootDir}/config` },
+    config,
+  );
+  filters.check();
+  const filterBits: FilterBits = (topic, bytes, start, end) => filters.bitsOf(topic, bytes, start, end);
+  const store = await MessageStore.open(storeConfig, {
+    ...deps,
+    isBatchTopic: (topic) => topics.select(topic)?.isBatchQueue,
+    topicNames: () => Array.from(topics.all(), ({ topicName }) => topicName),
+    isCompactionTopic: (topic) => {
+      const found = topics.select(topic);
+      return found?.isCompacted === true && !found.isBatchQueue;
+    },
+    filterBits,
+  });
+  return {
+    store,
+    tables,
+    filters,
+    useTopics: (table) => {
+      topics = table;
+    },
+  };
+}
+
+/** Reads the tables of the folder `config`. */
+export function loadTables(context: BrokerContext): void {
+  const { filters, groups, logger, mappings, offsets, orders, requestModes, schedule, store, topics, transactions } =
+    context;
+  const primary = [topics, groups, offsets, schedule.offsets];
+  const missing = primary.filter((table) => table.load() === 'defaults');
+  if (missing.includes(topics) && store.watermarks.wrote > 0) logger.warn(missingText(missing));
+  for (const table of [mappings, filters, requestModes, orders]) table.load();
+  transactions.metrics.load();
+  context.drain.load();
+}
+
+/** Returns the warning about a store that was copied without its folder `config`. */
+function missingText(tables: readonly ConfigManager[]): string {
+  const files = tables.map(({ path }) => path).join(', ');
+  return (
+    `the store holds messages, but ${files} ${tables.length === 1 ? 'does' : 'do'} not exist: topics are hidden until they are created again, ` +
+    'groups begin anew, and delayed messages may come twice. If there is a copy of the folder config, stop, and put it back'
+  );
+}
+
+/**
+ * Reads the tables once before the store is opened, so that a damaged file prevents the start before anything is
+ * changed.
+ * @throws GantryError CONFIG_FILE.
+ */
+function checkTables(
+  storeConfig: BrokerOptions['storeConfig'],
+  config: BrokerConfig,
+  fs: FileSystem,
+  clock: Clock,
+  tables: OpenTables,
+): TopicConfigManager {
+  const deps = { fs, clock, logger: silentLogger, tables, folder: `${storeConfig.storePathRootDir}/config` };
+  const topics = new TopicConfigManager(deps, config, () => {});
+  const groups = new SubscriptionGroupManager(deps, config);
+  const offsets = new ConsumerOffsetManager(deps, config, storeConfig.enableLmq);
+  const mappings = new TopicQueueMappingManager(deps, config.brokerName);
+  const modes = new MessageRequestModeManager(deps);
+  const orders = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
+  for (const table of [topics, mappings, groups, offsets, modes, orders]) table.check();
+  if (config.timerWheelEnable) checkTimerFiles(fs, storeConfig.storePathRootDir, config.mappedFileSizeTimerLog);
+  return topics;
+}
