@@ -34,7 +34,7 @@ export class AccessControl {
   readonly audit: AuditLog;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Whether a peer may name the real client in a PROXY header. A forged one would get around `sourceIps`. */
+  /** Whether a peer may name the real client in a PROXY header. A forged header would get around `sourceIps`. */
   readonly trustsProxy: (ip: string) => boolean;
 
   constructor(config: AuthConfig, accounts: Accounts, deps: { clock: Clock; logger: Logger }) {
@@ -56,7 +56,8 @@ export class AccessControl {
     if (failure !== undefined || !authorization.enabled || authorization.whitelist.has(request)) return failure;
     const needs = attempt.needs();
     if (needs.length === 0) return undefined;
-    // Unlike RocketMQ, we don't grant the permissions of whatever name the caller claims.
+    // A request on the authentication whitelist has not proved its user. If it needs a permission, its signature is
+    // checked after all. Unlike Gantry, RocketMQ grants the permissions of whatever name the caller claims.
     const unproven = authentication.enabled && isAnonymous ? this.#authenticate(attempt) : undefined;
     return unproven ?? this.refusal(username, needs, sourceIp, request);
   }
@@ -73,7 +74,8 @@ export class AccessControl {
   hasPassword(username: string, password: string): boolean {
     const account = this.#usable(username);
     if (typeof account === 'string') return false;
-    // Signatures have one length, so the comparison doesn't tell the length of the password.
+    // The signatures of the two passwords are compared, because all signatures are equally long. So the time that the
+    // comparison takes doesn't reveal the length of the password.
     return sameSecret(account.key.sign('hex', account.user.password), account.key.sign('hex', password));
   }
 

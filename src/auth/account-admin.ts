@@ -40,7 +40,7 @@ const BODY_LIMIT = 1024 * 1024;
 const ONLY_SUPER = 'The super user can only be update by super user';
 const OFF = 'this broker keeps no users: set authenticationEnabled=true, or name an authenticationMetadataProvider';
 
-/** Each returns the body of its answer, if there is one. */
+/** Each handler returns the body of its answer, if there is one. */
 const HANDLERS: ReadonlyArray<[number, (call: Call) => unknown]> = [
   [RequestCode.AUTH_CREATE_USER, createUser],
   [RequestCode.AUTH_UPDATE_USER, updateUser],

@@ -23,7 +23,10 @@ import { RocksFolder, unreadable } from './rocksdb/folder.ts';
 
 const SUBJECT_TYPE_USER = 1;
 
-/** Changes are durable on return. If one throws, the accounts in memory stay as they were. */
+/**
+ * A change is on disk when its method returns. If a save fails, the accounts in memory stay as they were. The one
+ * exception is a deleted user whose ACL could not be removed afterwards: that user stays deleted.
+ */
 export class AccountStore implements Accounts {
   readonly #users: RocksFolder;
   readonly #acls: RocksFolder;

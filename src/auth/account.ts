@@ -8,7 +8,9 @@ import { SigningKey } from './signature.ts';
 export interface Accounts {
   /** Returns the same object until the user or the ACL changes. */
   get(username: string): Account | undefined;
-  /** Returns a promise if `get` can't answer yet. */
+  /**
+   * Fetches an account that is kept elsewhere. Returns a promise if the caller must wait for it before calling `get`.
+   */
   load?(username: string): Promise<void> | undefined;
 }
 
@@ -62,7 +64,10 @@ function matches({ actions, isFrom, resource }: Rule, need: Need, sourceIp: stri
   return actions.some((action) => action === 'All' || need.actions.includes(action)) && (isFrom?.(sourceIp) ?? true);
 }
 
-/** Custom comes before default, then the more exact resource, then Deny before Allow. */
+/**
+ * Tells which of two matching entries decides. A custom entry wins over a default one. Among entries of one policy type
+ * the more exact resource wins, and if that is a tie too, Deny wins.
+ */
 function outranks(a: Rule, b: Rule): boolean {
   if (a.policyType !== b.policyType) return a.policyType === 'Custom';
   return exactness(a) === exactness(b) ? a.decision === 'Deny' : exactness(a) > exactness(b);

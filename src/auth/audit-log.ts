@@ -3,7 +3,7 @@
 import type { Clock, Logger } from '../common/index.ts';
 import type { Need } from './model.ts';
 
-/** Further refusals in the same second are only counted. Changes are always logged. */
+/** At most this many refusals are logged in a second, and the others are only counted. Changes are always logged. */
 const REFUSALS_PER_SECOND = 50;
 const MAX_NAME_LENGTH = 300;
 

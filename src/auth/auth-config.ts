@@ -23,7 +23,10 @@ export interface AuthConfig {
   readonly trustedProxies: readonly string[];
 }
 
-/** The Java classes whose work Gantry does, by the end of the setting's name. */
+/**
+ * Gantry does the work of RocketMQ's built-in classes. Each key is the end of a setting's name, such as `Provider` in
+ * authenticationProvider. Its value is a pattern for the beginning of the class names that this setting may have.
+ */
 const BUILT_IN = { Provider: 'Default', MetadataProvider: '(Local|Proxy)', Strategy: '(Stateless|Stateful)' };
 
 /** Without settings, access control is off. @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED */
@@ -42,7 +45,7 @@ export function authConfigOf(settings: Settings | undefined): AuthConfig {
   };
 }
 
-/** Returns whether the file has the switch of RocketMQ 4.x. */
+/** Returns whether access control is turned on by a setting of RocketMQ 4.x. */
 export function hasOldSwitch(settings: Settings): boolean {
   return ['aclEnable', 'enableACL'].some((key) => settings.knows(key) && settings.value(key) === true);
 }

@@ -47,7 +47,8 @@ async function openAccounts(
   { folder, fs, logger }: BrokerAccessOptions,
 ): Promise<AccountStore | undefined> {
   const migrates = settings.value('migrateAuthFromV1Enabled') === true || hasOldSwitch(settings);
-  // A broker may keep users without checking them: for its proxies, or to prepare the switch.
+  // A broker may keep users without checking them. Its proxies may need them, or an operator may create them before
+  // turning access control on.
   if (!enabled && !migrates && settings.text('authenticationMetadataProvider') === undefined) return undefined;
   const store = new AccountStore(fs, folder);
   const first = [credentialsIn(settings, 'initAuthenticationUser', 'username', 'password'), innerCredentials(settings)];

@@ -1,5 +1,6 @@
-// Protects a name server or a controller. Unlike RocketMQ's, they can require a signature for every request that
-// changes something. They keep no users: the two that their settings name may change everything, and anyone may read.
+// Protects a name server or a controller. Unlike in RocketMQ, these servers can require a signature for every request
+// that changes something. They keep no table of users. The inner user and the initial user from their settings may
+// change everything, and anyone may read.
 
 import type { Settings } from '../common/config/index.ts';
 import type { Clock, Logger } from '../common/index.ts';
@@ -14,9 +15,9 @@ export interface ChangeGuardOptions {
   readonly settings: Settings;
   /** The address that the server listens on. */
   readonly host: string;
-  /** What a warning calls the server, if it is neither a name server nor a controller. */
+  /** The name of the server in a warning, if it is neither a name server nor a controller. */
   readonly name?: string;
-  /** A controller gives the code of the requests that its peers send. */
+  /** On a controller, this is the request code of the Raft messages that the other controllers send. */
   readonly raftCode?: number;
   readonly clock: Clock;
   readonly logger: Logger;

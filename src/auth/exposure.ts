@@ -1,3 +1,5 @@
+// Warns of servers that other machines can use without a password.
+
 import { type Logger, raiseFinding } from '../common/index.ts';
 import { addressMatcher } from './address-ranges.ts';
 
@@ -25,8 +27,9 @@ export function changeExposureWarning(host: string, server: string, requiresSign
 }
 
 /**
- * Logs what other machines can do on a broker without a password. Returns the warning if that is everything. With
- * access control, an open port for replicas is a finding, because the operator means to keep others out.
+ * Logs what other machines can do on a broker without a password. If the broker is open to them altogether, the warning
+ * is also returned. If it has access control but its port for replicas is open, a finding is raised, because the
+ * operator evidently means to keep others out.
  */
 export function reportExposure(
   broker: { readonly host: string; readonly authenticates: boolean; readonly hasOpenReplicaPort: boolean },

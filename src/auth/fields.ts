@@ -5,7 +5,7 @@ import { ResponseCode } from '../remoting/index.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Throws what is answered with NO_PERMISSION. RocketMQ uses that code for invalid users and ACLs, too. */
+/** Throws an error that is answered with NO_PERMISSION. RocketMQ uses that code for invalid users and ACLs, too. */
 export function refuse(reason: string): never {
   throw new GantryError('BODY', reason, { responseCode: ResponseCode.NO_PERMISSION });
 }

@@ -27,7 +27,10 @@ interface Message {
 
 export class GrpcGuard {
   readonly #access: AccessControl;
-  /** The signed time changes once a second, so most calls have the signature of the last one. */
+  /**
+   * The last signature that was computed with each key. A client signs only the time, which changes once a second, so
+   * most calls need no new computation.
+   */
   readonly #last = new WeakMap<SigningKey, { time: string; signature: string }>();
   /** A stream's signature must be fresh only at its first message. */
   readonly #fresh = new WeakSet<SignedCall>();

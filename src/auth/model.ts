@@ -1,5 +1,5 @@
-// Defines users and their permissions. In each list of names, the position counted from 1 is the number in Java's
-// files.
+// Defines users and their permissions. Java's files store the names below as numbers. The number of a name is its
+// position in its list, counted from 1.
 
 export const USER_TYPES = ['Super', 'Normal'] as const;
 export const USER_STATES = ['enable', 'disable'] as const;
@@ -41,7 +41,7 @@ export interface Need {
   readonly type: 'Topic' | 'Group' | 'Cluster';
   readonly name: string;
   readonly actions: readonly Action[];
-  /** True if such requests come by the thousand, so that the audit log leaves out those that are allowed. */
+  /** True for very frequent requests. The audit log names them only if they are refused. */
   readonly isRoutine?: boolean;
 }
 

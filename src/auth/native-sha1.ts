@@ -1,9 +1,11 @@
 // Computes the HMAC-SHA1 of short requests with the OpenSSL that is part of Node, called by FFI (koffi, optional).
 //
-// Through node:crypto, each of the two hashes of a HMAC costs several times as much in set-up as in hashing, and the
-// two blocks that only depend on the password are hashed again each time. OpenSSL's SHA1_Update can instead go on from
-// a saved state. We pad the text ourselves (RFC 3174, section 4) and always pass whole blocks. So OpenSSL buffers
-// nothing, and the five words at the start of its SHA_CTX are the whole state, and at the end they are the digest.
+// An HMAC consists of two hashes, and each begins with a block that depends only on the password. With node:crypto,
+// setting up a hash costs several times as much as the hashing, and those two blocks are hashed again for every
+// request. OpenSSL's SHA1_Update can instead continue from a saved state.
+//
+// We pad the text ourselves (RFC 3174, section 4) and always pass whole blocks, so OpenSSL buffers nothing. The five
+// words at the start of its SHA_CTX are therefore the whole state, and after the last block they are the digest.
 //
 //   memory   [ SHA_CTX ][ one block: a padded key, or the inner digest ][ text ... room for its padding ]
 

@@ -36,8 +36,8 @@ export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountSt
       const known = added.get(username) ?? store.get(username);
       const wanted = withTraces(account);
       if (known !== undefined && isSame(known, wanted)) continue;
-      // RocketMQ and earlier versions of Gantry have migrated the account as the file has it, without the right to
-      // store traces.
+      // An existing account that is exactly as in the file was migrated by RocketMQ or by an earlier version of Gantry.
+      // It lacks the right to store traces, so it is replaced.
       if (known === undefined || isSame(known, account)) added.set(username, wanted);
       else {
         logger.warn(`${path}: ${username} exists already with other settings, which stay; see "gantry users"`);

@@ -14,7 +14,7 @@ export type AskBroker = (code: number, ext: ExtFields) => Promise<RemotingRespon
 const REFRESH_MS = 20_000;
 /** An older account is not used, even if no broker answers. */
 const EXPIRY_MS = 60_000;
-/** Keeps made-up names from flooding the brokers. */
+/** Unknown users are refused while this many look-ups are under way, so that made-up names can't flood the brokers. */
 const MAX_LOOKUPS = 256;
 
 export class RemoteAccounts implements Accounts {

@@ -26,7 +26,11 @@ import { SignedText } from './signed-text.ts';
 /** Returns the topic of the message at a physical offset. */
 export type TopicAt = (offset: number) => Promise<string | undefined>;
 
-/** Allows requests of one layout in which these fields have these bytes. */
+/**
+ * A remembered decision. It allows a request whose header fields at `indexes` hold exactly the bytes in `values`. These
+ * are the fields that the decision depended on. A grant belongs to one HeaderLayout (src/remoting), which describes
+ * headers that have the same fields in the same places.
+ */
 interface Grant {
   readonly account: Account;
   readonly indexes: readonly number[];
@@ -51,7 +55,10 @@ const GRANTS_PER_LAYOUT = 16;
 /** No handler parses a longer body. */
 const BODY_LIMIT = 4 * 1024 * 1024;
 
-/** Requests that reach a message by its offset, with the action needed on its topic and the field of the group. */
+/**
+ * These requests name a message by its physical offset. Each has the action that is needed on the message's topic, and
+ * the name of the header field that holds the consumer group, if there is one.
+ */
 const BY_OFFSET = new Map<number, [Action, string?]>([
   [RequestCode.VIEW_MESSAGE_BY_ID, ['Get']],
   [RequestCode.CONSUMER_SEND_MSG_BACK, ['Sub', 'group']],
@@ -163,7 +170,8 @@ export class RemotingGuard implements RequestGuard {
     const group = groupField && header.get(groupField);
     const isById = code === RequestCode.CONSUME_MESSAGE_DIRECTLY || code === RequestCode.RESUME_CHECK_HALF_MESSAGE;
     const offset = isById ? Number(`0x${header.required('msgId').slice(-16)}`) : header.long('offset');
-    // A producer's id names no offset. It is looked up in the header's topic, which is already checked.
+    // A message id that the producer has made contains no offset. The handler looks such an id up in the topic that the
+    // header names, and the permission for that topic has been checked already.
     if (isById && !Number.isSafeInteger(offset)) return false;
     const refusal = this.#topicAt(offset).then((topic) => {
       if (topic === undefined) throw new Error(`can not find message by the offset, ${offset}`);

@@ -24,9 +24,9 @@ const LOGIN_MS = 5000;
 export class ReplicaAccess implements RequestGuard {
   /** These TLS settings are for connections to the master's haListenPort. */
   readonly tls: Tls | undefined;
-  /** With these, this broker proves to others that it is a replica. */
+  /** With these credentials, this broker proves to others that it is a replica. */
   readonly credentials: Credentials | undefined;
-  /** Whether all but replicas are kept out, by address, certificate or login. */
+  /** Whether the port is closed to peers that are not replicas, by address, certificate or login. */
   readonly isRestricted: boolean;
   readonly #serverTls: Tls;
   readonly #clock: Clock;

@@ -13,8 +13,9 @@ import type { TLSSocket } from 'node:tls';
 import type { Credentials } from '../remoting/index.ts';
 
 /**
- * No frame of a master begins with 0xff. A slave that knows no login reads a negative offset and a length of 64 KiB,
- * whose bytes never come, so it stores nothing.
+ * These bytes begin a challenge and its answer. No ordinary frame of a master begins with 0xff. A slave that doesn't
+ * support the login reads them as the header of a frame with a negative offset and a body of 64 KiB. That body never
+ * arrives, so the slave stores nothing.
  */
 const MARK = Buffer.from('\xffgantry1\x00\x01\x00\x00', 'latin1');
 const CHALLENGE_BYTES = MARK.length + 20;
@@ -49,7 +50,10 @@ export class ReplicaLogin {
   readonly #credentials: Credentials | undefined;
   /** The bytes of a challenge that have arrived. It is undefined once the usual protocol has begun. */
   #challenge: Buffer | undefined = Buffer.alloc(0);
-  /** Why the connection has ended, if it ends now. It is set only while the master has yet to accept a login. */
+  /**
+   * The reason to report if the connection closes. It is set from the challenge until the master's first ordinary
+   * bytes, because a master that refuses a login just closes the connection.
+   */
   failure: string | undefined;
 
   constructor(credentials: Credentials | undefined) {

@@ -36,7 +36,10 @@ export class ReplicaTrust {
     }
   }
 
-  /** `certificate` has passed the handshake. Whoever has this server's own certificate and key is a replica too. */
+  /**
+   * Tells whether a certificate is that of a replica. It must have passed the TLS handshake. Whoever has this server's
+   * own certificate and key is a replica too.
+   */
   knows(certificate: X509Certificate | undefined): boolean {
     if (certificate === undefined) return false;
     if (certificate.raw.equals(this.#tls.certificate.raw)) return true;

@@ -7,7 +7,7 @@ import { RequestCode } from '../remoting/index.ts';
 import { type Fields, objectsIn, textIn, textsIn } from './fields.ts';
 import type { Action, Need } from './model.ts';
 
-/** A rule may look at these facts. */
+/** The parts of a request from which a rule works out the permissions that it needs. */
 export interface RequestFacts {
   readonly cluster: string;
   /** Returns a header field; empty if it is missing. */
@@ -60,7 +60,7 @@ function group(actions: Actions, name = 'consumerGroup'): Rule {
   return ({ field }) => [groupNeed(field(name), actions)];
 }
 
-/** Returns the group, and the topic if the request names one. */
+/** Returns a rule that needs the actions on the group, and also on the topic if the request names one. */
 function groupAndTopic(actions: Actions, name = 'consumerGroup'): Rule {
   return ({ field }) => consuming(field(name), field('topic') === '' ? [] : [field('topic')], actions);
 }
@@ -84,7 +84,10 @@ function inBody(list: string, needs: (item: Fields) => Need | Need[]): Rule {
   return ({ body }) => objectsIn(body(), list).flatMap(needs);
 }
 
-/** Every consumer may answer a request. The answer is stored, so any other topic needs Pub. */
+/**
+ * Every user may send a reply to the cluster's reply topic. Replies are stored like other messages, so a reply to any
+ * other topic needs Pub.
+ */
 function reply(name: string): Rule {
   return (request) => (request.field(name) === replyTopic(request.cluster) ? [] : topic(PUB, name)(request));
 }
@@ -97,7 +100,10 @@ function pairIn(json: Fields, groupField: string, actions: Actions = SUB): Need[
   return consuming(textIn(json, groupField), [textIn(json, 'topic')], actions);
 }
 
-/** Its fields have a short and a long name. Both are checked, whichever the handler prefers. */
+/**
+ * Each field of an acknowledgement in a batch has a short and a long name. Both are checked, whichever the handler
+ * prefers.
+ */
 function batchAck(ack: Fields): Need[] {
   const given = (...names: string[]): string[] => names.map((name) => textIn(ack, name)).filter((text) => text !== '');
   return given('c', 'consumerGroup').flatMap((name) => consuming(name, given('t', 'topic')));

@@ -24,7 +24,7 @@ export class SigningKey {
   readonly #password: string;
   readonly #inner: Uint8Array = new Uint8Array(BLOCK).fill(0x36);
   readonly #outer: Uint8Array = new Uint8Array(BLOCK + DIGEST).fill(0x5c);
-  /** The states of SHA-1 after these two blocks. */
+  /** The states of SHA-1 after the padded keys at the start of `#inner` and `#outer`. */
   #states: readonly [Int32Array, Int32Array] | undefined;
 
   constructor(password: string) {
@@ -42,7 +42,10 @@ export class SigningKey {
     return hmac.digest(encoding);
   }
 
-  /** Signs what follows the first block of `bytes`, which is overwritten. Two plain hashes are faster than a Hmac. */
+  /**
+   * Signs the text that follows the first 64 bytes of `bytes`. Those 64 bytes are overwritten with the padded key. Two
+   * plain hashes are faster than Node's Hmac class.
+   */
   signInPlace(bytes: Uint8Array): string {
     bytes.set(this.#inner);
     const digest = hash('sha1', bytes, 'binary');
@@ -50,7 +53,10 @@ export class SigningKey {
     return hash('sha1', this.#outer, 'base64');
   }
 
-  /** Signs the first `length` bytes of `sha1.text`. Returns as `NativeSha1.hmac` does. */
+  /**
+   * Signs the first `length` bytes of `sha1.text`. The digest is at the start of the returned array, until the next
+   * call.
+   */
   signNatively(sha1: NativeSha1, length: number): Uint8Array {
     this.#states ??= [sha1.stateAfter(this.#inner), sha1.stateAfter(this.#outer)];
     return sha1.hmac(this.#states[0], this.#states[1], length);

@@ -1,5 +1,5 @@
-// Gathers what the signature of a request covers: the values of its fields, ordered by name, and then its body.
-// `signedFields` in src/remoting is the other side.
+// Gathers what the signature of a request covers: the values of its fields, ordered by name, and then its body. A
+// client signs the same text with `signedFields` in src/remoting.
 
 import { type HeaderView, PeerVersion, type Request, unescapeInto } from '../remoting/index.ts';
 
@@ -18,8 +18,9 @@ export function signedNames(header: HeaderView): string[] {
 }
 
 /**
- * Knows where the signed bytes lie in all headers of one layout. Those headers differ only in plain bytes of values, so
- * their escapes are the same and in the same places, and are decoded only once.
+ * Knows where the signed bytes lie in all headers of one HeaderLayout (src/remoting). Such headers have the same fields
+ * in the same places, and differ only in bytes of values that need no JSON escape. So all of them have the same
+ * escapes, which are decoded only once.
  */
 export class SignedText {
   /** The number of the field `Signature` in the header. */
@@ -27,8 +28,9 @@ export class SignedText {
   /** The number of signed bytes in front of the body. */
   readonly headerBytes: number = 0;
   /**
-   * Each pair of numbers says from where in the header four bytes are copied, and to where in the text. The last word
-   * of a value may take up to three bytes too many. What follows in the text is written later and replaces them.
+   * Values are copied four bytes at a time. Each pair of numbers is the source of one such copy in the header, and its
+   * target in the signed text. The last copy of a value may take up to three bytes too many, which the next value or
+   * the body then overwrites.
    */
   readonly #words: number[] = [];
   /** Each pair of numbers is a byte that an escape stands for, and its place in the text. */
@@ -38,7 +40,8 @@ export class SignedText {
   static of(header: HeaderView): SignedText | undefined {
     const order = signedNames(header).map((name) => header.indexOf(name));
     const end = header.base + (header.layout?.length ?? 0);
-    // `indexOf` finds only ASCII names, and no word may be read from behind the header.
+    // `indexOf` finds only ASCII names. And since values are copied four bytes at a time, each must end at least three
+    // bytes before the header does.
     const isUsual = order.every((index) => index >= 0 && header.valueEnd(index) + 3 <= end);
     return isUsual ? new SignedText(header, order) : undefined;
   }

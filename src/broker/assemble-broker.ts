@@ -129,8 +129,8 @@ export async function assembleBroker(
   undo.push(() => tables.close());
   await tables.open(Math.max(1000, config.memTableFlushIntervalMs));
 
-  // Context and registration need each other: the context gets functions that look the registration up when they
-  // are called.
+  // The context and the parts below need each other. So the context gets functions that read these variables when they
+  // are called, and the variables are set once the context exists.
   let registration: NameServerRegistration | undefined;
   let spread: TopicSpread | undefined;
   let replication: Replication | undefined;
@@ -254,7 +254,7 @@ async function serveRequests(
   return { routes, hold };
 }
 
-/** Makes the server hold back heavy senders while the store is behind, and counts connections. */
+/** Makes the server stop reading from heavy senders while the store is behind, and counts connections. */
 function connectServer(server: RemotingServer, { config, store, traffic }: BrokerContext): void {
   server.holdWhile(
     () => store.pressed,

@@ -55,6 +55,7 @@ export interface BrokerContext {
   readonly random: Random;
   readonly logger: Logger;
   readonly store: MessageStore;
+  /** Wakes the requests that wait for new messages. */
   readonly arrivals: Arrivals;
   readonly role: Role;
   /** It is undefined without gantryBucket. */
@@ -62,6 +63,7 @@ export interface BrokerContext {
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;
+  /** Hides messages that are older than their topic's own retention time. */
   readonly keeping: TopicKeeping;
   readonly mappings: TopicQueueMappingManager;
   /** Connections to other brokers, which hold the other queues of static topics. */
@@ -69,7 +71,9 @@ export interface BrokerContext {
   readonly mappingCleaner: MappingCleanService;
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
+  /** Decides where a group begins in a queue in which it has no offset. */
   readonly beginnings: Beginnings;
+  /** Warns of groups that read a FIFO topic without keeping its order. */
   readonly unordered: UnorderedReaders;
   readonly filters: ConsumerFilterManager;
   readonly requestModes: MessageRequestModeManager;
@@ -83,6 +87,7 @@ export interface BrokerContext {
   readonly timer: TimerMessageService;
   readonly pop: PopState;
   readonly revive: PopReviveService;
+  /** Counts the messages that were removed before a group had consumed them. */
   readonly unread: UnreadRemoved;
   readonly doubleWriteCheck: DoubleWriteCheck;
   readonly broadcasts: BroadcastOffsetManager;
@@ -92,6 +97,7 @@ export interface BrokerContext {
   readonly drain: DrainMark;
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
+  /** Samples totals and watermarks every second, for the broker's snapshots. */
   readonly watch: Watch;
   readonly settings: RuntimeConfig;
   /** Clients are told to connect to this `ip:port`. */
@@ -243,7 +249,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       settings: options.settings ?? readBrokerSettings({}),
       tables: [config, store.config],
       blackList: config.configBlackList,
-      // A master may begin or cease to wait for its slaves. Any other change of role needs a start.
+      // A running master may switch between ASYNC_MASTER and SYNC_MASTER. Any other change of role needs a restart.
       isLive: (key, role) =>
         key === 'brokerRole' &&
         options.hasHaPort === true &&

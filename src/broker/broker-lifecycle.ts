@@ -68,7 +68,7 @@ export class BrokerLifecycle {
   async #stop(): Promise<void> {
     const { client, context, hold, registration, server } = this.#parts;
     if (context.settings.value('enableShutdownGracefully') === true && context.logger.failStop?.failure === undefined) {
-      // Elections go on meanwhile, so that a master learns if it has been replaced.
+      // Replication keeps running during this wait, so that a master learns if an election has replaced it.
       await registration.stop();
       await waitForClientsToLeave(context.settings, { ...context, clock: context.peerClock }, () => this.#stopSteps++);
     }
@@ -77,6 +77,7 @@ export class BrokerLifecycle {
     this.#parts.nameServerList.stop();
     await registration.stop();
     this.#stopSteps++;
+    // Requests that wait for messages are dropped first, so that closing the server need not wait for them.
     hold.stop();
     context.orders.stop();
     context.pop.stopWaiting();
@@ -123,8 +124,8 @@ export class BrokerLifecycle {
     for (const service of this.#services) service.start();
     this.#timers.push(
       clock.every(config.flushConsumerOffsetInterval, () => {
-        // Only offsets wait for this timer. The other tables are saved when they change; this repeats saves that
-        // failed.
+        // Only the consumer offsets depend on this timer. The other tables are saved when they change, and are listed
+        // here so that a failed save is repeated.
         void saveInTurn([offsets, topics, mappings, groups, requestModes]);
       }),
       clock.every(FILTER_PERIOD_MS, () => {

@@ -26,13 +26,16 @@ export interface BrokerOptions {
    * connect to it.
    */
   config?: Partial<BrokerConfig>;
-  /** `config` was read from these settings. Changes at run time are checked against them and saved in their file. */
+  /**
+   * The settings from which `config` was read. Changes at run time are checked against them and saved in their file.
+   */
   settings?: Settings;
   /** RocketMQ's defaults fill in what is missing. */
   storeConfig: Partial<MessageStoreConfig> & Pick<MessageStoreConfig, 'storePathRootDir'>;
   /**
-   * The name servers are written as in `a:1;b:2`, or in another form of namesrvAddr. They count until a request changes
-   * that setting. Without any, the broker registers nowhere, unless fetchNamesrvAddrByAddressServer is on.
+   * The addresses of the name servers, as in `a:1;b:2` or any other form that the setting namesrvAddr takes. They are
+   * used until a request changes that setting. Without any, the broker registers nowhere, unless
+   * fetchNamesrvAddrByAddressServer is on.
    */
   namesrvAddrs?: string;
   /** The broker registers with this name server of its own process too, whatever the others are. */
@@ -52,13 +55,13 @@ export interface BrokerOptions {
   deps?: BrokerDependencies;
 }
 
-/** Each of these has a real default. Tests pass their own. */
+/** By default the broker uses the real disk, clock and network. Tests pass their own. */
 export interface BrokerDependencies {
   fs?: FileSystem;
   clock?: Clock;
   /**
-   * Measures waits and silence of clients. Default: `clock`. A test that sets only `clock` ahead keeps its clients
-   * connected.
+   * Measures how long clients wait or stay silent. The default is `clock`. With a separate clock here, a test can move
+   * `clock` far ahead without its clients being disconnected as idle.
    */
   peerClock?: Clock;
   random?: Random;

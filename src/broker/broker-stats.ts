@@ -101,8 +101,8 @@ export class BrokerStats {
   }
 
   /**
-   * Rates per second over the last 10, 60 and 600 seconds, or since startup if that is shorter. In RocketMQ's text
-   * form.
+   * Returns the rates per second over the last 10, 60 and 600 seconds, in RocketMQ's text form. If the broker has run
+   * for less than such a period, the rate covers the time since its start.
    */
   rates(of: 'put' | 'found' | 'missed' | 'transferred' | 'get'): string {
     const now = this.#now();
@@ -127,7 +127,7 @@ export class BrokerStats {
     return PUT_TIMES.map(([name], i) => `${name}:${counts[i]! - (counts[i - 1] ?? 0)} `).join('');
   }
 
-  /** Returns the sample `steps` before the last one, or the oldest. */
+  /** Returns the sample that is `steps` from the end, where 1 is the newest, or the oldest if there are fewer. */
   #back(steps: number): Sample | undefined {
     return this.#samples[Math.max(0, this.#samples.length - steps)];
   }

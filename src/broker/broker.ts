@@ -88,7 +88,9 @@ export class Broker {
     return this.#lifecycle.stop();
   }
 
-  /** Checks logins and permissions. Requests through `connectLoopback` must be checked with it first. */
+  /**
+   * Checks logins and permissions. Requests through `connectLoopback` are not checked, so their sender must do that.
+   */
   get access(): AccessControl {
     return this.#parts.access;
   }
@@ -124,7 +126,7 @@ export class Broker {
     return this.#parts.replication?.haAddress;
   }
 
-  /** Returns the streams of the log to slaves or from the master, or undefined without `haPort`. */
+  /** The service that streams the log to this broker's slaves, or from its master. It is undefined without `haPort`. */
   get ha(): Replication['ha'] | undefined {
     return this.#parts.replication?.ha;
   }

@@ -50,13 +50,15 @@ export interface ConfigDependencies {
   readonly nameRules?: NameRules;
 }
 
-/** What to take of another broker's progress: all of it, or only where it is further than this broker's. */
+/**
+ * Says which consumer progress to take from another broker: all of it, or only the positions that are ahead of ours.
+ */
 export type Adoption = 'all' | 'further';
 
 /** Where `load` has found the table. */
 export type ConfigSource = 'file' | 'backup' | 'defaults';
 
-/** What a table says of itself if it can also lie in RocksDB. */
+/** Describes a table that can be kept in RocksDB as well as in a JSON file. */
 export interface MovableTable {
   readonly name: TableName;
   /** @throws on content that `decode` would refuse, beyond what src/tables checks. */
@@ -89,7 +91,7 @@ export abstract class ConfigManager {
     this.path = this.#inRocksDb?.path ?? `${deps.folder}/${fileName}`;
   }
 
-  /** Subclasses outside this package know `deps` by this name. */
+  /** This is another name for `deps`. It is kept because subclasses outside this package use it. */
   protected get environment(): ConfigDependencies {
     return this.deps;
   }
@@ -98,7 +100,8 @@ export abstract class ConfigManager {
   protected abstract document(): PrettyDocument;
 
   /**
-   * Takes the content of a file, completely or not at all. With `alone`, earlier entries are removed.
+   * Puts the content of a file into the table, completely or not at all. With `alone`, that content replaces the
+   * table's entries. Otherwise it is added to them.
    * @throws on invalid content.
    */
   protected abstract decode(json: JsonObject, alone?: boolean): void;
@@ -117,7 +120,7 @@ export abstract class ConfigManager {
     return this.#changes;
   }
 
-  /** Called when all changes up to that number are on disk. */
+  /** Called when all changes up to the given value of `lastChange` are on disk. */
   protected savedTo(_change: number): void {}
 
   protected get isInRocksDb(): boolean {
@@ -163,7 +166,7 @@ export abstract class ConfigManager {
 
   #loadRows(table: OpenTable): ConfigSource {
     const json = table.load(this.#movable!.check);
-    // As in RocketMQ, the entries that every broker has get rows too.
+    // The table counts as changed, so that the next save also writes its built-in entries as rows, as RocketMQ does.
     this.markChanged();
     if (json === undefined) return 'defaults';
     this.decode(json);
@@ -178,7 +181,10 @@ export abstract class ConfigManager {
     this.#inRocksDb.exportToJson();
   }
 
-  /** Takes the table of a master, in the form of the file. @throws on invalid content, and changes nothing then. */
+  /**
+   * Replaces a slave's table with its master's, given in the form of the file.
+   * @throws on invalid content, and changes nothing then.
+   */
   replace(json: JsonObject): void {
     this.decode(json, true);
     this.markChanged();
@@ -198,7 +204,8 @@ export abstract class ConfigManager {
   }
 
   /**
-   * Saves the table before it returns. @throws GantryError IO or DISK_FULL; the change is then part of the next save.
+   * Saves the table before it returns.
+   * @throws GantryError IO or DISK_FULL; the change is then part of the next save.
    */
   persist(): void {
     this.#sliced?.cancel();
@@ -231,8 +238,8 @@ export abstract class ConfigManager {
   }
 
   /**
-   * Resolves when all changes up to now are on disk. Saves between other work. @throws GantryError IO or DISK_FULL, as
-   * `persist`.
+   * Resolves when all changes up to now are on disk. Saves between other work.
+   * @throws GantryError IO or DISK_FULL, as `persist`.
    */
   async saved(): Promise<void> {
     const wanted = this.#changes;
@@ -257,7 +264,7 @@ export abstract class ConfigManager {
       this.#sliced = undefined;
       if (failure !== undefined) this.#complain(failure);
       else if (!overtaken) {
-        // An older state on top of a newer one would set consumer offsets back, or bring a deleted topic back.
+        // If an older save replaced a newer one, it would set consumer offsets back, or bring a deleted topic back.
         assert(covered >= this.#saved, 'the saves of a table reach the disk in order', logger);
         this.#saved = covered;
         this.savedTo(covered);

@@ -1,5 +1,5 @@
 // The version of a table tells which of two copies is newer. Its fields are compared in this order: the version of the
-// state machine (the number of the last election), the counter, and the time. The name is RocketMQ's.
+// state machine (the number of the last election), the counter, and the time. RocketMQ's class has the same name.
 
 export class DataVersion {
   stateVersion = 0;

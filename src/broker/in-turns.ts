@@ -10,7 +10,10 @@ const TURN_CHARS = 256 * 1024;
 /** Other work runs after this many items. Each may take at most about a microsecond. */
 const TURN_ITEMS = 2000;
 
-/** Joins pieces of text as UTF-8. Creating each piece must be fast; an empty one allows a pause. */
+/**
+ * Joins pieces of text as UTF-8. Other work can run only between two pieces, so each must be made quickly. A source
+ * with nothing to add may yield an empty piece to let other work run.
+ */
 export async function bytesInTurns(clock: Clock, pieces: Iterable<string>): Promise<Buffer> {
   const parts: Buffer[] = [];
   let until = clock.monotonic() + TURN_MS;
@@ -27,7 +30,10 @@ export async function bytesInTurns(clock: Clock, pieces: Iterable<string>): Prom
   return Buffer.concat(parts);
 }
 
-/** Yields the JSON of a map in pieces, one for each entry. `undefined` allows a pause. */
+/**
+ * Yields the JSON of a map in pieces, one for each entry. An entry that is undefined gives an empty piece, at which
+ * `bytesInTurns` can pause.
+ */
 export function* mapPieces(entries: Iterable<readonly [string, unknown] | undefined>): Generator<string> {
   let before = '{';
   for (const entry of entries) {

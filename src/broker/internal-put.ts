@@ -25,7 +25,7 @@ export interface InternalMessage {
   waitStoreMsgOK: boolean;
 }
 
-/** These fields decide where a message is stored. Delays read and change only these. */
+/** These fields decide where a message is stored. The functions that delay a message need no others. */
 export type Destination = Pick<InternalMessage, 'topic' | 'queueId' | 'sysFlag' | 'properties'>;
 
 /**

@@ -1,4 +1,5 @@
-// Connects a broker with the tier that a Java broker has left. The code for that is loaded only if it is needed.
+// Lets a broker read the old messages that a Java broker has moved into RocketMQ's tiered storage. The code for that is
+// loaded only if it is needed.
 
 import type { BrokerContext } from './broker-context.ts';
 

@@ -39,8 +39,8 @@ export function readList(json: JsonObject, name: string): readonly unknown[] | u
 }
 
 /**
- * Returns an integer, possibly given as text, or undefined if missing. @throws GantryError CONFIG_FILE if it has
- * another type.
+ * Returns an integer, possibly given as text, or undefined if missing.
+ * @throws GantryError CONFIG_FILE if it has another type.
  */
 export function readInteger(json: JsonObject, name: string): number | undefined {
   const value = json[name];
@@ -49,8 +49,8 @@ export function readInteger(json: JsonObject, name: string): number | undefined 
 }
 
 /**
- * Returns an i32, or undefined if missing. @throws GantryError CONFIG_FILE otherwise: a larger number would stop a Java
- * broker.
+ * Returns an i32, or undefined if missing.
+ * @throws GantryError CONFIG_FILE otherwise: a larger number would stop a Java broker.
  */
 export function readInt32(json: JsonObject, name: string): number | undefined {
   const value = readInteger(json, name);
@@ -59,7 +59,8 @@ export function readInt32(json: JsonObject, name: string): number | undefined {
 }
 
 /**
- * RocketMQ uses i64. Numbers beyond 2^53 - 1 are limited to that, because after rounding they might lie outside i64.
+ * Converts a value that is an i64 in RocketMQ. A number beyond ±(2^53 - 1) is clamped to that limit. JavaScript would
+ * otherwise round it, and the rounded number might not fit into an i64 when it is saved again.
  */
 export function toInteger(value: unknown, name: string, json: object = {}): number {
   const text = typeof value === 'string' && /^\s*[+-]?\d+\s*$/.test(value);
@@ -79,8 +80,8 @@ export function readText(json: JsonObject, name: string): string | undefined {
 }
 
 /**
- * Returns a boolean, possibly given as text, or undefined if missing. @throws GantryError CONFIG_FILE if it has another
- * type.
+ * Returns a boolean, possibly given as text, or undefined if missing.
+ * @throws GantryError CONFIG_FILE if it has another type.
  */
 export function readBoolean(json: JsonObject, name: string): boolean | undefined {
   const value = json[name];
@@ -92,8 +93,8 @@ export function readBoolean(json: JsonObject, name: string): boolean | undefined
 }
 
 /**
- * Returns a map of texts; other values are converted to JSON. A missing map is empty. @throws GantryError CONFIG_FILE
- * if it has another type.
+ * Returns a map of texts; other values are converted to JSON. A missing map is empty.
+ * @throws GantryError CONFIG_FILE if it has another type.
  */
 export function readStringMap(json: JsonObject, name: string): Map<string, string> {
   const map = new Map<string, string>();
@@ -104,8 +105,8 @@ export function readStringMap(json: JsonObject, name: string): Map<string, strin
 }
 
 /**
- * Returns a map from integers to integers, which is empty if missing. @throws GantryError CONFIG_FILE if it has another
- * type.
+ * Returns a map from integers to integers, which is empty if missing.
+ * @throws GantryError CONFIG_FILE if it has another type.
  */
 export function readIntegerMap(json: JsonObject, name: string): Map<number, number> {
   const map = new Map<number, number>();

@@ -17,7 +17,10 @@ const FIND_MASTER_MS = 1000;
 const DRAIN_MS = 1000;
 const DRAIN_LOOK_MS = 10;
 const MEMBERS_MS = 3000;
-/** After these answers to a transfer, the successor may still win its election. */
+/**
+ * If a transfer of leadership is answered with one of these codes, its outcome is unknown: the successor may still win
+ * its election.
+ */
 const OPEN_OUTCOMES: readonly number[] = [LedgerCode.NETWORK_ERROR, LedgerCode.TAKE_LEADERSHIP_FAILED];
 
 export class LedgerRole implements Elector {
@@ -29,7 +32,10 @@ export class LedgerRole implements Elector {
   #endRouteWatch: (() => void) | undefined;
   /** The term in which this broker is master, or becomes it. */
   #masterTerm: number | undefined;
-  /** Name servers may still name the old master when a new one is elected, so they are asked a few times. */
+  /**
+   * How many more times the name servers are asked for the master. After an election they may still name the old one
+   * for a while, so a single answer is not enough.
+   */
   #searchesLeft = 0;
 
   constructor(
@@ -75,7 +81,7 @@ export class LedgerRole implements Elector {
     void this.#search.run();
   }
 
-  /** The role changes no more. The log is still copied, because the last answers wait for that. */
+  /** Stops following elections. The log is still replicated, because the answers to the last sends wait for that. */
   stop(): void {
     this.#search.stop();
     this.#endRouteWatch?.();

@@ -20,13 +20,13 @@ interface OpenedStore {
   readonly store: MessageStore;
   readonly tables: OpenTables;
   readonly filters: ConsumerFilterManager;
-  /** From now on the store asks this table about its topics. */
+  /** Gives the store the broker's own table of topics, in place of the copy that was read for its recovery. */
   readonly useTopics: (topics: TopicConfigManager) => void;
 }
 
 /**
- * Opens the store. Recovery may have to rebuild queues and filter bits, so topics and filters are read first; the
- * context's own topic table is loaded later, and then replaces that one.
+ * Opens the store. Its recovery may have to rebuild queues and filter bits, and needs the topics and filters for that,
+ * so they are read first. The topics are read into a temporary table, which `useTopics` replaces later.
  */
 export async function openStore(
   storeConfig: BrokerOptions['storeConfig'],

@@ -6,14 +6,16 @@ import type { AckTarget, MessageStore, PutMessageStatus, PutRequest, PutResult, 
 /** The part of the store that takes messages. */
 export interface MessageSink extends Pick<MessageStore, 'put' | 'park' | 'whenDurable'> {
   readonly watermarks: Pick<Watermarks, 'wrote' | 'committed' | 'flushed'>;
-  /** A store has this. Its records behind `limit` are not confirmed, so another master may cut them. */
+  /**
+   * Only a store has this field. Its records from `limit` on are not confirmed yet, so a new master may cut them off.
+   */
   readonly replication?: { readonly limit: number };
   /** Why the check points and acknowledgements of pops are refused, if there is no broker that takes them. */
   readonly popRefusal?: string | undefined;
 }
 
 export class OwnLog implements MessageSink {
-  /** This is changed only while the services that use it are stopped. */
+  /** Where the messages go at present. It is changed only while the services that use it are stopped. */
   sink: MessageSink;
 
   constructor(sink: MessageSink) {
@@ -24,12 +26,15 @@ export class OwnLog implements MessageSink {
     return this.sink.watermarks;
   }
 
-  /** The records up to here are not taken back while this process lives. */
+  /** The records before this offset will not be cut from the log while this process runs. */
   get keptEnd(): number {
     return this.sink.replication?.limit ?? this.sink.watermarks.flushed;
   }
 
-  /** The records up to here also survive a power cut. Only progress that rests on them may be saved. */
+  /**
+   * The records before this offset also survive a power cut. A service may save its progress only when the records that
+   * it has stored for that progress lie before this offset.
+   */
   get safeEnd(): number {
     return Math.min(this.keptEnd, this.sink.watermarks.flushed);
   }

@@ -1,9 +1,9 @@
-// Shows and changes settings while the broker runs. A change is written into the file that the broker was started with,
-// and counts at once if the setting is live. Only the line of that setting is changed or added; comments and order
-// stay.
+// Shows and changes settings while the broker runs. A change is written into the file that the broker was started with.
+// Only the line of that setting is changed or added, so comments and order stay. A "live" setting takes effect at once,
+// and any other at the next start.
 //
-// Unlike RocketMQ, it doesn't overwrite the file with all settings, and it refuses unknown names and invalid values.
-// RocketMQ calls this Configuration.
+// Unlike RocketMQ, Gantry doesn't overwrite the file with all settings, and it refuses unknown names and invalid
+// values. RocketMQ calls this Configuration.
 
 import { availableParallelism } from 'node:os';
 import {
@@ -29,7 +29,7 @@ export interface RuntimeConfigOptions {
   readonly tables: readonly object[];
   /** Names of settings that can't be changed, separated by `;`. */
   readonly blackList: string;
-  /** Names the changes that count at once in the broker's present state, although their setting is not live. */
+  /** Tells whether a change of a setting that is not live can take effect at once in the broker's present state. */
   readonly isLive?: (key: string, value: SettingValue) => boolean;
 }
 
@@ -127,8 +127,8 @@ export class RuntimeConfig {
   }
 
   /**
-   * Saves settings that only a start reads. `accept` gets all values that were saved in this way, and throws to refuse
-   * them.
+   * Saves settings that only a start reads. `accept` is called with all values that would then be saved for the next
+   * start. It may throw to refuse the change.
    * @throws GantryError as `change` does.
    */
   saveForNextStart(changes: ReadonlyArray<{ key: string; value: string }>, accept: (values: object) => void): void {

@@ -4,7 +4,10 @@ import { MATCH_ALL } from '../filter/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
 import { GetMessageStatus, GetResult, type MessageStore, type TagFilter } from '../store/index.ts';
 
-/** Repeats `attempt` until all needed data was loaded from disk. If nothing has to be loaded, it finishes at once. */
+/**
+ * Calls `attempt` until it returns true. An attempt that returns false has begun a read from disk, and calls `ready`
+ * when that read is done. If all data is in memory, the first attempt succeeds.
+ */
 export async function repeated(attempt: (ready: (error?: Error) => void) => boolean): Promise<void> {
   for (;;) {
     let told: ((error?: Error) => void) | undefined;

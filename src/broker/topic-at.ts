@@ -1,3 +1,5 @@
+// Tells access control which topic a message belongs to, for requests that name a message only by its physical offset.
+
 import { decodeMessages, PHYSICAL_OFFSET_AT, PropertyName } from '../message/index.ts';
 import { isWaitingTopic } from '../protocol/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -11,12 +13,16 @@ export async function topicAt(store: MessageStore, offset: number): Promise<stri
   const record = await store.recordAt(offset);
   if (record === undefined || coversAnotherRecord(record, offset)) return undefined;
   const [message] = decodeMessages(record);
-  // In any other topic, REAL_TOPIC was set by a producer and can't be trusted.
+  // REAL_TOPIC counts only in the system topics in which messages wait. In any other topic a producer may have set it.
   if (message === undefined || !isWaitingTopic(message.topic)) return message?.topic;
   return message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
 }
 
-/** A producer can send a body that looks like a record, with a length that reaches into other people's messages. */
+/**
+ * Tells whether another record begins inside these bytes, which shows that they are forged. A producer can send a body
+ * that looks like a record of its own topic, with a length that reaches into the messages behind it. Reading that
+ * "record" would reveal messages of other topics.
+ */
 function coversAnotherRecord(record: Uint8Array, offset: number): boolean {
   const bytes = Buffer.from(record.buffer, record.byteOffset, record.length);
   for (let at = bytes.indexOf(MAGIC, MAGIC_AT + 1); at >= 0; at = bytes.indexOf(MAGIC, at + 1)) {

@@ -22,7 +22,7 @@ export class TrafficCount {
  * MixAll.SCHEDULE_CONSUMER_GROUP.
  */
 const SCHEDULE_CONSUMER = 'SCHEDULE_CONSUMER';
-/** As in RocketMQ, idle statistics are shown for at least half an hour. */
+/** As in RocketMQ, a maxStatsIdleTimeInMinutes of 10 or less is replaced by 30. */
 const MIN_IDLE_MINUTES = 10;
 const MIN_IDLE_KEPT_MINUTES = 30;
 
@@ -94,7 +94,10 @@ class TrafficItem {
     if (list.length > samples) list.shift();
   }
 
-  /** Shows it again. Earlier totals must not count in any period. */
+  /**
+   * Shows a hidden item again. Each period starts from the totals at the time of hiding, so that old traffic doesn't
+   * count.
+   */
   #begin(now: number): void {
     this.hidden = false;
     const atMs = now - SPANS[MINUTE].everyMs;
@@ -102,7 +105,7 @@ class TrafficItem {
     for (const list of this.#samples) list.push(before);
   }
 
-  /** Hides it and drops its samples, if it was idle for this long. */
+  /** Hides the item and drops its samples, if it was idle for this long. */
   hideIfIdle(now: number, idleMs: number): void {
     if (this.hidden || now - this.#movedAt <= idleMs) return;
     this.hidden = true;

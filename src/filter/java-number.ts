@@ -1,6 +1,6 @@
 // Parses and formats numbers exactly as Java does. SQL92 filters need that to compare a property with a number.
 
-/** Ints and doubles are numbers; a long beyond 2^53 is a bigint. For integers, NaN means a NumberFormatException. */
+/** The value of a Java int, long or double. Only a long beyond 2^53 is a bigint. */
 export type JavaLong = number | bigint;
 
 const INT_MAX = 2_147_483_647;
@@ -93,7 +93,7 @@ function scaled(mantissa: bigint, exponent: number): number {
   const top = bits + exponent;
   if (top > 1024) return Infinity;
   if (top < -1074) return 0;
-  // Bits below the last one that a double of this size has.
+  // This many low bits of the mantissa don't fit into a double of this size, and are rounded off.
   const drop = Math.max(bits - 53, -1074 - exponent);
   if (drop <= 0) return Number(mantissa) * 2 ** Math.max(exponent, -1000) * 2 ** Math.min(0, exponent + 1000);
   const shift = BigInt(drop);

@@ -12,7 +12,7 @@ export class JavaNumber {
     this.value = value;
   }
 
-  /** As in RocketMQ, the smallest int and long stay what they are. */
+  /** Returns the negative. As in Java, negating the smallest int or long overflows, and gives the same value again. */
   negated(): JavaNumber {
     if (this.type === 'double') return new JavaNumber('double', -(this.value as number));
     const negative = -BigInt(this.value);

@@ -2,7 +2,8 @@
 // tokens that Java's parser expected, so this file retraces that parser's steps. It runs only after our own parser has
 // refused the expression.
 //
-// `expect` records the tokens that each decision would accept. The message lists those since the last token.
+// At each decision, `Walk` notes the kinds of tokens that would have been accepted. It clears that list whenever it
+// takes a token. So after a failure, the list holds what was expected at that place.
 
 import { Kind, type Token, tokenAt } from './sql92-lexer.ts';
 
@@ -22,7 +23,7 @@ const LITERALS = [TRUE, FALSE, NULL, DECIMAL, FLOAT, STRING];
 const NEGATED: readonly number[] = [CONTAINS, STARTSWITH, ENDSWITH, BETWEEN, IN];
 const COMPARISONS = [NOT, BETWEEN, IN, CONTAINS, STARTSWITH, ENDSWITH, ...ORDERS];
 
-/** Ends the walk with the sentence. */
+/** This is thrown to end the walk. Its message is RocketMQ's error text. */
 class Complaint extends Error {}
 
 /** Returns the message of RocketMQ's MQFilterException for this text, including the class name of its cause. */
@@ -42,10 +43,15 @@ class Walk {
   readonly #tokens: Token[] = [];
   #lexed = 0;
   #taken = 0;
-  /** Up to this count an operand follows every plus. */
+  /**
+   * While fewer tokens than this are taken, every plus sign is known to have an operand, so `#leadsOn` is not needed.
+   */
   #ledTo = 0;
   #expect: number[] = [];
-  /** The tokens that RocketMQ adds to the list afterwards, and up to which count of taken tokens each holds. */
+  /**
+   * Tokens that Java's parser tries by looking ahead. Its error text lists them after the other expected tokens. An
+   * entry applies if the walk fails when `from` tokens have been taken.
+   */
   #later: Array<{ kind: number; until: number; from: number }> = [];
 
   constructor(text: string) {

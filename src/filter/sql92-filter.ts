@@ -30,8 +30,8 @@ class Properties {
   starts: Int32Array = new Int32Array(0);
   ends: Int32Array = new Int32Array(0);
   /**
-   * The linked lists of slots by name length: the first slot of each length, and each slot's successor. -1
-   * ends a list.
+   * A slot is the number of a property that the expression names. Slots whose names are equally long form a linked
+   * list. `#first` has the first slot for each length, `#next` has each slot's successor, and -1 ends a list.
    */
   #first: Int32Array = new Int32Array(0);
   #next: Int32Array = new Int32Array(0);
@@ -47,7 +47,7 @@ class Properties {
     return slot;
   }
 
-  /** All names are known. */
+  /** Builds the tables for `scan`. It must be called once, after all names have got their slots. */
   seal(): void {
     const count = this.names.length;
     this.starts = new Int32Array(count);

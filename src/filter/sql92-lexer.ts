@@ -36,6 +36,7 @@ export const Kind = {
   MINUS: 35,
 } as const;
 
+/** The letter that stands for each kind of token in sql92.peggy. The index is the value in `Kind`. */
 const LETTERS = '........NAOBITFUSCWEdf.si=!>g<l(,)+-';
 const NOTHING_LETTER = '?';
 const WORDS = new Map<string, number>(

@@ -25,7 +25,7 @@ export function isTagType(expressionType: string | undefined): boolean {
 
 /**
  * Parses a tag expression: `*`, or tags with `||` between them. Any other type is kept as it is, unparsed.
- * @throws GantryError SUBSCRIPTION (responseCode 23) if the expression contains no tag
+ * @throws GantryError SUBSCRIPTION (responseCode 23) if a tag expression consists of `||` alone
  */
 export function buildSubscription(
   topic: string,

@@ -1,8 +1,11 @@
-// How long a topic keeps its messages, which two of its attributes can say.
+// Reads the two attributes with which a topic can set how long its messages are kept.
 
 /** This attribute is Gantry's own. It applies to the disk and the bucket alike. */
 export const KEEP_ATTRIBUTE = 'gantry.keep';
-/** This is RocketMQ's attribute, in hours. As there, it applies to the tier only, and only a value above 0 counts. */
+/**
+ * This is RocketMQ's attribute, in hours. As there, it applies only to messages that have left the local log, and only
+ * a value above 0 counts.
+ */
 export const RESERVE_TIME_ATTRIBUTE = 'reserve.time';
 
 const HOUR_MS = 3_600_000;

@@ -1,5 +1,5 @@
-// Reads and writes the three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. All
-// else is an error.
+// Reads and writes the three kinds of files in a RocksDB folder, as far as RocketMQ's users and ACLs need them. These
+// are the manifest, logs and tables. Any other feature of RocksDB's formats is refused with an error.
 
 import {
   Cursor,
@@ -74,7 +74,8 @@ function readNewTable(edit: Cursor): number {
 }
 
 /**
- * Returns a manifest without tables: all content is in the log `logNumber`. The manifest itself has the next number.
+ * Returns a manifest without tables, because all content is in the log `logNumber`. The file of the manifest must get
+ * the number `logNumber + 1`.
  */
 export function manifestFile(logNumber: number, lastSequence: number): Buffer {
   const numbers = [Tag.LOG, logNumber, Tag.NEXT_FILE, logNumber + 2, Tag.LAST_SEQUENCE, lastSequence];

@@ -70,7 +70,8 @@ export function registerBrokerAdmin(registry: HandlerRegistry, context: Context)
 function nobodySendsTo({ topics }: Context, topic: string, queueId: number): boolean {
   if (topics.systemTopics.isSystem(topic)) return false;
   const config = topics.select(topic);
-  // The queue offsets of a compaction log must not begin again.
+  // A compacted topic keeps its queues. If one were removed, its offsets would restart at 0, although the compaction
+  // log still holds messages with the old offsets.
   if (config?.isCompacted) return false;
   return config === undefined || queueId >= Math.max(config.readQueueNums, config.writeQueueNums);
 }

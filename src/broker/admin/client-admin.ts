@@ -140,7 +140,10 @@ function getRunningInfo(context: Context, request: Request): void {
   answerLater(request, (responder) => passOn(client, question, responder));
 }
 
-/** Finds a message by offset id or by the producer's id. Unlike Gantry, RocketMQ treats every id as an offset id. */
+/**
+ * Finds a message by either of its ids: the offset id, which the broker makes from the physical offset, or the id that
+ * the producer made. Unlike Gantry, RocketMQ treats every id as an offset id.
+ */
 async function messageWithId(context: Context, topic: string, msgId: string): Promise<Uint8Array | undefined> {
   const { store } = context;
   const offset = offsetIn(msgId);

@@ -1,4 +1,5 @@
-// Requests about a move between queues in files and in RocksDB: the comparison, and the settings of the next start.
+// While a broker moves its queues between files and RocksDB, it writes both copies. These handlers compare the copies,
+// and refuse settings that would make the next start rely on an incomplete one.
 
 import { GantryError } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
@@ -14,12 +15,15 @@ export type DoubleWriteContext = Pick<BrokerContext, 'doubleWriteCheck' | 'fs' |
 /** The answer to a request with `gantryReport`. */
 export interface DoubleWriteReport {
   readonly layout: QueueLayout;
-  /** How far older units have been copied. It is absent unless queues are written twice. */
+  /**
+   * How far the units from before the move have been copied to the new side. It is absent unless queues are written
+   * twice.
+   */
   readonly fill?: { queuesLeft: number; unitsLeft: number; isComplete: boolean } | undefined;
   readonly comparison?: Comparison | undefined;
   /** Whether this request has begun that comparison. */
   readonly hasBegun: boolean;
-  /** Why a switch would be refused. */
+  /** Why the broker would refuse to switch to the other copy of the queues. */
   readonly objection?: string | undefined;
 }
 

@@ -1,5 +1,5 @@
-// Deletes lists of topics and of groups, which RocketMQ can since 5.5.1. All names are checked before the first is
-// deleted. The answer comes when the last deletion is on disk.
+// Deletes lists of topics and of groups, with the requests that RocketMQ added in 5.5.1. All names are checked before
+// the first is deleted. The answer comes when the last deletion is on disk.
 
 import { errorText, GantryError, type JsonObject } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';

@@ -39,7 +39,8 @@ const MAX_ASK_MS = 1000;
 const MAX_FOLLOW_MS = 60_000;
 
 /**
- * Resolves when the deletion is on disk, or with the reason why the topic is kept. @throws GantryError IO or DISK_FULL.
+ * Deletes a topic, and resolves when the deletion is on disk. If the topic has to be kept, the result says why.
+ * @throws GantryError IO or DISK_FULL.
  */
 export async function removeTopic(context: TopicRemovalContext, topic: string): Promise<string | undefined> {
   const { clock, config, lite, logger, offsets, store, topics } = context;
@@ -52,6 +53,8 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
     logger.warn(remark);
     return remark;
   }
+  // The retry topics of pops are deleted with their topic. If another group shares one, it stays, and this group only
+  // skips what is in it.
   const unwanted = [topic];
   for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
@@ -73,8 +76,9 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
 }
 
 /**
- * Resolves when the deletion is on disk, with a sentence about what was kept, if anything was. Unlike RocketMQ, this
- * also deletes the group's retry topics, request modes and locks. @throws GantryError IO or DISK_FULL.
+ * Deletes a group, and resolves when the deletion is on disk. If its offsets or dead letters are kept, the result says
+ * so. Unlike RocketMQ, this also deletes the group's retry topics, request modes and locks.
+ * @throws GantryError IO or DISK_FULL.
  */
 export async function removeGroup(
   context: GroupRemovalContext,
@@ -135,8 +139,8 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
 }
 
 /**
- * Tells whether a retry topic is the group's. A name such as `%RETRY%pay_order` is ambiguous, so the group must also
- * have read this topic, or the one whose retries it holds.
+ * Tells whether a retry topic is the group's. A name such as `%RETRY%pay_order` is ambiguous. It counts as a retry
+ * topic of the group `pay` only if that group has offsets in it, or in the topic `order`.
  */
 function isRetryOf(context: TopicRemovalContext, topic: string, group: string): boolean {
   if (topic === retryTopic(group) || topic.startsWith(popRetryTopicV2('', group))) return true;
@@ -145,7 +149,11 @@ function isRetryOf(context: TopicRemovalContext, topic: string, group: string): 
   return read.includes(topic) || read.some((origin) => popRetryTopicV1(origin, group) === topic);
 }
 
-/** Another group uses a retry topic if it exists, and reads either this topic or the one whose retries it holds. */
+/**
+ * Tells whether a group other than `group` uses a retry topic. The name `%RETRY%a_b` can belong to the group `a_b`, or
+ * to the pops of group `a` on topic `b`. The first counts if that group exists. The second counts if group `a` exists
+ * and has offsets in the retry topic or in `b`.
+ */
 function isUsedByOthers({ groups, offsets }: TopicRemovalContext, retry: string, group: string): boolean {
   const name = retry.slice(RETRY_GROUP_TOPIC_PREFIX.length);
   for (let at = name.indexOf('_'); at >= 0; at = name.indexOf('_', at + 1)) {
@@ -167,8 +175,8 @@ function countMessages({ offsets, store, topics }: TopicRemovalContext, topic: s
 }
 
 /**
- * Name servers keep a topic until they are told to delete it, and they delete it for a whole cluster. So the topic
- * stays there while another broker still has it.
+ * Removes a deleted topic from the name servers, which would otherwise keep it. They can only delete a topic for a
+ * whole cluster, so nothing is done while another broker still has the topic.
  */
 async function unregister({ config, logger, reach }: GroupRemovalContext, topic: string): Promise<void> {
   const hasTopic = async (brokerName: string, route: JsonObject): Promise<boolean> => {

@@ -90,7 +90,10 @@ function offsetByTime({ store }: Context, topic: string, queueId: number, timest
   return Promise.resolve(store.offsetInQueueByTime(topic, queueId, timestamp, 'LOWER'));
 }
 
-/** The reset waits for the next pull of each queue: no client needs to be connected, and no later commit undoes it. */
+/**
+ * Resets the offsets on the broker. Each reset is kept until the next pull of its queue has learned of it. So no client
+ * needs to be connected, and a commit that arrives in between can't undo it.
+ */
 function resetHere(context: Context, request: Request): void {
   const { header } = request;
   const topic = header.required('topic');
@@ -156,7 +159,7 @@ function resetAtClients(context: Context, request: Request): void {
     return;
   }
   const { writeQueueNums } = config;
-  // C++ reads a list where others read a map.
+  // C++ clients expect the offsets as a list, and all others as a map.
   const asList = header.language === 'CPP';
   answerLater(request, async (responder) => {
     const offsetTable = new Map<MessageQueue, number>();

@@ -128,7 +128,7 @@ function poolInfo({ settings }: Context): Lines {
   return lines;
 }
 
-/** What RocketMQ does not tell. */
+/** Returns Gantry's own keys. */
 function gantryInfo(
   { config, revive, schedule, stats, store, transactions, unread }: Context,
   broker: BrokerSnapshot,

@@ -51,13 +51,14 @@ function updateStaticTopic(context: Context, request: Request): void {
 }
 
 /**
- * Reads the mapping from the body; undefined without a body. @throws GantryError JSON or CONFIG_FILE (responseCode 1)
- * if it is invalid or belongs to another topic.
+ * Reads the mapping from the body; undefined without a body.
+ * @throws GantryError JSON or CONFIG_FILE (responseCode 1) if it is invalid or belongs to another topic.
  */
 function detailOf(request: Request, topic: string): TopicQueueMappingDetail | undefined {
   if (request.bodyEnd === request.bodyStart) return undefined;
   const text = Buffer.from(request.bodyCopy()).toString('utf8');
-  // Checks the text, since a JSON reference to a missing value is parsed as null, too, but is an invalid mapping.
+  // The body `null` means no mapping. This looks at the text and not at the parsed value, because a `$ref` to a missing
+  // value is parsed as null too, and must be refused.
   if (text.trim() === 'null') return undefined;
   const mappingDetail = parseJson(text);
   const detail = readDetail(readObject({ mappingDetail }, 'mappingDetail') ?? {});

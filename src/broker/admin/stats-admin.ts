@@ -73,7 +73,10 @@ function getTopicStats(context: Context, request: Request): void {
   });
 }
 
-/** Offsets are shown even while the bucket is away, which `gantry doctor` reports. The time is then -1. */
+/**
+ * Returns the store time of a message, or -1 if it lies in a bucket that can't be reached. The offsets are still worth
+ * showing then, and `gantry doctor` reports the bucket.
+ */
 function timeIfKnown({ store }: Context, topic: string, queueId: number, offset: number): Promise<number> {
   return store.messageStoreTimestamp(topic, queueId, offset).catch((error: unknown) => {
     if (error instanceof GantryError && error.code === 'BUCKET') return -1;
@@ -81,7 +84,7 @@ function timeIfKnown({ store }: Context, topic: string, queueId: number, offset:
   });
 }
 
-/** Where a group stands in one queue. The name is RocketMQ's. */
+/** The progress of a group in one queue. RocketMQ's class has the same name. */
 interface OffsetWrapper {
   readonly brokerOffset: number;
   readonly consumerOffset: number;

@@ -67,7 +67,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
 function update(context: Context, request: Request, wishes: readonly SubscriptionGroupConfig[]): void {
   const names = wishes.map(({ groupName }) => groupName);
   for (const wish of wishes) {
-    // A negative value acts like 0: failed messages are dropped.
+    // A negative retryQueueNums is allowed, and acts like 0: failed messages are dropped.
     const fault =
       groupNameFault(wish.groupName) ??
       context.groups.diskFault(wish.groupName, names) ??

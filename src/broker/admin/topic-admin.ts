@@ -118,7 +118,7 @@ function updateTopicList(context: Context, request: Request): void {
     wishes.push({ topic, attributes: topic.attributes });
   }
   answerLater(request, async (responder) => {
-    // Includes unchanged topics, which may not be durable yet.
+    // This waits for a save of the whole table. So it also covers the unchanged topics, which may not be on disk yet.
     await context.topics.update(wishes);
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
   });

@@ -28,8 +28,8 @@ export class MessageRequestModeManager extends ConfigManager {
   }
 
   /**
-   * Changes a setting, and saves before it returns. @throws GantryError IO or DISK_FULL; the next save includes the
-   * change.
+   * Changes a setting, and saves before it returns.
+   * @throws GantryError IO or DISK_FULL; the next save includes the change.
    */
   set(setting: RequestModeSetting): void {
     this.#put(setting.topic, setting.consumerGroup, setting);
@@ -81,8 +81,8 @@ export class MessageRequestModeManager extends ConfigManager {
 }
 
 /**
- * @throws GantryError CONFIG_FILE if a field has the wrong type. RocketMQ turns an unknown mode into null. Here it
- * becomes PULL.
+ * Reads one setting. An unknown mode becomes PULL, where RocketMQ turns it into null.
+ * @throws GantryError CONFIG_FILE if a field has the wrong type.
  */
 export function readRequestMode(json: JsonObject): RequestModeSetting {
   return {

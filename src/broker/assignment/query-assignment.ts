@@ -58,7 +58,7 @@ function queryAssignment(context: Context, routes: TopicRoutes, request: Request
   });
 }
 
-/** @throws GantryError JSON or CONFIG_FILE (answered with code 1) if topic, group or client is missing. */
+/** @throws GantryError JSON or CONFIG_FILE (answered with code 1) if the topic or the group is missing. */
 function readAssignmentRequest(request: Request): AssignmentRequest {
   const json = bodyObject(request.bodyCopy());
   const topic = readText(json, 'topic');
@@ -79,7 +79,10 @@ function lightQueue({ config }: Context, topic: string): MessageQueue[] {
   return [{ brokerName: config.brokerName, queueId: 0, topic }];
 }
 
-/** What an administrator has set, or else the broker's default; a retry topic is pulled. */
+/**
+ * Returns the mode that an administrator has set. Without one, a retry topic is pulled, and any other topic gets the
+ * broker's default.
+ */
 function modeOf({ config, requestModes }: Context, { topic, group }: AssignmentRequest): RequestModeSetting {
   const set = requestModes.find(topic, group);
   if (set !== undefined) return set;

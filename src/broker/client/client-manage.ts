@@ -30,7 +30,10 @@ export function registerClientManage(registry: HandlerRegistry, context: Context
 
 class ClientManageProcessor {
   readonly #context: Context;
-  /** The fingerprint of the last version 2 heartbeat, by group. */
+  /**
+   * The fingerprint of each group's last heartbeat. In version 2 of the heartbeat, a client sends this hash of its
+   * subscriptions, and leaves the subscriptions out until an answer has IS_SUB_CHANGE.
+   */
   readonly #fingerprints = new Map<string, number>();
 
   constructor(context: Context) {
@@ -77,8 +80,8 @@ class ClientManageProcessor {
       const before = this.#fingerprints.get(consumer.groupName);
       if (before !== undefined && before !== fingerprint) changed = true;
       const isGroup = this.#registerConsumer(consumer, { ...client }, fingerprint !== 0 && heartbeat.withoutSub);
-      // Unlike Gantry, RocketMQ never asks such a client for its subscriptions again after a restart, so that it reads
-      // nothing.
+      // After a restart of the broker, a client may still leave out its subscriptions, so the answer asks for them.
+      // Unlike Gantry, RocketMQ doesn't ask, and the client then reads nothing.
       if (isGroup && !this.#context.consumers.find(consumer.groupName)!.hasNamedTopics(client.channel)) changed = true;
       // Store nothing for groups that don't exist.
       if (isGroup) this.#fingerprints.set(consumer.groupName, fingerprint);

@@ -21,8 +21,8 @@ import {
 const NOTIFY_INTERVAL_MS = 15_000;
 
 /**
- * This is told the subscriptions in heartbeats, and when a group's last client is gone. `topics` holds the topics of
- * all members.
+ * A listener learns of the subscriptions in each heartbeat, and of a group whose last client has gone. `subscriptions`
+ * are those of one client, and `topics` are the topics of all members of its group.
  */
 export interface SubscriptionListener {
   register(group: string, subscriptions: readonly SubscriptionData[], topics: { has(topic: string): boolean }): void;

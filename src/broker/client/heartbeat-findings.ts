@@ -30,9 +30,10 @@ function reportNamespace(logger: Logger, namespace: string): void {
 }
 
 /**
- * A proxy in a process of its own has no report, so it sends its current findings as a JSON `list`. Any client could
- * send such a list. So these findings share one id, which limits their number, and each names its sender. What is not a
- * finding is ignored, because the heartbeat itself is still good.
+ * `gantry doctor` can't ask a proxy that runs in its own process, so that proxy sends its findings with its heartbeats,
+ * as a JSON `list`. Any client could send such a list. Therefore all these findings get the same id, since the number
+ * of findings with one id is limited, and each names its sender. Invalid items are ignored, because the heartbeat
+ * itself is still good.
  */
 function takeProxyFindings(logger: Logger, list: string, remoteAddress: string): void {
   const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));

@@ -1,5 +1,5 @@
-// Locks queues for groups that consume in order. With lockInStrictMode, most brokers of the group must grant a lock, so
-// that it outlasts a change of the master. RocketMQ has this in AdminBrokerProcessor.
+// Locks queues for groups that consume in order. With lockInStrictMode, a majority of the broker group must grant a
+// lock, so that it outlasts a change of the master. RocketMQ has this in AdminBrokerProcessor.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';

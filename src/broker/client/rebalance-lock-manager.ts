@@ -84,7 +84,7 @@ export class RebalanceLockManager {
     );
   }
 
-  /** Takes these locks in place of its own. */
+  /** Replaces all locks with those that the previous master has passed on. */
   replace(held: readonly HeldLock[]): void {
     const now = this.#clock.monotonic();
     this.#groups.clear();

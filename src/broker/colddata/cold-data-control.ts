@@ -3,8 +3,8 @@
 // 5 s. A group above its threshold must wait for the end of the window; so must everybody if the total is above the
 // global threshold.
 //
-//   threshold of a group: set by an operator (2001), else adapted automatically (`coldCtrStrategyEnable`), else
-// cgColdReadThreshold
+// A group's threshold is the one that an operator has set for it. Without one, `coldCtrStrategyEnable` adapts it
+// automatically. Otherwise it is `cgColdReadThreshold`.
 //
 // The store decides what is cold (`accessMessageInMemoryHotRatio`). Push consumers are refused, pull consumers wait.
 // RocketMQ has this in ColdDataCgCtrService, ColdDataPullRequestHoldService, PIDAdaptiveColdCtrStrategy and
@@ -16,19 +16,24 @@ import type { MessageStoreConfig } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { WaitingRequest } from '../longpolling/waiting-request.ts';
 
-/** As in RocketMQ, reads are counted in windows of this length. The next value says when an idle group is forgotten. */
+/** As in RocketMQ, reads are counted in windows of this length. */
 const WINDOW_MS = 5000;
+/** A group that has read no cold data for this long is forgotten. */
 const RESIDE_MS = 60_000;
 /** As in RocketMQ, a waiting pull runs again after this time, at the next end of a window. */
 const HOLD_MS = 3000;
 const MAX_HELD = 10_000;
 /** RocketMQ marks automatically adapted thresholds with this text. */
 const ADAPTIVE = '||adaptive';
+/** At most this many adapted thresholds are lowered at the end of a window, the largest first. */
 const MAX_DECELERATED = 3;
+/** An adapted threshold is raised or lowered by these factors. */
 const PROMOTE = 1.5;
 const DECELERATE = 0.8;
 /**
- * As in RocketMQ, a PID controller works on the deviations of this many windows. The weights of its three terms follow.
+ * As in RocketMQ, usePIDColdCtrStrategy lets a PID controller decide whether thresholds rise or fall. Its input is how
+ * far each of the last WINDOWS windows stayed below 80 % of the global threshold. KP, KI and KD are the weights of its
+ * proportional, integral and derivative terms.
  */
 const WINDOWS = 10;
 const KP = 0.5;
@@ -50,7 +55,9 @@ export class ColdDataControl {
   readonly #config: BrokerConfig;
   readonly #storeConfig: MessageStoreConfig;
   readonly #accounts = new Map<string, Account>();
+  /** The thresholds that an operator has set, by group. */
   readonly #set = new Map<string, number>();
+  /** The thresholds that were adapted automatically, by group. */
   readonly #found = new Map<string, number>();
   readonly #errors: number[] = [];
   #globalBytes = 0;
@@ -179,7 +186,10 @@ export class ColdDataControl {
     return !this.#config.usePIDColdCtrStrategy || this.#factor() > 0;
   }
 
-  /** The result is above 0 if more cold reads are possible, and 0 until there are enough windows. */
+  /**
+   * Returns the output of the PID controller. Above 0, there is room for more cold reads. It is 0 until WINDOWS windows
+   * have passed.
+   */
   #factor(): number {
     if (this.#errors.length < WINDOWS) return 0;
     const last = this.#errors.at(-1)!;

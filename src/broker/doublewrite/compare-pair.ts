@@ -1,4 +1,4 @@
-// Compares one queue in files with its copy in RocksDB, while messages come and expire.
+// Compares one queue in files with its copy in RocksDB, while messages keep arriving and expiring.
 
 import { errorText, GantryError, javaStringHash, viewOf } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
@@ -28,7 +28,10 @@ export interface PairResult {
   readonly difference?: { readonly reason: string; readonly wrongSide: QueueSide };
 }
 
-/** Checks minimum, maximum, samples, and all units from `allFrom` on. */
+/**
+ * Compares the offset ranges of the two copies, all units from the offset `allFrom` on, and samples of the earlier
+ * ones.
+ */
 export async function comparePair(
   store: MessageStore,
   pair: Pair,

@@ -1,5 +1,6 @@
-// Compares the queues in files with those in RocksDB while both are written, and knows whether a switch is safe. A
-// queue that is wrong on the following side is copied again. RocketMQ calls this
+// Compares the queues in files with those in RocksDB while both are written, and knows whether it is safe to switch
+// from one to the other. The leading side is the copy that is read, and the following side is the other one. A queue
+// that is wrong on the following side is copied again from the leading side. RocketMQ calls this
 // CombineConsumeQueueStore.doCheckCqWriteProgress.
 
 import { type Clock, countOf, errorText, type Logger, type Timer } from '../../common/index.ts';

@@ -27,7 +27,9 @@ import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readInteger, readList, readObject, readText, toInteger } from '../json-fields.ts';
 import { compileExpression, ExpressionFilter, type Prepared, preparedKey, RetryFilter } from './expression-filter.ts';
 
-/** After a restart, a group that was alive counts as silent for this long. */
+/**
+ * When the file is loaded, a filter that was alive is marked as having been dead for this long. A heartbeat revives it.
+ */
 const SILENT_AT_LOAD_MS = 30_000;
 /** A log line shows at most this many characters of an expression. */
 const LOGGED_CHARS = 1024;
@@ -75,8 +77,8 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   /**
-   * Returns the filter of a pull under `filterSupportRetry`. If it reads a retry topic, retried messages must also
-   * match the group's filter for their original topic.
+   * Returns the filter of a pull if `filterSupportRetry` is on. In a retry topic, each message is then checked against
+   * the group's filter for the message's original topic.
    */
   retryFilterOf(topic: string, own: TagFilter): TagFilter {
     if (!isRetryTopic(topic)) return own;
@@ -155,7 +157,10 @@ export class ConsumerFilterManager extends ConfigManager {
     return data === undefined ? 'null' : prettyJson(beanOf(data));
   }
 
-  /** Whether a subscription needs no compilation, because it is known or outdated. */
+  /**
+   * Tells whether a subscription needs no compiling, because the table has the same expression, or a version at least
+   * as new.
+   */
   has(group: string, { topic, subString, expressionType, subVersion }: SubscriptionData): boolean {
     const old = this.find(topic, group);
     if (old === undefined) return false;
@@ -265,7 +270,9 @@ export class ConsumerFilterManager extends ConfigManager {
     }
     const all = [...topics.values()].flatMap((groups) => [...groups.values()]);
     if (!all.every(({ bloomFilterData }) => this.#bloom.isValid(bloomFilterData))) {
-      // As in RocketMQ, the stored bits are no longer usable, and groups registered from now on don't trust them.
+      // The settings of the bloom filter have changed, so the bits that are stored with messages mean something else.
+      // As in RocketMQ, all filters are dropped. They are registered again with a new `bornTime`, and so ignore the old
+      // bits.
       this.deps.logger.info(`${this.path} was written with other bits (maxErrorRateOfBloomFilter): it is not used`);
       topics.clear();
     }

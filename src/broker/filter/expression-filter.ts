@@ -21,7 +21,7 @@ export const MAX_EXPRESSION_LENGTH = 32_768;
 /**
  * Compiles an expression.
  * @throws GantryError SUBSCRIPTION (responseCode 23) for an unknown type, an invalid expression, or one longer than
- * `longest`. RocketMQ has no length limit.
+ * `maxLength`. RocketMQ has no length limit.
  */
 export function compileExpression(
   type: string,
@@ -74,8 +74,9 @@ export class ExpressionFilter implements TagFilter, RecordFilter {
 }
 
 /**
- * The filter for a retry topic with `filterSupportRetry`. A message must match the subscription to the retry
- * topic, which usually accepts everything, and the group's filter for the message's original topic.
+ * The filter for a retry topic if `filterSupportRetry` is on. A message must pass the tags and filter bits of the
+ * subscription to the retry topic, which usually accepts everything. Its properties must then match the group's filter
+ * for its original topic.
  */
 export class RetryFilter implements TagFilter, RecordFilter {
   readonly all: boolean;

@@ -13,8 +13,8 @@ const LIGHT_CHARS = 4096;
 const CHARS_PER_MS = 2000;
 
 /**
- * Compiling `chars` characters for one connection has made the others wait. This delays that connection's next requests
- * for equally long.
+ * Pauses a connection after `chars` characters of expressions were compiled for it. The pause lasts about as long as
+ * the compiling has kept the other connections waiting.
  */
 export function restAfter(channel: Channel, clock: Clock, chars: number): void {
   if (chars <= LIGHT_CHARS) return;

@@ -45,8 +45,8 @@ export class Beginnings {
   }
 
   /**
-   * Returns when the group began to read the topic, as far as this broker knows. Offsets without a noted start count as
-   * very old.
+   * Returns when the group began to read the topic, as far as this broker knows. If the group has offsets but no start
+   * was recorded, the result is 0, so that it counts as having always read the topic.
    */
   sinceMs(group: string, topic: string): number | undefined {
     const { offsets } = this.#deps;
@@ -64,8 +64,8 @@ export class Beginnings {
   }
 
   /**
-   * Returns the first offset of a queue that the group must not skip. It is undefined if the group is new, or begins
-   * with this call.
+   * Returns the offset of the first message in a queue that was stored after the group began to read the topic. The
+   * result is undefined for a group that had not read the topic on any broker before this call.
    * @param isReading false if the request may come from a tool, which must not fix the group's beginning
    * @throws GantryError IO
    */
@@ -89,8 +89,9 @@ export class Beginnings {
   }
 
   /**
-   * Retry topics and light queues are read from their start. The queues of a static topic keep their groups' offsets
-   * when they move.
+   * Tells whether the group's start in this topic is recorded. That is not needed for retry topics and light queues,
+   * which are read from their first message, nor for static topics, whose queues keep their groups' offsets when they
+   * move. The groups of tools and of the broker itself are left out too.
    */
   #hasBeginning(group: string, topic: string): boolean {
     const { mappings, topics } = this.#deps;
@@ -130,7 +131,10 @@ export class Beginnings {
     return times.length === 0 ? undefined : Math.min(...times);
   }
 
-  /** The answer is an age and not a time, because the clocks of two brokers may differ. */
+  /**
+   * Asks one broker when the group began. That broker answers with an age and not with a time, because the clocks of
+   * two brokers may differ.
+   */
   async #ask(address: string, consumerGroup: string, topic: string): Promise<number | undefined> {
     const { clock, reach, store } = this.#deps;
     const askedMs = clock.now();
@@ -140,8 +144,9 @@ export class Beginnings {
     if (Number.isSafeInteger(msAgo)) return Math.max(0, askedMs - msAgo);
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;
     if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
-    // A Java broker tells only that the group has an offset, which it may have got a moment ago. So the group gets all
-    // messages only if the topic is so new on this broker that its first message has not expired.
+    // A Java broker tells only that the group has an offset there, and not since when. The group may have begun a
+    // moment ago, and must not get a long backlog then. So it gets all messages only if the topic is so new on this
+    // broker that its first message has not expired.
     return store.minOffsetInQueue(topic, 0) === 0 ? 0 : undefined;
   }
 }

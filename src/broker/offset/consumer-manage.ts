@@ -123,7 +123,9 @@ function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, r
   answerLater(request, async (responder) => {
     const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
     const min = store.minOffsetInQueue(topic, queueId);
-    // All messages came after the group began, or the earlier ones are the retries of a deleted group.
+    // The broker names the offset itself in two cases. Either all messages of the queue were stored after the group
+    // began, so it gets them all. Or this is a retry topic, and the messages before `first` belong to a deleted group
+    // of the same name.
     const isDecided = first !== undefined && end > min && (first <= min || isRetryTopic(topic));
     if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
     // As in RocketMQ, a new group gets all of a queue whose first message is recent.

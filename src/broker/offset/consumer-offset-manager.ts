@@ -262,7 +262,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * Does the same as `removeTopic`, but if the topic is created again, its groups begin at its first message.
+   * Removes the offsets of a deleted topic, and records the deletion. If the topic is created again, its groups then
+   * begin at its first message.
    * @param readers groups whose clients still ask for the topic, and would go on at their old offsets
    */
   topicDeleted(topic: string, readers: readonly string[]): void {
@@ -324,7 +325,9 @@ export class ConsumerOffsetManager extends ConfigManager {
     return lowered;
   }
 
-  /** Yields the table for a slave, as compact JSON in pieces. It includes offsets that are not durable yet. */
+  /**
+   * Yields the table for a slave or a tool, as compact JSON in pieces. It includes offsets that are not durable yet.
+   */
   *compactPieces(): Generator<string> {
     yield `{"dataVersion":${toJson(this.dataVersion.fields())},"groupTopicMap":`;
     yield* mapPieces(this.#groupTopics(true));
@@ -343,7 +346,10 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const topics of this.#byGroup.values()) yield* topics.values();
   }
 
-  /** Lets the listeners of `beforeEachSave` release the offsets that were only waiting for the log to be synced. */
+  /**
+   * Lets the listeners of `beforeEachSave` update `unsaved`. If one still holds offsets back, the table stays marked as
+   * changed, so that a later save writes them.
+   */
   settle(): void {
     for (const holdsBack of this.#saveListeners) if (holdsBack()) this.markChanged();
   }
@@ -493,7 +499,8 @@ function durableOf({ committed, unsaved }: GroupOffsets): ReadonlyMap<number, nu
 }
 
 /**
- * Returns the group name that holds the lowest offsets of a broadcasting group's clients. No real group can have it.
+ * Returns the name under which the lowest offsets of a broadcasting group's clients are committed. It is not a legal
+ * name for a real group.
  */
 export function broadcastGroup(group: string): string {
   return `${group}${BROADCAST_SUFFIX}`;
@@ -503,7 +510,7 @@ export function isBroadcast(group: string): boolean {
   return group.endsWith(BROADCAST_SUFFIX);
 }
 
-/** Skips keys without "@". Unlike Gantry, RocketMQ also skips keys with several. Valid names contain none. */
+/** Returns the keys of the form `topic@group`. Unlike Gantry, RocketMQ also skips a key with more than one "@". */
 function keysOf(table: JsonObject): string[] {
   return Object.keys(table).filter((key) => key.indexOf('@') > 0);
 }

@@ -1,4 +1,4 @@
-// When each consumer group began to read each topic, and which groups were deleted lately
+// Records when each consumer group began to read each topic, and which groups were deleted lately
 // (config/gantryGroupStarts.json). In a queue where a group has no offset, it begins with the first message that was
 // stored since then. RocketMQ has no such table and ignores the file: it treats a group as new in every queue where the
 // group has no offset.
@@ -62,7 +62,11 @@ export class GroupStarts extends ConfigManager {
     this.#changed(group);
   }
 
-  /** Notes a pop. If the clock was set back since a deletion, the pop must not be taken for one of the old group. */
+  /**
+   * Called for each pop. If the clock was set back after a group of this name was deleted, a new pop could seem older
+   * than the deletion, and be dropped as one of the deleted group. So the time of the deletion is moved back to that of
+   * the pop.
+   */
   popped(group: string, popTime: number): void {
     const entry = this.#table.get(group);
     if (entry?.deletedMs === undefined || entry.deletedMs <= popTime) return;

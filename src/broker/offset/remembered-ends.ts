@@ -1,7 +1,7 @@
-// The client of a group that wants new messages only asks for the group's offset (request 14), gets "not found", then
-// asks for the queue's maximum offset (request 30) and starts there. It would skip what has arrived since the group
-// began. So the second request of the same connection gets the end that the queue had when the group began. This is
-// unlike RocketMQ, which tells the present end.
+// A client that is set to read only new messages finds its start with two requests. It asks for the group's offset
+// (QUERY_CONSUMER_OFFSET) and gets "not found". Then it asks for the end of the queue (GET_MAX_OFFSET) and starts
+// there. That would skip the messages that have arrived since the group began. So the second request is answered with
+// the end that the queue had when the group began. Unlike Gantry, RocketMQ answers with the present end.
 
 import type { Clock } from '../../common/index.ts';
 import { MAX_RETRY_TOPIC_LENGTH } from '../../protocol/index.ts';

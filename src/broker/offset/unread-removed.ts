@@ -7,7 +7,7 @@ import type { Removal } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-manager.ts';
 
-/** Groups named in one warning. */
+/** A warning names at most this many groups. */
 const NAMED = 5;
 
 export class UnreadRemoved {
@@ -25,8 +25,8 @@ export class UnreadRemoved {
   }
 
   /**
-   * To be called before a file is deleted, or when that is near. With very many queues, counting continues in later
-   * turns.
+   * Counts the unread messages of a removal that is about to happen, or that retention announces in advance. With very
+   * many queues, counting continues in later turns.
    */
   note(removal: Removal): void {
     this.#counting.run(this.#note(removal));

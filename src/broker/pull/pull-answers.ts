@@ -40,7 +40,10 @@ export class PullAnswers {
     this.#context = context;
   }
 
-  /** Answers a pull that has met a broken invariant, since no request handler does that. Other errors are thrown on. */
+  /**
+   * Answers a pull whose processing has broken an invariant. The pull has taken its request over, so the server would
+   * not answer it. Any other error is thrown again.
+   */
   answerBroken(pull: Pull, error: unknown): void {
     const { logger } = this.#context;
     if (!reportBroken(logger, error)) throw error;
@@ -49,7 +52,9 @@ export class PullAnswers {
   }
 
   /**
-   * Writes the answer straight into the connection's output, or into its own buffer if it must wait for the disk.
+   * Answers with the selected records. A short answer is written straight into the connection's output. If a record
+   * must first be read from disk, what was copied so far moves to a buffer of its own, because other answers use the
+   * output during the wait. A long answer has its own buffer from the start.
    */
   answerFound(pull: Pull, result: GetResult, entry: GroupOffsets): void {
     const { channel } = pull;
@@ -124,7 +129,7 @@ export class PullAnswers {
     } else pull.answer(ResponseCode.SYSTEM_ERROR, `the store cannot be read: ${error.message}`);
   }
 
-  /** Counts the messages of a response. A partly answered or retried pull counts once. */
+  /** Counts the messages of a response. This is called once, for the answer that is really sent. */
   #count(result: GetResult, entry: GroupOffsets): void {
     const { stats, traffic, coldData } = this.#context;
     const messages = result.count + result.batched;

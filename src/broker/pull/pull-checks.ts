@@ -10,7 +10,7 @@ import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'topics'>;
 
-/** A refusal tells the client by one of these who has forbidden the pull. RocketMQ calls this ForbiddenType. */
+/** The field forbiddenType of a refusal says whose setting forbids the pull. RocketMQ calls this ForbiddenType. */
 export const Forbidden = { BROKER: 1, GROUP: 2, TOPIC: 3, BROADCASTING: 4, SUBSCRIPTION: 5 } as const;
 
 /** Why a pull is not allowed. */
@@ -78,7 +78,10 @@ export function checkPull(
   return { group: groupConfig, topic: topicConfig };
 }
 
-/** With rejectPullConsumerEnable only members of a group may pull, and the broker's own tools. */
+/**
+ * With rejectPullConsumerEnable, only a group that has registered by heartbeat may pull. If it is a group of pull
+ * consumers, this very connection must have registered. The groups of tools and of the broker are exempt.
+ */
 export function refusalOfNonMember(context: Context, group: string, channel: Channel): PullRefusal | undefined {
   const { config, consumers } = context;
   if (!config.rejectPullConsumerEnable || isSystemPullGroup(group)) return undefined;

@@ -14,7 +14,7 @@ import { Forbidden, type PullRefusal } from './pull-checks.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'filters' | 'groups' | 'logger'>;
 
-/** All pulls share one of these. If a pull is allowed, `filter` holds its filter until the next call. */
+/** One instance serves all pulls. After a check has allowed a pull, `filter` holds its filter until the next call. */
 export class PullFilters {
   readonly #context: Context;
   readonly #kept = new KeptFilters();

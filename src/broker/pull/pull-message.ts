@@ -114,7 +114,10 @@ export class PullMessageProcessor {
     forwardPull(this.#context, request, mapped);
   }
 
-  /** Unlike Gantry, RocketMQ mistakes the logic offset for an offset of the physical queue. */
+  /**
+   * Commits the offset that came with a pull of a static topic. Unlike Gantry, RocketMQ mistakes this logic offset for
+   * an offset of the physical queue.
+   */
   #commitLogic(request: Request, mapped: MappedPull, group: string, logicOffset: number): void {
     const { offsets } = this.#context;
     const place = mapped.committed(logicOffset);
@@ -203,7 +206,7 @@ export class PullMessageProcessor {
   resume(pull: Pull): void {
     const { wants } = pull;
     if (wants.mapped !== undefined && this.#context.mappings.find(wants.askedTopic) !== wants.mapped.queue.detail) {
-      // Its queue lies elsewhere now.
+      // The static topic was mapped anew during the wait, so the queue may have moved. The client asks again.
       pull.answer(ResponseCode.PULL_RETRY_IMMEDIATELY, 'the topic is mapped anew', wants.mapped.samePlace());
       return;
     }
@@ -226,7 +229,7 @@ export class PullMessageProcessor {
     this.step(pull, false);
   }
 
-  /** Sets a result that sends the client elsewhere in the queue. */
+  /** Fills `result` so that the answer has no messages, and tells the client to go on at `offset`. */
   #moveTo(pull: Pull, result: GetResult, offset: number): void {
     const { topic, queueId } = pull.wants;
     result.status = GetMessageStatus.OFFSET_RESET;
@@ -286,8 +289,9 @@ export class PullMessageProcessor {
     const reset = config.useServerSideResetOffset ? taken : -1;
     const moved = reset >= 0 || wants.broadcaster === undefined ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
-    // This comes before any wait for the disk, during which the client may commit a newer offset. After a reset the
-    // pull's offset is outdated. Unlike Gantry, RocketMQ commits it, which undoes the reset for a while.
+    // The pull's offset is committed before any wait for the disk. Afterwards it could overwrite a newer one that the
+    // client has committed meanwhile. After a reset it is not committed at all, because it is outdated. Unlike Gantry,
+    // RocketMQ commits it then, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
       offsets.commit(pull.channel.remoteAddress, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
@@ -297,7 +301,8 @@ export class PullMessageProcessor {
     else if (this.#isHeldUp(pull, result) || this.#isPutOff(pull, result)) return;
     if (wants.broadcaster !== undefined) this.#noteBroadcastOffset(wants, result);
     if (result.status === GetMessageStatus.FOUND) {
-      // Otherwise the client would ask for the same messages for ever. A batch can begin before the offset asked for.
+      // If the next offset did not advance, the client would get the same messages for ever. The comparison allows for
+      // a batch record that begins before the requested offset.
       const first = Math.min(wants.offset, result.queueOffsets[0]!);
       assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', logger);
       const entry = offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
@@ -328,13 +333,17 @@ export class PullMessageProcessor {
 
   #noteBehind(wants: PullWants, result: GetResult): void {
     const { slowConsumers, store } = this.#context;
-    // Places in a compaction log say nothing about the CommitLog.
+    // These records come from a compaction log, so their positions can't be compared with the end of the CommitLog.
     if (result.elsewhere !== undefined) return;
     const bytes = store.watermarks.wrote - result.positions[result.count - 1]!;
     slowConsumers.note(wants.group, wants.askedTopic, wants.queueId, bytes);
   }
 
-  /** A client that has left too much unread is told to ask again. We read its next request when it has caught up. */
+  /**
+   * Tells a client to pull again, without giving it messages, if too many earlier answers still wait in its connection.
+   * Returns true if it did. This causes no busy loop, because the server reads the next request only when the client
+   * has caught up.
+   */
   #isPutOff(pull: Pull, result: GetResult): boolean {
     if (result.count === 0 || pull.channel.isBackedUp !== true) return false;
     this.#moveTo(pull, result, pull.wants.offset);

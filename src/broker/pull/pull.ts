@@ -17,8 +17,8 @@ export interface PullWants extends GetRequest {
   /** The subscription's version that its client knows. */
   subVersion: number;
   /**
-   * With `slaveReadEnable`, the client is sent to the first broker, or to the second for messages that are no longer in
-   * memory.
+   * With `slaveReadEnable`, the answer suggests the broker for the next pull. It names `slowBrokerId` if the messages
+   * are no longer in memory. Otherwise it names `brokerId`, unless this is a slave that knows its master.
    */
   brokerId: number;
   slowBrokerId: number;

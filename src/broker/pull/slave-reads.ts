@@ -5,9 +5,10 @@ import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 
 /**
- * Returns the code in place of a master's `code`. A slave may lack either end of a queue, so it moves no consumer to
- * another offset. It sends the consumer back to the master. Unlike Gantry, RocketMQ does that even if the master is
- * down, and the consumer asks again without a pause.
+ * Returns the code with which a slave answers where a master would answer `code`. A slave may lack the oldest or the
+ * newest messages of a queue, so it doesn't correct a consumer's offset. It tells the consumer to pull again at once,
+ * which then goes to the master. While there is no master, it answers "not found" instead. Unlike Gantry, RocketMQ asks
+ * for an immediate retry even then, so the consumer repeats its pull without a pause.
  */
 export function slaveCode(
   { config, role }: Pick<BrokerContext, 'config' | 'role'>,

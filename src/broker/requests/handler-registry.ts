@@ -1,4 +1,5 @@
-// Processors register their handlers here. The server implements it; so can a test or an in-process proxy.
+// Processors register their handlers here. The server implements this interface, and so can a test or an in-process
+// proxy.
 
 import { errorText, GantryError, reportBroken } from '../../common/index.ts';
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../remoting/index.ts';

@@ -1,5 +1,6 @@
-// Collects the answers of one loop turn. At its end they start to wait for the log, one entry for each connection. If a
-// write fails during the turn, its messages are refused at once, because later messages will reuse their offsets.
+// Collects the answers of one loop turn. At the end of the turn they are handed to the store, grouped by connection,
+// and the store releases them when their messages are safe. If a write fails during the turn, its messages are refused
+// at once, because later messages will reuse their offsets.
 
 import { assert } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
@@ -24,7 +25,8 @@ export class TurnAnswers {
   readonly #store: MessageStore | undefined;
 
   /**
-   * With `flush`, the answers wait for the sync if the settings ask for one. They wait for `log`, or else the store.
+   * With `flush`, the answers also wait for the sync if the settings ask for one. If `log` is given, they wait for that
+   * log in place of the store's.
    */
   constructor(store: MessageStore, pool: ConnectionAnswersPool, flush: boolean, log?: Pick<MessageStore, 'park'>) {
     this.#log = log ?? store;

@@ -27,7 +27,7 @@ export function withBatchProperties(own: ReadonlyMap<string, string>, body: Uint
   const member = new BatchMember();
   const members: BatchInput[] = [];
   for (let at = 0; at < body.length; at = member.end) {
-    // The store says what is wrong with it.
+    // An invalid batch is passed on unchanged. The store refuses it and gives the reason.
     if (readBatchMember(view, at, body.length, member) !== undefined) return undefined;
     const { flag, bodyStart, bodyEnd, propertiesStart, propertiesEnd } = member;
     const known = parsePropertyBytes(body, propertiesStart, propertiesEnd);

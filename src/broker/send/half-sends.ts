@@ -42,9 +42,10 @@ export class HalfSends {
   }
 
   /**
-   * Tells whether a send starts a transaction. Clients before 4.6.1 send a failed message back with its old TRAN_MSG.
-   * Such a retry is recognized by its delay level. Their last attempt, to the dead-letter topic, has no delay level.
-   * Unlike Gantry, RocketMQ makes that attempt a half message for good.
+   * Tells whether a send starts a transaction. The property TRAN_MSG alone doesn't prove that, because clients before
+   * 4.6.1 leave it on a failed message that they send back for a retry. Such a message has been consumed before, and
+   * either has a delay level or goes to a retry topic. Unlike Gantry, RocketMQ looks only at the delay level. The last
+   * attempt has none, so there it becomes a half message that is never committed.
    */
   isHalf(table: PropertyTable, isRetry: boolean, reconsumeTimes: number): boolean {
     const index = table.find(TRAN_MSG);

@@ -14,11 +14,12 @@ import type { SendTopic, SendTopics } from './send-topics.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'logger' | 'stats' | 'store' | 'storeHost' | 'topics'>;
 
-/** Longer batches are encoded in shares. */
+/** A batch with more bytes than this is encoded in parts, over several turns. */
 export const LONG_BATCH_BYTES: number = 256 * 1024;
 /**
- * One connection's batches are limited to this while others send too. It is about a quarter of the loop's capacity.
- * Without the limit, the slowest sends of other connections took three to six times as long.
+ * While other connections send too, one connection may store long batches at this rate, which is about a quarter of
+ * what the event loop can do. Without the limit, the slowest sends of the other connections took three to six times as
+ * long.
  */
 const SHARED_BYTES_PER_MS = 256 * 1024;
 

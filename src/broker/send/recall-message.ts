@@ -1,10 +1,11 @@
-// RECALL_MESSAGE (370) cancels a timer message that is not due yet. A delete order is stored in the
-// same timer slot, so the recall survives a restart. The timer service is also told directly, so it works up to the
-// last tick.
+// RECALL_MESSAGE (370) cancels a timer message that is not due yet. The request carries the recall handle that the
+// answer to the send contained. The broker stores a delete order, which is a timer message for the same time slot that
+// names the message to drop. So the recall survives a restart. The timer service is also told directly, so that a
+// recall works until just before the message is due.
 //
 // The answer is success (also for a repeated recall), or 604 with "already delivered". As in RocketMQ, a handle that
-// names no waiting message is accepted too; the remark says so. Unlike RocketMQ, a handle can't recall the message of
-// another topic, since the permission is checked only for the topic that it names.
+// names no waiting message is accepted too; the remark says so. Access control checks only the topic that the handle
+// names. So, unlike in RocketMQ, a handle can't recall a message of another topic.
 
 import {
   decodeMessages,
@@ -27,7 +28,10 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 
 const UNKNOWN_REMARK = 'no message of this handle is known to wait';
 const RECALL_TAG = '_RECALL_TAG_';
 const RECALL_BODY = Buffer.from('0');
-/** At most this many records are read for one key: the message, its rolled copies, and delete orders. */
+/**
+ * At most this many records are read for one key: the message, the copies that the timer makes of a message with a long
+ * delay, and delete orders.
+ */
 const MAX_RECORDS = 32;
 /** The wait for the index has this limit, because the index stands still while replicas confirm nothing. */
 const MAX_INDEX_WAIT_MS = 3000;
@@ -138,7 +142,7 @@ async function fateOf(
   const { clock, config, store } = context;
   const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
   const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
-  // The message may be acknowledged and not yet be in the file.
+  // The send may have been answered before its message was indexed, so this waits for dispatch to catch up.
   await new Promise<void>((resolve) => {
     const timer = clock.after(MAX_INDEX_WAIT_MS, resolve);
     void store.whenDispatched(store.watermarks.wrote).then(() => {
@@ -157,7 +161,8 @@ async function fateOf(
   );
   const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
   const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
-  // A delete order whose key names no topic would delete the other topic's message.
+  // A message with this id and time may wait for another topic. Unless appendTopicForTimerDeleteKey is on, the key of a
+  // delete order has no topic in it, so the order would delete that message.
   if (waiting.length === 0) return sameId.length > 0 && !config.appendTopicForTimerDeleteKey ? 'foreign' : 'unknown';
   return waiting.some((message) => message.properties.has(PropertyName.TIMER_DEL_UNIQKEY)) ? 'cancelled' : 'there';
 }

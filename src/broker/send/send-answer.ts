@@ -18,7 +18,7 @@ const FRAME_HEAD_BYTES = 8;
 const OFFSET_DIGITS = 16;
 /** Room for the digits of the physical offset, and those of three decimal numbers. */
 const VALUE_BYTES = OFFSET_DIGITS + 3 * 20;
-/** The ids of a block differ only in their last two bytes. */
+/** Within a block of the log that has this many bytes, message ids differ only in their last two bytes. */
 const ID_BLOCK_BYTES = 0x1_0000;
 const ID_END = new Uint8Array(2);
 const QUOTE = 0x22;
@@ -58,7 +58,9 @@ export class SendAnswer {
   #opaqueAt = 0;
   #opaqueEnd = 0;
   readonly #storeHost: Uint8Array;
-  /** The beginning that all message ids within one block of the log share. The next field is the block's number. */
+  /**
+   * All message ids within 64 KiB of the log begin with this text. `#idBlock` is the number of that part of the log.
+   */
   #idStart = '';
   #idBlock = -1;
 
@@ -193,7 +195,8 @@ function writeInt32(target: Uint8Array, at: number, value: number): void {
 function copyPlain(source: DataView, start: number, end: number, target: DataView, at: number): boolean {
   let from = start;
   let to = at;
-  // Four at a time while they are between '0' and 'Z', as hex digits are.
+  // Four bytes are copied at a time while all lie between '0' (0x30) and 'Z' (0x5a), as hex digits do. A byte outside
+  // that range sets its top bit in one of the two differences, or has that bit set already.
   for (; from + 4 <= end; from += 4, to += 4) {
     const four = source.getInt32(from, true);
     if ((((four - 0x30303030) | (0x5a5a5a5a - four) | four) & 0x80808080) !== 0) break;

@@ -99,7 +99,10 @@ function sendBack(context: Context, request: Request): void {
   });
 }
 
-/** Counts a copy. As in RocketMQ, it counts for its topic only while it is delayed. */
+/**
+ * Adds a stored copy to the statistics. As in RocketMQ, a delayed copy counts as a send to the schedule topic, and any
+ * other counts only in the broker's totals.
+ */
 function count(
   { stats, traffic }: Context,
   { group, owner, originTopic }: Wish,

@@ -3,7 +3,7 @@
 // message, once that is as durable as the request demands. So a producer can safely repeat a send if it got no
 // response. RocketMQ has no such feature.
 //
-// The remembered messages follow the log: an append adds an entry, a failed write removes it, and a start reads them
+// What is remembered always matches the log: an append adds an entry, a failed write removes it, and a start reads them
 // from the end of the log. Retry and dead-letter topics are excluded, because clients send the same UNIQ_KEY there
 // after each failure.
 
@@ -148,7 +148,7 @@ export class SendDeduplication {
     return true;
   }
 
-  /** Remembers the message or batch of the last `begin` if it was stored, unless that has already happened. */
+  /** Called after each send. Remembers the message or batch of the last `begin`, if it was stored. */
   ended(result: PutResult, queueId: number): void {
     const batch = this.takeBatch();
     if (batch !== undefined) this.keepBatch(batch, result, queueId);
@@ -162,7 +162,10 @@ export class SendDeduplication {
     this.#window.keep(result.wroteOffset, result.wroteBytes, result.queueOffset, queueId, this.#clock.now());
   }
 
-  /** Returns the batch of the last `begin`, which will be stored later. */
+  /**
+   * Hands over the keys of the batch of the last `begin`. The caller passes them to `keepBatch` when it has stored the
+   * batch.
+   */
   takeBatch(): BatchKeys | undefined {
     const batch = this.#batch;
     this.#batch = undefined;
@@ -192,8 +195,8 @@ export class SendDeduplication {
   }
 
   /**
-   * Responds with the positions of the first messages, once all are durable as `waits` demands. `mapping`: set for
-   * static topics.
+   * Answers a repeated send with the positions of the messages that were stored the first time. If `waits` is true, the
+   * answer waits until they are durable. `mapping` is given for a static topic.
    */
   answerFirsts(
     responder: Responder,
@@ -238,8 +241,8 @@ export class SendDeduplication {
   }
 
   /**
-   * Does the same as `answerFirsts`, with the recall handle of the first message. It comes from that record, since the
-   * duplicate may ask for another time.
+   * Does the same as `answerFirsts` for a timer message, and adds its recall handle. The handle is made from the stored
+   * record, because the repeated send may ask for another delivery time.
    */
   #answerTimer(
     responder: Responder,
@@ -317,7 +320,10 @@ export class SendDeduplication {
     return copyBytes(table.sourceOf(index), table.valueStart(index), table.valueEnd(index));
   }
 
-  /** Stores the members of a batch that are missing: a crash has lost the end of the batch, or it is another batch. */
+  /**
+   * Stores the new messages of a batch whose other messages are known already. That happens if a crash has lost the end
+   * of the first batch, or if the producer has put some of its messages into a new batch.
+   */
   #putRest(
     request: Request,
     header: SendHeader,
@@ -352,7 +358,7 @@ export class SendDeduplication {
     }
     stats.stored(topic.puts, result);
     stats.events?.stored(topic.name, 'normal', result);
-    // The new members were counted as duplicates.
+    // `#answer` below counts all members as duplicates, so the new ones are subtracted here.
     stats.putDuplicates -= missing.length;
     this.keepBatch({ topic: topic.name, keys: missing.map((i) => members.keys[i]) }, result, put.queueId);
     const all = firsts.map((first, i) => {

@@ -45,10 +45,13 @@ const UNIT_MODE = 10;
 const MAX_RECONSUME_TIMES = 11;
 const BATCH = 12;
 
-/** These fields may change between sends while the header's other numbers stay cached. */
+/** These fields are read anew for each send. If any other field varies within a layout, nothing is cached for it. */
 const OFTEN_DIFFERENT = [PRODUCER_GROUP, TOPIC, DEFAULT_TOPIC, QUEUE_ID, BORN_TIMESTAMP, PROPERTIES];
 
-/** All headers of one layout share these cached values. */
+/**
+ * The values that are the same in all headers of one HeaderLayout (src/remoting), and so are parsed only once. A layout
+ * describes headers that have the same fields in the same places.
+ */
 export class SendNotes {
   /** The pattern of the last such message, or null if none can be made for this layout. */
   pattern: SendPattern | null | undefined = undefined;
@@ -84,13 +87,14 @@ export class SendHeader {
 
   #view = new HeaderView();
   #names: readonly string[] = LETTERS;
-  /** Each field has the index of its range in the header here, or -1 if it is absent. */
+  /** For each field of LONG_NAMES, this holds its index among the fields of the header, or -1 if it is absent. */
   #slots: Int32Array = new Int32Array(SLOTS);
   readonly #ownSlots: Int32Array = this.#slots;
   #scratch = new Uint8Array(4096);
 
   /**
-   * Reads the header. @throws GantryError HEADER (answered with code 1) when a required field is missing or no number.
+   * Reads the header.
+   * @throws GantryError HEADER (answered with code 1) when a required field is missing or no number.
    */
   read(view: HeaderView, v2: boolean): void {
     this.#view = view;
@@ -145,7 +149,8 @@ export class SendHeader {
   }
 
   /**
-   * Marks the bytes of that value that may change in the next header. The result is undefined if the topic may change.
+   * Returns a mask with one byte for each byte of the raw properties. It is 0xff where headers of this layout may
+   * differ. The result is undefined if they may also differ in their topic.
    */
   get freeProperties(): Uint8Array | undefined {
     const { layout } = this.#view;

@@ -98,7 +98,7 @@ export class SendMessageProcessor {
   readonly #held: HeldInput;
   readonly #unsaved: HeldSends;
   readonly #once: SendDeduplication | undefined;
-  /** Where the last message or batch went, as its answer says. */
+  /** The queue id that the answer to the last message or batch names. */
   #queueId = 0;
   /** Metrics need to know whether the current message has a sharding key. */
   #isFifo = false;
@@ -311,7 +311,10 @@ export class SendMessageProcessor {
     else if (topic === TIMER_TOPIC) timer.noted();
   }
 
-  /** Runs the same checks for a send that another handler stores. Returns its topic; undefined if refused or held. */
+  /**
+   * Checks broker and topic for a send that another handler stores, such as a reply. Returns the topic, or undefined if
+   * the send was refused, or is held until its topic is saved.
+   */
   topicOf(request: Request, header: SendHeader): SendTopic | undefined {
     if (this.#held.heldMs !== 0 && isTooLate(this.#context, request, this.#held)) return undefined;
     const topic = this.#topics.find(header);
@@ -498,7 +501,8 @@ export class SendMessageProcessor {
   ): void {
     const put = new PutRequest();
     this.#fill(put, request, header, topic, queueId, sysFlag);
-    // It is stored some turns later.
+    // The batch is stored some turns later. So it must not use the request's time, the reused buffer of the topic's
+    // name, or the queues that the topic has now.
     put.now = 0;
     put.topicBytes = topic.bytes;
     put.queues = undefined;

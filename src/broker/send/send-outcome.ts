@@ -60,7 +60,8 @@ export function isTooLate(context: Context, request: Request, held: HeldInput): 
 /** Refuses a send with the store's put status. */
 export function refuseStatus(context: Context, request: Request, status: PutMessageStatus, reason: string): void {
   context.stats.putFailed++;
-  // As in RocketMQ's rejectRequest, this is asked before a send is decoded.
+  // RocketMQ checks for an exhausted transient store pool before it decodes a send (rejectRequest). So this refusal
+  // takes precedence over every other status.
   if (context.store.remainTransientStoreBufferNumbs === 0) {
     const remark = `[REJECTREQUEST]system busy, start flow control for a while (${reason})`;
     return refuse(context, request, ResponseCode.SYSTEM_BUSY, remark);

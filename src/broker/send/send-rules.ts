@@ -94,13 +94,13 @@ export class SendRules {
   isSpecial = false;
   /** UNIQ_KEY has this index in the table of the last message. */
   uniqKey = 0;
-  /** The generator of its UNIQ_KEY, or undefined if the client sent one. */
+  /** The generator that made the last message's UNIQ_KEY, or undefined if the client sent one. */
   ids: UniqueIds | undefined = undefined;
   /**
    * The response names this queue. As in RocketMQ, that is the requested one even if the message became a dead letter.
    */
   queueId = 0;
-  /** Where consumers will find it, whatever topic it waits in until then. */
+  /** The topic in which consumers will find the last message, even if it first waits in a system topic. */
   topic = '';
   /** The response gets these fields in addition to the message's position. */
   more: Record<string, string> | undefined = undefined;
@@ -174,7 +174,7 @@ export class SendRules {
     return true;
   }
 
-  /** Does the same for a batch of `count` messages that is stored as one record; consumers split it. */
+  /** Does the same as `apply` for a batch of `count` messages that is stored as one record; consumers split it. */
   applyToInnerBatch(put: PutRequest, table: PropertyTable, count: number): void {
     this.queueId = put.queueId;
     this.topic = put.topic;
@@ -226,13 +226,14 @@ export class SendRules {
   }
 
   /**
-   * Makes a client's send to a retry topic a dead letter if it has failed too often. Returns false if the send was
-   * answered or is held. RocketMQ calls this handleRetryAndDLQ.
+   * Redirects a client's send from a retry topic to the dead-letter topic, if the message has failed too often or its
+   * group consumes in order. Returns false if the send was answered or is held. RocketMQ calls this handleRetryAndDLQ.
    */
   #buryIfDead(request: Request, header: SendHeader, topic: string, put: PutRequest, table: PropertyTable): boolean {
     const { groups, topics, locks } = this.#context;
     const groupName = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
-    // Unlike Gantry, RocketMQ mistakes %RETRY%group_topic, the retry topic of pops, for the retry topic of a new group.
+    // The topic may be %RETRY%group_topic, the retry topic of pops. The message is then stored as it is. Unlike Gantry,
+    // RocketMQ takes such a name for the retry topic of a new group `group_topic`.
     const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
     // A slave that acts as master sends the retries of pops here. They must not become dead letters of another group

@@ -24,7 +24,7 @@ export interface SendTopic {
   isMultiTag: boolean;
   /** True for a compacted topic, which can't keep messages without a key. */
   needsKey: boolean;
-  /** The store's `queuesOf` has returned these. */
+  /** The topic's queues in the store, kept here to save a look-up for each send. */
   queues: readonly ConsumeQueue[] | undefined;
   readonly name: string;
   readonly bytes: Uint8Array;
@@ -87,7 +87,8 @@ export class SendTopics {
       name,
       isRetry: isRetryTopic(name),
     };
-    // Every name of a light queue exists.
+    // Light queues are not cached either. Any name of one counts as an existing topic, so they could fill the memory
+    // too.
     const isKept = topic.fault === undefined && !isLightQueue(name) && this.#context.topics.has(name);
     if (isKept) this.#topics.add(topic, own);
     else this.#topics.lookFirstAt(topic, own);
@@ -95,8 +96,9 @@ export class SendTopics {
   }
 
   /**
-   * Copies the topic's name from the request, which is in the CPU cache. The name in the entry usually is not in that
-   * cache.
+   * Returns the bytes of the topic's name in a reused buffer. They are copied from the request, which is in the CPU
+   * cache. With many topics, reading `topic.bytes` instead would usually be a cache miss. The name in the entry usually
+   * is not in that cache.
    */
   nameOf(header: SendHeader, topic: SendTopic): Uint8Array {
     const start = header.topicStart;
@@ -108,7 +110,10 @@ export class SendTopics {
     return name;
   }
 
-  /** Looks a topic up again; without a config it does not exist, or waits for its save. */
+  /**
+   * Reloads an entry from the table of topics. Its `config` is undefined if the topic doesn't exist or is not saved
+   * yet.
+   */
   refresh(topic: SendTopic): void {
     const { topics } = this.#context;
     const config = topics.isUnsaved(topic.name) ? undefined : topics.select(topic.name);

@@ -137,7 +137,7 @@ export class SendWindow {
     if (this.size > this.#heads.length) this.#spread();
   }
 
-  /** Removes entries for messages at or after `offset`: that part of the log was given up. */
+  /** Removes entries for messages at or after `offset`: that part of the log has been cut off. */
   forgetFrom(offset: number): void {
     for (let chunk = this.#chunks.at(-1); chunk !== undefined; chunk = this.#chunks.at(-1)) {
       while (chunk.count > 0 && chunk.physicalOffsets[chunk.count - 1]! >= offset) {
@@ -188,7 +188,7 @@ export class SendWindow {
     return end - start === this.#keyEnd && sameBytes(chunk.keys, start, this.#key, 0, this.#keyEnd);
   }
 
-  /** Returns the complete number of an entry from its low 32 bits: the newest possible one. */
+  /** Links store only the low 32 bits of an entry's number. This returns the newest number that has those bits. */
   #numberOf(low: number): number {
     return this.#next - 1 - ((this.#next - 1 - low) >>> 0);
   }

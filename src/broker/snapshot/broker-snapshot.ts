@@ -1,4 +1,4 @@
-// The part of the snapshot that is cheap however many topics and groups there are.
+// Collects the broker's own part of a snapshot. Its cost stays small, however many topics and groups there are.
 
 import type { Histogram } from '../../common/index.ts';
 import { decidingDisk } from '../../store/index.ts';
@@ -75,7 +75,7 @@ async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
   };
 }
 
-/** The log may have partitions of its own. The same one counts as for refusals. */
+/** The store may span several partitions. This describes the one by which the store decides whether to refuse sends. */
 function diskState({ fs, store: { config, figures } }: SnapshotSource): DiskState | undefined {
   const root = config.storePathRootDir;
   const writable = figures.logFolders()?.flatMap(({ path, isWritable }) => (isWritable ? path : []));

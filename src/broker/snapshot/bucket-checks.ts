@@ -3,7 +3,10 @@
 import { bytesText, durationText } from '../../common/index.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
-/** One slow request should not raise an alarm, so the backup may be late by its limit once more, and by this at least. */
+/**
+ * One slow request should not raise an alarm. So the backup counts as behind only when it exceeds its allowed lag by a
+ * grace period. That period is as long as the allowed lag, and at least this long.
+ */
 const MIN_GRACE_MS = 5000;
 
 export function* backupBehind({ bucket }: BrokerSnapshot): Iterable<Finding> {

@@ -44,7 +44,7 @@ const CHECKS: readonly Check[] = [
   longRestart,
   openToAll,
 ];
-/** A slave only has a late copy of the positions that these look at. */
+/** The further checks look at the progress of services and consumers. A slave has only a delayed copy of that. */
 const MASTER_CHECKS: readonly Check[] = [
   ...CHECKS,
   delayLevelStuck,

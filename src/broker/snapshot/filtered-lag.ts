@@ -51,7 +51,7 @@ export class FilteredLag {
         const count = (from: number, to: number) => this.#count(lag.topic, queue.queueId, from, to, filter);
         const next = queue.maxOffset - queue.ready;
         const ready = await count(next, queue.maxOffset);
-        // The messages in flight of a pop are counted one by one, so they have passed the filter.
+        // For pops, `inFlight` counts the messages that were really handed out, so it needs no estimate.
         const inFlight = mode === 'pop' ? queue.inFlight : await count(next - queue.inFlight, next);
         queues.push({ ...queue, ready, inFlight, lag: ready + inFlight });
       }

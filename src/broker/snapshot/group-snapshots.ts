@@ -142,7 +142,10 @@ async function topicLag(context: GroupSource, group: string, topic: string): Pro
   return { topic, isRetry, retryOf, queues, unreadable, ...deliveries(context, group, topic), ...totalLag(queues) };
 }
 
-/** A waiting pop is not woken for messages that its filter rejects, so they would count as lag. */
+/**
+ * Wakes the group's waiting pops, so that they move past the messages that their filter rejects. Such messages don't
+ * wake a pop when they arrive, and would otherwise count as lag.
+ */
 async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
   const popped = Array.from({ length: queues }, (_, id) => id).filter((id) => pop.queues.find(topic, group, id));
   for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);

@@ -12,7 +12,7 @@ export const STALL_MS = 5000;
  */
 const SLOW_SYNC_MS = 100;
 const SLOW_ASYNC_MS = 2000;
-/** The warning comes when this fraction of the disk is left before its first limit. */
+/** The warning comes when the used fraction of the disk is within this margin of the lower of its two limits. */
 const DISK_MARGIN = 0.05;
 const COLD_BYTES_A_MINUTE = 1024 * 1024;
 const MIN_OTHER_KEYS = 20;

@@ -56,7 +56,10 @@ export interface NetworkState {
   readonly exposure: string | undefined;
 }
 
-/** Each of these watermarks follows another one. */
+/**
+ * Each of these watermarks follows another: `flushed` and `confirmed` follow `wrote`, `dispatched` follows `confirmed`,
+ * and `indexed` follows `dispatched`.
+ */
 export type Follower = 'flushed' | 'confirmed' | 'dispatched' | 'indexed';
 
 export interface LogState {
@@ -66,12 +69,12 @@ export interface LogState {
   readonly folders?: readonly FolderUsage[] | undefined;
   readonly flushDiskType: string;
   readonly watermarks: Readonly<Watermarks>;
-  /** For how long each watermark has been trying to reach a position of the one that it follows. */
+  /** How long ago the watermark ahead of each one reached a position that this one has not reached yet. */
   readonly waitMs: Readonly<Record<Follower, number>>;
   /** For how long the present sync has been running; 0 if there is none. */
   readonly syncingMs: number;
   readonly dispatchBehind: { readonly bytes: number; readonly ms: number };
-  /** Why what is derived from the log does not reach the disk. */
+  /** Why the queues or the index can't be written to disk, if they can't. */
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly files: number;
   readonly fileBytes: number;
@@ -134,7 +137,9 @@ export interface DelayLevelState {
 }
 
 export interface TimerState {
-  /** The messages in the wheel, without the records that pops keep there. */
+  /**
+   * The number of messages that wait in the timer wheel, not counting the check points and acknowledgements of pops.
+   */
   readonly waiting: number;
   /** The messages that are not in the wheel yet, and the age of the first. */
   readonly unread: number;
@@ -179,7 +184,7 @@ export interface QueueLag extends Lag {
   readonly queueId: number;
   readonly maxOffset: number;
   readonly consumerOffset: number | undefined;
-  /** True if messages have been ready for long, and no consumer has any of this queue or asks for one. */
+  /** True if messages have been ready for a long time, but none is in flight and no consumer asks for this queue. */
   readonly isNeglected?: boolean;
 }
 

@@ -91,7 +91,9 @@ export async function transactionState(context: WaitingSource): Promise<Transact
   return { open: open + (inRows?.count ?? 0), parked: transactions.counts.parked, oldest };
 }
 
-/** Each check stores the message again, so its age counts from its birth. */
+/**
+ * The age counts from the message's born time. Its store time won't do, because each check stores the message again.
+ */
 function openTransaction(
   { clock, config, producers }: WaitingSource,
   half: StoredMessage,

@@ -1,4 +1,5 @@
-// Remembers what one look at the broker cannot tell: how totals grow, and for how long a watermark has been waiting.
+// Samples the broker once a second, for the figures that a single snapshot can't give: how fast totals grow, and for
+// how long a watermark has been lagging.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import type { HARuntimeInfo } from '../../ha/index.ts';
@@ -11,7 +12,10 @@ const MINUTE_SAMPLES = 60;
 const RATE_SAMPLES = 10;
 const MAX_STORE_TIMES = 50_000;
 
-/** Measures how long one position takes to reach a value that another position, ahead of it, had earlier. */
+/**
+ * Measures how far a position lags behind its leader, in time. It notes the leader's value as a target, and returns the
+ * time since then until the position has reached that target. Then it notes a new target.
+ */
 class Pursuit {
   #target = 0;
   #sinceMs = 0;

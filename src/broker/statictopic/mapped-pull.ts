@@ -75,7 +75,11 @@ export class MappedPull {
     return { queueId: item.queueId, offset: queueOffsetOf(item, logicOffset) };
   }
 
-  /** Translates the offsets of a response to logic offsets. `answered`: the response code of the physical queue. */
+  /**
+   * Translates the offsets of a response to logic offsets. `answered` is the response code for the physical queue. If
+   * the pull has found no message, the code may change too. A client at the end of an older part is sent on to the next
+   * part, and a client before the first message of a part is sent to that message.
+   */
   placeOf(answered: number, place: QueuePlace): LogicPlace {
     const { items, leader } = this.queue;
     let { item } = this;
@@ -133,8 +137,9 @@ export class MappedPull {
 }
 
 /**
- * Returns the queue offset up to which an ended part is read. Messages may have arrived while the end was being
- * decided. Unlike Gantry, RocketMQ returns to the end, and delivers these messages again and again.
+ * Returns the queue offset up to which a part that has ended may be read. That can lie beyond its `endOffset`, because
+ * messages may have arrived while the end was being decided. Unlike Gantry, RocketMQ sends the client back to
+ * `endOffset`, and so delivers these messages again and again.
  */
 function roomOf(items: readonly LogicQueueMappingItem[], item: LogicQueueMappingItem): number {
   const next = findNext(items, item);

@@ -32,7 +32,7 @@ export interface MappingCleanDependencies {
   readonly logger: Logger;
   readonly mappings: TopicQueueMappingManager;
   readonly peers: BrokerPeers;
-  /** Holds the hours, which may change at run time. */
+  /** The object with the setting deleteWhen. The setting is read at each check, because it may change at run time. */
   readonly deleteWhen: { readonly deleteWhen: string };
 }
 

@@ -75,8 +75,8 @@ export class TopicQueueMappingManager extends ConfigManager {
   }
 
   /**
-   * Stores a mapping returned by `checked`, and saves before it returns. @throws GantryError IO or DISK_FULL if saving
-   * fails.
+   * Stores a mapping returned by `checked`, and saves before it returns.
+   * @throws GantryError IO or DISK_FULL if saving fails.
    */
   update(detail: TopicQueueMappingDetail): void {
     this.deps.logger.info(`the queues of the static topic ${detail.topic} are mapped`, {
@@ -88,7 +88,7 @@ export class TopicQueueMappingManager extends ConfigManager {
     this.persist();
   }
 
-  /** Replaces the parts of some logic queues; undefined removes a queue. Saved soon. */
+  /** Replaces the parts of some logic queues; undefined removes a queue. The table is saved in the background. */
   clean(topic: string, places: ReadonlyMap<number, readonly LogicQueueMappingItem[] | undefined>): void {
     const detail = this.#table.get(topic);
     if (detail === undefined) return;
@@ -103,8 +103,8 @@ export class TopicQueueMappingManager extends ConfigManager {
   }
 
   /**
-   * Removes a topic, and saves before it returns. Returns false if it was not static. @throws GantryError IO or
-   * DISK_FULL if saving fails.
+   * Removes a topic, and saves before it returns. Returns false if it was not static.
+   * @throws GantryError IO or DISK_FULL if saving fails.
    */
   delete(topic: string): boolean {
     if (!this.#table.delete(topic)) return false;

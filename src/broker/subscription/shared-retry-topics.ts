@@ -69,8 +69,10 @@ class OwnRetries implements TagFilter, RecordFilter {
   }
 
   /**
-   * The retry of a pop names its group. That of a pull doesn't, but it has come through a delay level, which leaves
-   * REAL_TOPIC. The result is undefined for the retry of a pop that an old Java broker has stored without its group.
+   * Returns the group to which the current record belongs. The retry of a pop names its group in ORIGIN_GROUP. The
+   * retry of a pull names none, but it has waited in a delay level, so its REAL_TOPIC is this retry topic. It belongs
+   * to the group whose name is all of the topic's name after the prefix. The result is undefined if the owner is
+   * unknown, as for the retry of a pop that an old Java broker has stored without ORIGIN_GROUP.
    */
   #owner(): string | undefined {
     const named = properties.get(ORIGIN_GROUP);

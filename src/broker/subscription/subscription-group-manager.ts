@@ -60,8 +60,8 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   /**
-   * The group, or the defaults it would be created with; undefined if it may not be created. For requests that only
-   * look.
+   * Returns the group, or the defaults with which it would be created, but doesn't create it. The result is undefined
+   * if it may not be created.
    */
   findOrDefault(group: string): SubscriptionGroupConfig | undefined {
     const existing = this.find(group);
@@ -73,7 +73,8 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   /**
-   * Why a new group's retry topic can have no folder on the store's disk, or undefined. `beside` are other new groups.
+   * Returns why the store's disk can't hold a folder for the retry topic of a new group, or undefined if it can.
+   * `beside` names the other groups that the same request creates.
    */
   diskFault(group: string, beside: readonly string[] = []): string | undefined {
     const { nameRules = ANY_NAME } = this.deps;
@@ -137,7 +138,8 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   /**
-   * Removes a group, and saves before it returns. Returns false if there was none. @throws GantryError IO or DISK_FULL.
+   * Removes a group, and saves before it returns. Returns false if there was none.
+   * @throws GantryError IO or DISK_FULL.
    */
   delete(group: string): boolean {
     this.#forbidden.delete(group);
@@ -155,7 +157,8 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   /**
-   * Sets or clears a forbidden bit, and saves before it returns. @throws GantryError IO or DISK_FULL if saving fails.
+   * Sets or clears a forbidden bit, and saves before it returns.
+   * @throws GantryError IO or DISK_FULL if saving fails.
    */
   setForbidden(group: string, topic: string, bit: number, set: boolean): void {
     const topics = this.#forbidden.get(group) ?? new Map<string, number>();

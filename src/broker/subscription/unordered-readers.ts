@@ -1,6 +1,6 @@
-// Names the groups that read a FIFO topic without keeping its order. The group decides about order and the topic
-// doesn't, so a group that was created automatically by its first consumer gets the messages of one message group
-// concurrently. RocketMQ gives no warning.
+// Warns of groups that read a FIFO topic without keeping its order. Whether messages are consumed in order is a setting
+// of the group, not of the topic. A group that its first consumer has created automatically is not orderly, so it gets
+// messages that belong in sequence at the same time. RocketMQ gives no warning.
 
 import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
 import { topicTypeOf } from '../../message/index.ts';
@@ -12,7 +12,8 @@ const ID = 'fifo-topic-read-without-order';
 /** The finding ends this long after the last such read. */
 const FINDING_MS = 300_000;
 /**
- * The finding is renewed this often. It is also longer than the 20 s after which an orderly client renews its locks.
+ * The finding is renewed this often. A push consumer must also have pulled without a lock for this long before it is
+ * reported, which is more than the 20 s after which an orderly client renews its locks.
  */
 const RENEW_MS = 30_000;
 const MAX_READERS = 1000;

@@ -47,7 +47,10 @@ export class TopicConfigManager extends ConfigManager {
   readonly #deletionListeners: Array<(topic: string) => void> = [];
   /** The new or changed topics that are not on disk yet, with the number of their last change. */
   readonly #unsaved = new Map<string, number>();
-  /** The new ones among `#unsaved`. Only they refuse messages: losing a change of an old topic loses no message. */
+  /**
+   * The topics among `#unsaved` that are new. Only sends to these wait for the save. If a crash loses the change of an
+   * existing topic, no message is lost with it.
+   */
   readonly #new = new Set<string>();
   /** The callbacks of `afterSave`, by topic. */
   readonly #waiting = new Map<string, TopicSaved[]>();
@@ -80,9 +83,9 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   /**
-   * Why a client may not create this topic on the store's disk; undefined if it may, or if the topic exists. `beside`
-   * are other topics that it creates at the same time. Unlike Gantry, RocketMQ accepts such names and mixes up their
-   * messages.
+   * Returns why the store's disk can't hold a new topic of this name, for example because it ignores case and another
+   * topic differs only in case. The result is undefined if it can, or if the topic exists. `beside` names the other
+   * topics that the same request creates. Unlike Gantry, RocketMQ accepts such names and mixes up their messages.
    */
   diskFault(topic: string, beside: readonly string[] = []): string | undefined {
     const { nameRules = ANY_NAME } = this.deps;
@@ -177,7 +180,8 @@ export class TopicConfigManager extends ConfigManager {
     });
     this.deps.logger.info(`topic ${topic} is created with ${queues} queues, for producer ${producerAddress}`);
     this.#put(created);
-    // A producer that names another template may do so for certain brokers only; such a topic stays on this one.
+    // Only a topic made from the standard template is spread to the other brokers. A producer that names another
+    // template may want the topic only on the brokers that have that template.
     if (defaultTopic === names.AUTO_CREATE_TOPIC_KEY_TOPIC && !this.#belongsHere(topic)) this.#created?.(created);
     return created;
   }
@@ -287,7 +291,10 @@ export class TopicConfigManager extends ConfigManager {
     this.version++;
   }
 
-  /** The change takes effect at once, except that sends wait for the save. All changes of a turn are saved together. */
+  /**
+   * The change takes effect at once, but sends to a new topic wait for the save. All changes of a turn are saved
+   * together.
+   */
   #put(topic: TopicConfig): void {
     if (!this.#table.has(topic.topicName)) this.#new.add(topic.topicName);
     this.#table.set(topic.topicName, topic);
@@ -345,7 +352,10 @@ export class TopicConfigManager extends ConfigManager {
     this.#new.delete(topic);
   }
 
-  /** Runs waiting callbacks before any later request: the topic counts as unsaved until then. */
+  /**
+   * Marks topics as saved, and runs the callbacks that waited for them. Both happen in one step, so that no later send
+   * can overtake those that waited.
+   */
   #settle(topics: readonly string[], change: number): void {
     for (const name of topics) {
       const waiting = this.#waiting.get(name) ?? [];

@@ -1,5 +1,7 @@
-// Hides the messages that a topic keeps for a shorter time than the log or the bucket does. Their bytes go later, with
-// the files that they share with other topics. Each broker of a group works this out for itself, and saves nothing.
+// A topic can have a retention time of its own, shorter than that of the log or the bucket. This service hides the
+// topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read. Their
+// bytes are removed later, with the files that they share with other topics. Each broker of a group works this out for
+// itself, and saves nothing.
 
 import {
   type Clock,
@@ -18,7 +20,10 @@ import type { TopicConfigManager } from './topic-config-manager.ts';
 
 const HOUR_MS = 3_600_000;
 const LOOK_MS = 10_000;
-/** A limit is worked out again when this part of its time has passed, since that may take requests to the bucket. */
+/**
+ * A topic's limit is worked out again only after this fraction of its retention time has passed, because that may take
+ * requests to the bucket.
+ */
 const RENEWED_PART = 1 / 1000;
 
 export interface TopicKeepingDependencies {
@@ -66,7 +71,7 @@ export class TopicKeeping {
     this.#timer = undefined;
   }
 
-  /** Brings all limits up to date, after the look that is under way. It never rejects. */
+  /** Brings all limits up to date. If an update is under way, this one runs after it. It never rejects. */
   look(): Promise<void> {
     this.#queued++;
     this.#last = this.#last.then(() => this.#renewAll()).finally(() => this.#queued--);
@@ -124,7 +129,7 @@ export class TopicKeeping {
     if (this.#limits.delete(topic)) this.#deps.store.older.setLimits(this.#limits);
   }
 
-  /** The bucket may have been turned off, or fileReservedTime lowered, after a topic got its time. */
+  /** The bucket may have been turned off, or fileReservedTime lowered, after a topic got its retention time. */
   #reportUnmet(): void {
     const { logger } = this.#deps;
     const unmet = this.#kept.filter(
