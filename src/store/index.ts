@@ -15,8 +15,9 @@ export { basesIn, logFolderOf, queueFolderOf } from './compaction/load-pairs.ts'
 export { KeyLook } from './compaction/record-copy.ts';
 export * from './consume-queue/index.ts';
 export { delayLevel, deliveryTime, parseDelayLevels } from './dispatch/delay-levels.ts';
-export { type ArrivalListener, type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
+export { LogDispatcher } from './dispatch/dispatcher.ts';
 export { furtherPlaces, innerRange, mayGoFurther, mayNameLightQueues } from './dispatch/multi-dispatch.ts';
+export type { ArrivalListener, FilterBits } from './dispatch/queue-dispatch.ts';
 export { RecordProperties } from './dispatch/record-properties.ts';
 export type { LogWatcher } from './engine.ts';
 export type { AckTarget } from './flush/ack-queue.ts';

@@ -16,7 +16,8 @@ import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
 import { CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
 import { parseDelayLevels } from './dispatch/delay-levels.ts';
-import { type FilterBits, LogDispatcher } from './dispatch/dispatcher.ts';
+import { LogDispatcher } from './dispatch/dispatcher.ts';
+import type { FilterBits } from './dispatch/queue-dispatch.ts';
 import { diskLimits } from './flush/disk-guard.ts';
 import { LogFolders } from './folders/index.ts';
 import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index-file/index.ts';
@@ -66,7 +67,7 @@ export interface StoreDependencies {
 }
 
 const LOG_BLOCK_BYTES = 256 * 1024;
-/** It is a multiple of the unit's length, so that no unit lies in two blocks. */
+/** The blocks of the queues' cache are a multiple of the unit's length, so that no unit lies in two blocks. */
 const QUEUE_BLOCK_BYTES = 1638 * CQ_UNIT_BYTES;
 
 /** The parts of an open store. */
@@ -114,7 +115,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
   const fs = withTopicFolders(deps.fs ?? nodeFileSystem, root, true);
   const [list, fileSize] = [logFoldersOf(config), config.mappedFileSizeCommitLog];
   const folders = new LogFolders({ fs, clock, logger, root, list, fileSize, limits: () => diskLimits(config) });
-  // It starts its threads only if there is much to parse.
+  // The parser starts its threads only if there is much to parse.
   const parser = config.enableBuildConsumeQueueConcurrently ? (deps.parser ?? new ShareParser(logger)) : undefined;
   const common = {
     config,

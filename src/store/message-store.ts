@@ -15,7 +15,8 @@ import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
 import type { CompactionStore } from './compaction/index.ts';
 import { type ConsumeQueue, canBeFolder, FILES, type QueueKinds, queueLayout } from './consume-queue/index.ts';
-import type { ArrivalListener, DispatchObserver } from './dispatch/dispatcher.ts';
+import type { DispatchObserver } from './dispatch/dispatcher.ts';
+import type { ArrivalListener } from './dispatch/queue-dispatch.ts';
 import { Engine, type LogWatcher, type StoreFigures } from './engine.ts';
 import type { AckQueue, AckTarget } from './flush/ack-queue.ts';
 import type { PutGuard } from './flush/put-guard.ts';
@@ -72,8 +73,8 @@ export class MessageStore {
   /** Offers the confirm offset, and what else masters and slaves need. */
   readonly replication: Replication;
   /**
-   * Tells which names the disk can hold. The store itself takes every name and keeps all apart, but a Java broker could
-   * not. So a broker asks here before it accepts a new one.
+   * Tells which names the disk can hold. The store itself can handle every name by escaping it, but a Java broker could
+   * not read such a store. So a broker asks here before it accepts a new name.
    */
   readonly names: QueueNames;
 
@@ -171,7 +172,7 @@ export class MessageStore {
 
   /**
    * Returns the number of queue names and offsets in message properties that dispatch ignored since the start, because
-   * they made no sense.
+   * they were invalid.
    */
   get oddities(): number {
     return this.#deps.dispatcher.ignoredProperties;
@@ -335,9 +336,9 @@ export class MessageStore {
   }
 
   /**
-   * Resolves when the records below `offset` are in their queues and in the index. The transient store pool writes them
-   * at once for this. It also resolves if they are cut off, or the store closes. It has no time limit: in a replicated
-   * log it waits for the replicas.
+   * Resolves when the records below `offset` are in their queues, and in the index unless that has failed. The
+   * transient store pool writes them at once for this. It also resolves if they are cut off, or the store closes. It
+   * has no time limit: in a replicated log it waits for the replicas.
    */
   whenDispatched(offset: number): Promise<void> {
     return this.#turns.whenDispatched(offset);
@@ -353,7 +354,7 @@ export class MessageStore {
     this.#observer.onLightArrival = listener;
   }
 
-  /** Adds a listener for messages that do not count any more: the log was cut, or their topic deleted. */
+  /** Adds a listener that is told when the log is cut or a topic is deleted. */
   watchLog(watcher: LogWatcher): void {
     this.#engine.watchers.push(watcher);
   }
@@ -513,8 +514,9 @@ export class MessageStore {
   /**
    * Removes the queues of topics for good. Their messages stay in the log until retention removes them, but no later
    * start brings them back, and a new topic of the same name begins at offset 0. Unlike RocketMQ, the store keeps a
-   * note of the deletion for that. Meanwhile, messages to these topics are refused. `shouldDelete` is asked once for
-   * each topic, at the moment that fixes its end.
+   * note of the deletion for that. Meanwhile, messages to these topics are refused. `shouldDelete` can spare a topic.
+   * It is called once for each, after earlier deletions have ended and right before the topic begins to refuse
+   * messages.
    * @throws GantryError IO, DISK_FULL: the topics still exist, but after a failed sync the next start may find them
    * deleted.
    */
