@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { GantryError, SeededRandom } from '../../common/index.ts';
-import { SysFlag } from '../../message/index.ts';
+import { QUEUE_ID_AT, SysFlag } from '../../message/index.ts';
 import { PutMessageStatus } from '../put/index.ts';
 import { Bench, ROOT } from './queue-kinds.test.support.ts';
 
@@ -265,4 +265,30 @@ test('files of another kind than the topic, and a length that holds no whole uni
   );
   const odd = new Bench(1, { mapperFileSizeBatchConsumeQueue: 500 });
   await assert.rejects(odd.open(), (e) => e instanceof GantryError && e.code === 'CONFIG_VALUE');
+});
+
+// A loop over all places of an array with this index takes minutes, so the fault shows as a test that does not end.
+test('a damaged queue id of a billion stalls neither a start, nor a flush, nor the deletion of the topic', async () => {
+  const queueId = 2 ** 30;
+  const b = new Bench(1_700_000_000_000, { enableConsumeQueueExt: true }, ['B']);
+  await b.open();
+  const damaged = [await b.put('T'), await b.putInner('B', 2)];
+  await b.put('T');
+  await b.store.close();
+  const bytes = Buffer.alloc(4);
+  bytes.writeInt32BE(queueId);
+  const log = b.fs.open(`${ROOT}/commitlog/${'0'.repeat(20)}`, 'write');
+  for (const { wroteOffset } of damaged) log.writeSync(bytes, 0, 4, wroteOffset + QUEUE_ID_AT);
+  log.close();
+  for (const kind of ['consumequeue', 'consumequeue_ext', 'batchconsumequeue']) b.fs.removeTree(`${ROOT}/${kind}`);
+
+  const store = await b.open();
+  const withThatId = [...store.queues()].filter((queue) => queue.queueId === queueId).map(({ topic }) => topic);
+  assert.deepEqual(withThatId, ['T', 'B']);
+  assert.equal((await b.read('T', 0, 1)).messages, 1);
+  await store.close();
+  await b.open();
+  await b.store.deleteTopics(['T', 'B']);
+  assert.deepEqual([...b.store.queues()], []);
+  await b.store.close();
 });

@@ -11,6 +11,7 @@
 
 import { type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';
+import { existing, walkable } from './by-queue-id.ts';
 import { UnitPut } from './consume-queue.ts';
 import { type Stream, StreamStore, type StreamStoreOptions } from './stream-store.ts';
 
@@ -33,7 +34,7 @@ export class BatchQueue {
   maxPhysicalEnd = -1;
   /** Messages below this queue offset have durable units. */
   synced = 0;
-  /** Whether someone wants to know of new messages. */
+  /** Whether dispatch reports new messages to the arrival listener, for example for a waiting pull. */
   watched = false;
 
   constructor(stream: Stream) {
@@ -118,16 +119,17 @@ export class BatchQueueStore {
   }
 
   *all(): IterableIterator<BatchQueue> {
-    for (const queues of this.#topics.values()) for (const queue of queues) if (queue !== undefined) yield queue;
+    for (const queues of this.#topics.values())
+      for (const queue of walkable(queues)) if (queue !== undefined) yield queue;
   }
 
   /** Returns the queues of a topic. */
   of(topic: string): readonly BatchQueue[] {
-    return this.#topics.get(topic)?.filter((queue) => queue !== undefined) ?? [];
+    return existing(this.#topics.get(topic));
   }
 
   /**
-   * Stores the unit of a record whose messages have the queue offsets [base, base + count). Unlike this, RocketMQ's
+   * Stores the unit of a record whose messages have the queue offsets [base, base + count). Unlike Gantry, RocketMQ's
    * putBatchMessagePositionInfo checks the physical offset only and appends whatever the base is.
    */
   put(
@@ -213,7 +215,7 @@ export class BatchQueueStore {
     const queues = this.#topics.get(queue.topic);
     if (queues === undefined) return;
     delete queues[queue.queueId];
-    if (queues.every((other) => other === undefined)) this.#topics.delete(queue.topic);
+    if (walkable(queues).every((other) => other === undefined)) this.#topics.delete(queue.topic);
   }
 
   remove(topic: string): void {
@@ -312,8 +314,8 @@ export class BatchQueueStore {
 
   /**
    * Returns where a queue begins if the log begins at `logMinimum`: the index of the first unit whose record is still
-   * there, and the queue offset of its first message. The queue's end if there is no such unit. RocketMQ calls this
-   * correctMinOffset.
+   * there, and the queue offset of its first message. If there is no such unit, it returns the queue's end. RocketMQ
+   * calls this correctMinOffset.
    */
   minimumAt(queue: BatchQueue, logMinimum: number): { unit: number; queueOffset: number } {
     const unit = this.#unit;
@@ -324,7 +326,7 @@ export class BatchQueueStore {
     for (let index = first; index < endUnit; index++) {
       if (isGone(index) !== false) continue;
       const { base } = unit;
-      // A damaged base may be too high. It cannot be higher than the next one.
+      // A damaged base may be too high, so it is limited to the base of the next unit.
       const maxBase = this.readSync(queue, index + 1, unit) ? Math.min(unit.base, queue.maxOffset) : queue.maxOffset;
       return { unit: index, queueOffset: Math.min(base, maxBase) };
     }

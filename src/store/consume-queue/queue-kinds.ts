@@ -6,6 +6,7 @@
 import { GantryError, sameBytes } from '../../common/index.ts';
 import { isLightQueue, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import type { BatchQueue, BatchQueueStore } from './batch-queue.ts';
+import { existing } from './by-queue-id.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
 import { ConsumeQueueStore } from './consume-queue-store.ts';
@@ -90,13 +91,14 @@ export class QueueKinds {
   /** Returns the existing queues of a topic. */
   of(topic: string): AnyQueue[] {
     if (this.batch.has(topic)) return [...this.batch.of(topic)];
-    return this.queues.topic(topic).queues.filter((queue) => queue !== undefined);
+    return existing(this.queues.topic(topic).queues);
   }
 
   /**
    * Checks that the queue files of each topic are of the kind that its config says. RocketMQ refuses such a start, too.
-   * `mayBeLeft` says whether files may be left of a deleted topic with this name. `mayRebuild`: queues of the wrong
-   * kind are removed instead, and recovery builds them again.
+   * `mayBeLeft` says whether the files may be left over from a deleted topic with this name; such files are not
+   * checked. With `mayRebuild`, queues of the wrong kind are removed instead of refused, and recovery builds them
+   * again.
    * @throws GantryError STORE_DAMAGED.
    */
   checkKinds(mayBeLeft: (topic: string) => boolean, mayRebuild: boolean): void {

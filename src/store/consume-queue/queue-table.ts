@@ -1,6 +1,7 @@
 // This is the part of a QueueStore that is in memory: its queues by name, and their tails.
 
 import { assert, ByteTable, copyBytes } from '../../common/index.ts';
+import { existing, walkable } from './by-queue-id.ts';
 import { ConsumeQueue, type SharedByQueues } from './consume-queue.ts';
 import type { CreationListener, TopicQueues } from './queue-store.ts';
 import { TailBlocks } from './tail-blocks.ts';
@@ -79,7 +80,8 @@ export abstract class QueueTable {
   }
 
   *all(): IterableIterator<ConsumeQueue> {
-    for (const entry of this.#topics.values()) for (const queue of entry.queues) if (queue !== undefined) yield queue;
+    for (const entry of this.#topics.values())
+      for (const queue of walkable(entry.queues)) if (queue !== undefined) yield queue;
   }
 
   abstract remove(topic: string): void;
@@ -88,29 +90,34 @@ export abstract class QueueTable {
     for (const topic of [...this.#topics.keys()]) this.remove(topic);
   }
 
-  /** The topic is removed with its last queue. */
+  /** Takes a queue out of the table. If it was the last one of its topic, the topic is removed too. */
   protected forgetQueue(queue: ConsumeQueue): void {
     const queues = this.#topics.get(queue.topic)?.queues;
     if (queues === undefined) return;
     delete queues[queue.queueId];
     this.#names = new ByteTable();
-    if (queues.every((other) => other === undefined)) this.remove(queue.topic);
+    if (walkable(queues).every((other) => other === undefined)) this.remove(queue.topic);
   }
 
   /** Returns the queues that the topic had. */
   protected forgetTopic(topic: string): ConsumeQueue[] {
-    const queues = this.#topics.get(topic)?.queues.splice(0) ?? [];
+    const byQueueId = this.#topics.get(topic)?.queues ?? [];
+    const queues = existing(byQueueId);
+    byQueueId.length = 0;
     this.#topics.delete(topic);
-    // There may be any number of light queues in the course of time, so removed ones are not kept here.
+    // The cache of names is emptied. Otherwise it would grow without limit as light queues are created and deleted.
     this.#names = new ByteTable();
-    return queues.filter((queue) => queue !== undefined);
+    return queues;
   }
 
   protected trimWritten(queue: ConsumeQueue): void {
     queue.trimTail(this.#shared.blocks.usedBytes > KEEP_BYTES ? 0 : KEEP_UNITS);
   }
 
-  /** A queue without new units needs no memory: its readers use the disk. */
+  /**
+   * If the tails are over their budget, frees that of a queue whose units are all synced. Its readers then use the
+   * disk.
+   */
   protected trimSynced(queue: ConsumeQueue): void {
     if (queue.synced === queue.maxOffset && this.#shared.blocks.usedBytes > KEEP_BYTES) queue.freeTail();
   }

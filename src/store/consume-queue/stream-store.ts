@@ -1,6 +1,6 @@
-// Keeps streams of bytes on disk, each a row of segment files that is appended to at the end and cut. Batch queues and
-// extended units (ConsumeQueueExt) are stored in them. Plain ConsumeQueues have their own store, built for many queues
-// and for the hot path.
+// Keeps streams of bytes on disk, each in a sequence of segment files. A stream can only be appended to and cut. Batch
+// queues and extended units (ConsumeQueueExt) are stored in them. Plain ConsumeQueues have their own store, built for
+// many queues and for the hot path.
 //
 //   <root>/<topic>/<queueId>/<20 digits>
 //
@@ -16,6 +16,7 @@
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
+import { existing } from './by-queue-id.ts';
 import { QueueFolders } from './queue-folders.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
 
@@ -135,8 +136,8 @@ export class StreamStore {
   }
 
   /**
-   * Finds the files on disk without opening them. The caller must find out where each stream ends. @throws GantryError
-   * STORE_FILE_SIZE.
+   * Finds the files on disk without opening them. The caller must find out where each stream ends.
+   * @throws GantryError STORE_FILE_SIZE.
    */
   load(): Stream[] {
     const found: Stream[] = [];
@@ -285,8 +286,7 @@ export class StreamStore {
     const streams = this.#topics.get(topic);
     if (streams === undefined) return;
     this.#topics.delete(topic);
-    for (const stream of streams) {
-      if (stream === undefined) continue;
+    for (const stream of existing(streams)) {
       for (const file of stream.files) this.#forget(file);
       stream.files = [];
       this.#waitingBytes -= stream.end - stream.written;
