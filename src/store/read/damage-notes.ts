@@ -5,7 +5,7 @@ import type { AnyQueue } from '../consume-queue/index.ts';
 
 export const NOT_NAMED = 'what lies there is not the record that its queue names';
 
-/** After this many places there are no more warnings. */
+/** After this many places, one last warning says that no more follow. */
 const MAX_WARNED = 1000;
 
 export class DamageNotes {
@@ -36,6 +36,11 @@ export class DamageNotes {
   #isNew(offset: number): boolean {
     if (this.#noted.size >= MAX_WARNED || this.#noted.has(offset)) return false;
     this.#noted.add(offset);
+    if (this.#noted.size === MAX_WARNED) {
+      this.#logger.warn(
+        `reads have met damage at ${MAX_WARNED} places; further ones are left out without a warning. "gantry store verify" checks the whole store`,
+      );
+    }
     return true;
   }
 }

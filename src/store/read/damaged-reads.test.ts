@@ -8,6 +8,7 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetMessageStatus, GetResult, MessageStore, PutMessageStatus, PutResult } from '../index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
+import { DamageNotes } from './damage-notes.ts';
 
 const FILE = '/store/commitlog/00000000000000000000';
 const COUNT = 20;
@@ -167,4 +168,13 @@ test('once a sync has failed every record is summed up: the system may have drop
   const [body, head] = await damagedInOneRun(1 << 30, 'fail a sync');
   assert.equal(body![0], 'm3');
   assert.equal(head![0], 'm6');
+});
+
+test('the log says so when it stops naming damaged places', () => {
+  const logger = new CollectingLogger();
+  const notes = new DamageNotes(logger);
+  for (let offset = 0; offset < 1100; offset++) notes.record(offset, 'zeros');
+  const warnings = logger.texts('warn');
+  assert.equal(warnings.filter((text) => text.includes('is damaged')).length, 1000);
+  assert.equal(warnings.filter((text) => text.includes('further ones are left out without a warning')).length, 1);
 });
