@@ -46,7 +46,7 @@ export function readBatchMember(view: DataView, start: number, end: number, out:
 export interface BatchInput {
   flag: number;
   body: Uint8Array;
-  /** The text of the properties is in UTF-8. */
+  /** The text of the properties, in UTF-8. */
   properties: Uint8Array;
 }
 

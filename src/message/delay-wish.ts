@@ -1,4 +1,5 @@
-// Checks whether a message's properties ask for a delay, without creating strings. Runs for each batch member.
+// Checks whether a message's properties ask for a delay, without creating strings. The check runs for each member of a
+// batch.
 
 import type { BatchMember } from './batch.ts';
 import { PropertyName } from './property-names.ts';
@@ -20,8 +21,8 @@ const LETTER_I = 0x49;
 const LETTER_T = 0x54;
 
 /**
- * Returns the name of the property in [start, end) that asks for a delay, or undefined if there is none, or its value
- * is 0.
+ * Returns the name of the property in [start, end) that asks for a delay, or undefined if there is none. A value of 0
+ * or less asks for no delay.
  */
 export function delayWish(text: Uint8Array, start: number, end: number): string | undefined {
   for (let at = start; at < end; at++) {

@@ -17,7 +17,7 @@ export function isInnerBatch(message: StoredMessage): boolean {
 
 /**
  * Returns the messages of a batch. `body` is the record's body, which must not be compressed.
- * @throws GantryError FRAME if it is no batch.
+ * @throws GantryError FRAME if the body is not a valid batch.
  */
 export function innerMessages(batch: StoredMessage, body: Uint8Array): StoredMessage[] {
   const view = viewOf(body);

@@ -1,4 +1,4 @@
-// The CommitLog record: where each field lies. docs/formats/commit-log.md is the page behind this file.
+// Defines where each field of a CommitLog record lies. docs/formats/commit-log.md describes the format.
 //
 //   0  TOTALSIZE i32 | 4 MAGIC i32 | 8 BODYCRC i32 | 12 QUEUEID i32 | 16 FLAG i32 | 20 QUEUEOFFSET i64
 //   28 PHYSICALOFFSET i64 | 36 SYSFLAG i32 | 40 BORNTIMESTAMP i64 | 48 BORNHOST 8 or 20 | STORETIMESTAMP i64
@@ -9,7 +9,7 @@
 export const MAGIC_V1: number = 0xdaa320a7 | 0;
 /** The magic of a record with a two-byte topic length. */
 export const MAGIC_V2: number = 0xdaa320ab | 0;
-/** The magic of the filler that closes a file; its size comes first. */
+/** The magic of the filler, which takes up the unused end of a file. A filler begins with its size and this magic. */
 export const MAGIC_BLANK: number = 0xcbd43194 | 0;
 /**
  * This many bytes always remain at the end of a file for the filler, which has a size and a magic of four bytes each.
@@ -52,7 +52,7 @@ export const SysFlag = {
   COMPRESSION_ZLIB: 0x300,
 } as const;
 
-/** Whether a record with these flags takes a place in its queue: a half message and a rollback take none. */
+/** Whether a record with these flags gets a queue offset. Prepared and rolled-back transaction records get none. */
 export function isCounted(sysFlag: number): boolean {
   const transaction = sysFlag & SysFlag.TRANSACTION_MASK;
   return transaction === 0 || transaction === SysFlag.TRANSACTION_COMMIT;

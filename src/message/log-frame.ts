@@ -1,5 +1,6 @@
-// The step from one record of a log to the next, for both layouts. A frame is a record with whatever precedes it.
-// The first eight bytes tell the layouts apart, so no caller needs to know which one it walks.
+// Reads and writes the frames of a log. A log has one of two layouts: plain records, or DLedger entries, in which each
+// record has a head before it. A frame is a record together with that head, if there is one. The first eight bytes of a
+// frame tell the layouts apart, so callers need not know which one they read.
 //
 //   plain     [ record ]                       filler  [ size | 0xcbd43194 ]
 //   DLedger   [ entry head, 48 | record ]      filler  [ -1 | size ]
@@ -12,7 +13,8 @@ export const ENTRY_HEAD_BYTES = 48;
 export const ENTRY_MAGIC = 1;
 const ENTRY_FILLER = -1;
 /**
- * The fields lie at these positions in the head of an entry. A channel and two CRCs lie at 32 to 44, and are always 0.
+ * The fields lie at these positions in the head of an entry. Bytes 32 to 43 hold DLedger's channel and two CRCs, which
+ * are always 0.
  */
 const EntryAt = { SIZE: 4, INDEX: 8, TERM: 16, POS: 24, BODY_SIZE: 44 } as const;
 
@@ -102,7 +104,9 @@ export function readEntryHead(view: DataView, at: number): EntryHead {
   };
 }
 
-/** In the plain layout the second number is a magic, and all of those are negative. */
+/**
+ * Tells the layouts apart by the second i32: in DLedger's it is a size, in the plain one a magic, which is negative.
+ */
 function isOfLedger(view: DataView, at: number): boolean {
   return view.getInt32(at + EntryAt.SIZE) >= BLANK_BYTES && Math.abs(view.getInt32(at)) === ENTRY_MAGIC;
 }

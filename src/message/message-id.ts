@@ -21,7 +21,8 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
 }
 
 /**
- * Writes the comma-separated ids of a batch's records. Hosts and commas are written once, and reused.
+ * Writes the comma-separated ids of a batch's records. The buffer is reused, so only the digits of the offsets are
+ * written for each batch; the hosts and commas stay in place.
  */
 export class OffsetMessageIds {
   readonly #host: Uint8Array;
@@ -123,11 +124,14 @@ export interface UniqueIdSeed {
   /** The address has 4 or 16 bytes. */
   ip: Uint8Array;
   pid: number;
-  /** This is any 32-bit value that differs between users of one process. Java takes the hash of the class loader. */
+  /** Any 32-bit value that tells several generators in one process apart. Java takes the hash of the class loader. */
   salt: number;
 }
 
-/** Makes UNIQ_KEY values as RocketMQ does: ip, pid i16, salt i32, ms since the local month began i32, counter i16. */
+/**
+ * Makes UNIQ_KEY values as RocketMQ does. An id is the hex form of the IP address, the process id (i16), the salt
+ * (i32), the milliseconds since the month began in local time (i32), and a counter (i16).
+ */
 export class UniqueIds {
   /** An id has this many bytes, all of them ASCII. */
   readonly length: number;

@@ -1,13 +1,16 @@
-// The type of a message, which its properties show. A topic declares the type that it takes in its attribute
+// Derives the type of a message from its properties. A topic declares the type that it accepts in its attribute
 // `message.type`. RocketMQ calls both TopicMessageType.
 //
-// As in RocketMQ, the proxy compares the two. The broker does so only with `gantryTopicMessageTypeCheck`. Neither
-// checks retry and dead-letter topics, which take messages of every type.
+// As in RocketMQ, the proxy checks that the type of a message matches that of its topic. The broker does so only with
+// `gantryTopicMessageTypeCheck`. Neither checks retry and dead-letter topics, which take messages of every type.
 
 import { nameBytes, type PropertyTable } from './properties.ts';
 import { PropertyName } from './property-names.ts';
 
-/** Each type has a bit, so that a reader can collect them in one pass over the properties. The lowest bit wins. */
+/**
+ * Each type has a bit, so that a reader can collect them in one pass over the properties. If several bits are set, the
+ * lowest one decides.
+ */
 const TypeBit = { TRANSACTION: 1, DELAY: 2, FIFO: 4, PRIORITY: 8, LITE: 16 } as const;
 export type MessageTypeName = keyof typeof TypeBit | 'NORMAL';
 const TYPES = Object.keys(TypeBit) as MessageTypeName[];
@@ -24,7 +27,10 @@ const BIT_OF_PROPERTY: ReadonlyMap<string, number> = new Map([
 ]);
 const TYPE_PROPERTIES = [...BIT_OF_PROPERTY.keys()].map((name) => ({ name, bytes: nameBytes(name) }));
 
-/** Returns the bit of the type that a property shows, or 0. Without a value, it returns the bit that it could show. */
+/**
+ * Returns the bit of the type that a property indicates, or 0. Only TRAN_MSG depends on its value, which must be
+ * "true". If no value is given, it is taken to be that.
+ */
 export function typeBitOf(name: string, value: { toString(): string } = 'true'): number {
   const bit = BIT_OF_PROPERTY.get(name) ?? 0;
   return bit === TypeBit.TRANSACTION && value.toString().toLowerCase() !== 'true' ? 0 : bit;
@@ -44,7 +50,7 @@ export function messageTypeIn(table: PropertyTable): MessageTypeName {
   let bits = 0;
   for (const { name, bytes } of TYPE_PROPERTIES) {
     if (table.find(bytes) < 0) continue;
-    // Only one value matters, and reading a value makes a string.
+    // Only the value of TRAN_MSG matters. The others are not read, because that would create strings.
     bits |= name === PropertyName.TRAN_MSG ? typeBitOf(name, table.get(bytes)) : typeBitOf(name);
   }
   return typeOfBits(bits);

@@ -16,7 +16,7 @@ const NAME_END = 0x01;
 const PAIR_END = 0x02;
 /** A Java broker reads properties into a HashMap of this capacity. */
 const BROKER_CAPACITY = 128;
-/** From this many properties on, linear scans are too slow for lookups and ordering. */
+/** From this many properties on, a hash table and a full sort replace the linear search and the insertion sort. */
 const MANY = 48;
 const INDEX_SLOTS = 256;
 
@@ -25,7 +25,10 @@ function spread(hash: number): number {
   return hash ^ (hash >>> 16);
 }
 
-/** Computes FNV-1a. Anyone can generate thousands of names with the same Java hash, and this hash tells them apart. */
+/**
+ * Computes FNV-1a, the hash of `#index`. The Java hash is not used there, because a sender can easily generate
+ * thousands of names with the same Java hash, which would make every lookup slow.
+ */
 function indexHash(bytes: Uint8Array, start: number, end: number): number {
   let hash = 0x811c9dc5 | 0;
   for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i]!, 0x01000193);
@@ -43,9 +46,9 @@ export function nameBytes(name: string): NameBytes {
 }
 
 /**
- * The properties of one message as ranges over bytes, in insertion order, without an object per property.
- * `read` fills it, `put` adds or replaces, `write` gives the stored text in Java's order. One table is reused for all
- * messages of an owner.
+ * The properties of one message as ranges over bytes, in insertion order, without an object per property. `read` fills
+ * it, `put` adds or replaces, `write` gives the stored text in Java's order. Callers keep one table and reuse it for
+ * all messages.
  */
 export class PropertyTable {
   count = 0;
@@ -53,13 +56,15 @@ export class PropertyTable {
   #hash = new Int32Array(32);
   /** Each entry has four numbers: nameStart, nameEnd, valueStart and valueEnd. */
   #range = new Int32Array(32 * 4);
-  /** The insertion indexes in stored order, made by `write`. */
+  /** The indexes of the entries in the order in which they are written. `#sort` computes it. */
   #order = new Int32Array(32);
   #slot = new Int32Array(32);
   /** The hashes that `#order` was made for. */
   #sortedHash = new Int32Array(32);
   #sortedCount = -1;
-  /** Each entry's hash sets one bit. That quickly rules out absent names, which most lookups ask for. */
+  /**
+   * A 32-bit Bloom filter of the entries' hashes. Most lookups ask for an absent name, and it rules these out quickly.
+   */
   #bits = 0;
   /**
    * From MANY entries on, this hash table holds each entry's number + 1, by `indexHash`, and 0 in free slots. It uses
@@ -68,8 +73,8 @@ export class PropertyTable {
   #index = new Int32Array(0);
 
   /**
-   * Replaces the content by the pairs in `bytes[start, end)`; pairs that RocketMQ's reader drops (no or empty name or
-   * value) are dropped.
+   * Replaces the content by the pairs in `bytes[start, end)`. As in RocketMQ, a pair with an empty name or value is
+   * dropped.
    */
   read(bytes: Uint8Array, start: number, end: number): void {
     this.count = 0;
@@ -231,7 +236,7 @@ export class PropertyTable {
     for (let i = 0; i < count; i++) {
       const index = order[i]!;
       const r = index * 4;
-      // Name, 0x01 and value lie side by side wherever they come from.
+      // In every source, name, 0x01 and value are adjacent, so one copy takes all three.
       p = copy(this.#source[index]!, range[r]!, range[r + 3]!, target, p);
       target[p++] = PAIR_END;
     }
@@ -296,7 +301,7 @@ export class PropertyTable {
     valueStart: number,
     valueEnd: number,
   ): void {
-    // Duplicates: the last value wins, in the first one's place.
+    // If a name occurs twice, the last value wins, and keeps the position of the first.
     const known = this.#find(hash, bytes, nameStart, nameEnd - nameStart);
     if (known >= 0) this.#set(known, bytes, hash, nameStart, nameEnd, valueStart, valueEnd);
     else this.#append(bytes, hash, nameStart, nameEnd, valueStart, valueEnd);
@@ -357,7 +362,10 @@ export class PropertyTable {
   }
 }
 
-/** Parses stored or sent property text by RocketMQ's rules: needs a name and a value, the last duplicate wins. */
+/**
+ * Parses stored or sent property text by RocketMQ's rules: a pair needs a name and a value, and the last of several
+ * pairs with the same name wins.
+ */
 export function parseProperties(text: string): Map<string, string> {
   const map = new Map<string, string>();
   for (let start = 0, at = -1; start < text.length; ) {

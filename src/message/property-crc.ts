@@ -1,6 +1,6 @@
-// The property CRC is the last 20 bytes of a record when `enabledAppendPropCRC` is on. Name, 0x01, the
-// masked CRC in decimal with its least significant digit first, padded on the right with '0' to ten characters, 0x02.
-// RocketMQ calls this MessageDecoder#createCrc32.
+// The property CRC is the last 20 bytes of a record when `enabledAppendPropCRC` is on. They are the name, 0x01, ten
+// digits and 0x02. The digits are the CRC without its top bit, in decimal with the least significant digit first,
+// padded on the right with '0'. RocketMQ calls this MessageDecoder#createCrc32.
 //
 //   5f 5f 43 52 43 33 32 23 | 01 | d0 d1 ... d9 | 02
 

@@ -1,5 +1,6 @@
 // A sender cancels a timer message with a recall handle, which is the base64url of `v1 TOPIC BROKER TIME UNIQ_KEY`.
-// TIME is 1 ms after the slot's start. RocketMQ calls this RecallMessageHandle.
+// TIME is the start of the timer slot that holds the message (TIMER_OUT_MS), plus 1 ms. RocketMQ calls this
+// RecallMessageHandle.
 
 import { isRetryTopic } from '../protocol/index.ts';
 import { PropertyName } from './property-names.ts';
@@ -7,7 +8,7 @@ import { PropertyName } from './property-names.ts';
 export interface RecallHandle {
   readonly topic: string;
   readonly brokerName: string;
-  /** Text as it was given. */
+  /** TIME as the handle has it. It is not checked to be a number. */
   readonly timestamp: string;
   readonly messageId: string;
 }
@@ -28,7 +29,10 @@ export function decodeRecallHandle(text: string): RecallHandle | undefined {
   return { topic: items[1]!, brokerName, timestamp: items[time]!, messageId: items[time + 1]! };
 }
 
-/** Returns the handle of a message that went to the timer's topic, or undefined if it did not, or waits for a retry. */
+/**
+ * Returns the handle of a message that went to the timer's topic, or undefined for any other message. A retry that
+ * waits in the timer has no handle either.
+ */
 export function recallHandleOf(properties: ReadonlyMap<string, string>, brokerName: string): string | undefined {
   const out = properties.get(PropertyName.TIMER_OUT_MS);
   const topic = properties.get(PropertyName.REAL_TOPIC);

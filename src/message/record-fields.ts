@@ -1,4 +1,5 @@
-// Describes a record field by field, for people. It also works on damaged records, as far as their lengths lead.
+// Describes a record field by field, for people. It also works on damaged records, up to the first field that does not
+// fit into the bytes.
 
 import { crc32, viewOf } from '../common/index.ts';
 import { bornHostBytes, MAGIC_BLANK, MAGIC_V1, MAGIC_V2, SysFlag, storeHostBytes } from './layout.ts';

@@ -1,6 +1,6 @@
-// Reads one record in place: no object and no copy, the fields land in a RecordView that the caller keeps. Dispatch,
-// recovery, reads and the offline tools all judge bytes by this one function. RocketMQ calls this
-// CommitLog#checkMessageAndReturnSize.
+// Parses and checks one record without copying it or creating an object: the fields go into a RecordView that the
+// caller reuses. Dispatch, recovery, reads and the offline tools all use this function, so they agree on what a valid
+// record is. RocketMQ calls this CommitLog#checkMessageAndReturnSize.
 
 import { crc32, peekI64 } from '../common/index.ts';
 import {
@@ -75,8 +75,8 @@ export class RecordView {
   propertiesEnd = 0;
   reason = '';
   /**
-   * `readFrame` sets these to the length of the DLedger entry head before the record, and to what it says. They are 0
-   * in a plain log.
+   * `readFrame` sets these three: the length of the DLedger entry head before the record, and the index and term in
+   * that head. They are 0 in a plain log.
    */
   headBytes = 0;
   entryIndex = 0;

@@ -17,7 +17,10 @@ import { writeCrcProperty } from './property-crc.ts';
 
 const EMPTY = new Uint8Array(0);
 
-/** What goes into a record, apart from the place it gets. Byte ranges are borrowed for the length of a call. */
+/**
+ * The contents of a record, without its offsets and store time. The bytes are read only during the call that writes the
+ * record.
+ */
 export class RecordSource {
   topic = '';
   /** This is `topic` in UTF-8. */
@@ -41,7 +44,7 @@ export class RecordSource {
   properties: Uint8Array = EMPTY;
   propertiesStart = 0;
   propertiesEnd = 0;
-  /** If set, the stored text comes from here instead, straight into the record. */
+  /** If this is set, it writes the properties directly into the record, and `properties` is ignored. */
   propertyTable: PropertyText | undefined = undefined;
   #body: Uint8Array = EMPTY;
   #bodyView: DataView | undefined = undefined;
@@ -158,7 +161,7 @@ export function writeRecord(
     bodyCrc = crc32(part);
     target.set(part, p);
   } else if (bodyLength === body.length) {
-    // A view for this one body would cost more than a second pass.
+    // The body is a whole array. Creating a DataView for it would cost more than computing the CRC from the copy.
     setBytes(target, body, p);
     bodyCrc = copyWithCrc32(view, p, p + bodyLength, view, p);
   } else if (bodyLength > 0) {
@@ -181,7 +184,7 @@ export function writeRecord(
   }
 }
 
-/** Gives a record that `writeRecord` wrote, at `target[at, at + totalSize)`, another place and time. */
+/** Gives a record that `writeRecord` wrote, at `target[at, at + totalSize)`, new offsets and a new store time. */
 export function placeRecord(
   target: Uint8Array,
   view: DataView,

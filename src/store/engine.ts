@@ -34,7 +34,9 @@ import { segmentAt, segmentMemory, warmFiles } from './segment/index.ts';
 import { isConfirmedByOthers } from './store-config.ts';
 import { TimeSurvey } from './time-order/index.ts';
 
-/** Learns which messages do not count any more, before any sender gets an answer about them. */
+/**
+ * Is told when messages are dropped from the log's end or their topic is deleted, before their senders get an answer.
+ */
 export interface LogWatcher {
   /** The log now ends at `offset`: what was behind it could not be written, or was cut. */
   cut?(offset: number, reason: string): void;

@@ -1,3 +1,5 @@
+// Keeps a broker from starting on a store that a restore or a store command was changing when it was killed.
+
 import { GantryError } from '../common/index.ts';
 import { type FileSystem, readWhole } from '../io/index.ts';
 

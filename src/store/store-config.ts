@@ -17,7 +17,7 @@ export function defaultStoreConfig(storePathRootDir: string): MessageStoreConfig
   return { ...defaultsOf(STORE_SETTINGS, 'store'), storePathRootDir };
 }
 
-/** Whether other brokers have a say in the confirm offset. */
+/** Whether the confirm offset depends on other brokers, as it does under a controller or in a DLedger group. */
 export function isConfirmedByOthers(config: MessageStoreConfig): boolean {
   return config.enableControllerMode || config.enableDLegerCommitLog;
 }

@@ -6,7 +6,7 @@ import { wholeNumber } from './java-numbers.ts';
 /** The acknowledged messages of one check point. */
 export interface BatchAck {
   group: string;
-  /** The topic that was popped from; `retryFlag` says in which one the messages lie. */
+  /** The topic that was popped from; `retryFlag` says whether the messages lie in it or in its retry topic. */
   topic: string;
   retryFlag: string;
   startOffset: number;
@@ -59,7 +59,7 @@ export function decodeBatchAcks(json: string): BatchAckBody | string {
     const ack = readAck(fields as Record<string, unknown> | null);
     if (typeof ack === 'string') return `acks[${index}]: ${ack}`;
     messages += ack.bits.length;
-    // The bits are limited because each becomes a number of several digits in the log.
+    // Each bit becomes a decimal offset in a record of the log, so a small request could otherwise cause a huge write.
     if (messages > MAX_BITS) return `acks[${index}]: more than ${MAX_BITS} acknowledged messages`;
     read.push(ack);
   }

@@ -15,12 +15,17 @@ export const ACK_TAG = 'ack';
 export const BATCH_ACK_TAG = 'bAck';
 /** A check point is due this many ms before the acknowledgements of its messages. */
 export const ACK_TIME_INTERVAL_MS = 1000;
-/** In the place of a revive queue, this says that the messages were popped in order, and no check point was stored. */
+/**
+ * As the id of a revive queue, this value means that the messages were popped in order, and no check point was stored.
+ */
 export const POP_ORDER_REVIVE_QUEUE = 999;
 /** One pop has at most this many messages, because a check point has a bit for each. */
 export const MAX_POP_MESSAGES = 32;
 
-/** Where the messages of a pop come from, as it stands in handles and answers. RocketMQ calls this ExtraInfoUtil. */
+/**
+ * Says in receipt handles and answers whether a popped message lies in its own topic, or in a retry topic with a name
+ * of version 1 or 2. RocketMQ calls this ExtraInfoUtil.
+ */
 export const RetryFlag = { NORMAL: '0', V1: '1', V2: '2' } as const;
 export type RetryFlag = (typeof RetryFlag)[keyof typeof RetryFlag];
 
@@ -64,10 +69,7 @@ export function normalTopicOf(topic: string, group: string): string {
   return topic.startsWith(prefix) && (mark === '_' || mark === '+') ? topic.slice(prefix.length + 1) : topic;
 }
 
-/**
- * Returns `topic@group@queueId`, by which pops wait for each other and for messages. RocketMQ calls this
- * buildPollingKey.
- */
+/** Returns `topic@group@queueId`, which names a group's queue in error texts. RocketMQ calls this buildPollingKey. */
 export function popQueueKey(topic: string, group: string, queueId: number): string {
   return `${topic}@${group}@${queueId}`;
 }

@@ -10,15 +10,15 @@ export interface PopCheckPoint {
   startOffset: number;
   popTime: number;
   invisibleTimeMs: number;
-  /** As in RocketMQ, no bit is set in what is stored. */
+  /** Has one bit for each acknowledged message. As in RocketMQ, it is 0 in the stored record. */
   bitMap: number;
   /** The number of messages, which is at most 32. */
   num: number;
   queueId: number;
-  /** The topic that they lie in, which may be a retry topic. */
+  /** The topic that the messages lie in, which may be a retry topic. */
   topic: string;
   group: string;
-  /** As in RocketMQ, this is 0 in what is stored, and the reader sets it. */
+  /** The check point's offset in the revive queue. As in RocketMQ, it is 0 in the stored record; the reader sets it. */
   reviveOffset: number;
   /** Each message's offset minus `startOffset`. Empty if the offsets are consecutive. */
   offsetDiffs: number[];
@@ -31,7 +31,7 @@ export interface PopCheckPoint {
 
 /** One acknowledged message. */
 export interface AckMsg {
-  /** This is -1 in the batches that clients send. */
+  /** The queue offset of the message. It is -1 in the batches that clients send. */
   ackOffset: number;
   /** Identifies the check point, together with the fields below. */
   startOffset: number;

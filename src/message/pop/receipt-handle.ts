@@ -7,7 +7,7 @@ import { isJavaInt, isSafeLong, safeLong } from './java-numbers.ts';
 import { POP_ORDER_REVIVE_QUEUE } from './pop-names.ts';
 
 export interface ReceiptHandle {
-  /** The pop began to read at this queue offset, which names its check point. */
+  /** The pop began to read at this queue offset, which identifies its check point. */
   startOffset: number;
   /** The time of the pop, in ms since 1970. */
   popTime: number;
@@ -23,7 +23,10 @@ export interface ReceiptHandle {
   queueOffset: number | undefined;
 }
 
-/** A broker needs this many words of a handle. For the handle of an ordered pop, it first checks for ORDER_WORDS. */
+/**
+ * A handle needs at least WORDS parts. With `orderFirst`, one with fewer than ORDER_WORDS gets another error text, as
+ * in RocketMQ, which reads the revive queue id first for some requests.
+ */
 const WORDS = 6;
 const ORDER_WORDS = 4;
 

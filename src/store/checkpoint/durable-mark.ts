@@ -1,15 +1,15 @@
-// Saves how far the log is durable, in `<root>/gantry/durable`. RocketMQ's checkpoint only has a store time for that.
-// Without a position, nobody can tell a record that was damaged later from one that was never complete. The mark
-// repeats the six values of the checkpoint that belongs to it. If another broker has written another checkpoint since,
-// the mark is ignored.
+// The durable mark is the offset up to which the log is synced. It is saved in `<root>/gantry/durable`. RocketMQ's
+// checkpoint only has a store time for that. Without a position, nobody can tell a record that was damaged later from
+// one that was never complete. The mark repeats the six values of the checkpoint that belongs to it. If another broker
+// has written another checkpoint since, the mark is ignored.
 //
 //   slot 0 (512 bytes) | slot 1 (512 bytes)
 //   a slot: crc32 of what follows, 8 hex digits | ' ' | JSON, padded with spaces | '\n'
 //
-// The slots are written in turn, each before its checkpoint. So after a power cut, one of them fits the checkpoint that
-// is there. A slot whose save has failed is written again, because the other one is then the only one that is sure to
-// be current. Whoever cuts the log below the mark lowers it first. A mark that is too low does no harm, except that
-// some damage passes for a torn end.
+// The two slots are written alternately, each before its checkpoint. So after a power cut, one of them matches the
+// checkpoint on disk. After a failed save the same slot is written again, so that the other, valid slot is never at
+// risk. The mark must be lowered before the log is cut below it. A mark that is too low is safe, except that a start
+// may take some damage for a torn end of the log.
 
 import { type Clock, crc32, type GantryError } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
@@ -37,7 +37,10 @@ interface Saved extends Durable {
 export class DurableMark {
   /** What the file said when it was loaded; undefined if it does not belong to the checkpoint. */
   readonly found: Durable | undefined;
-  /** Whether the log's checksums were kept in step with it. A release that has none saves the mark without this. */
+  /**
+   * Whether the log's checksums (../repair) were kept up to date with the log. Releases without checksums save the mark
+   * without this field.
+   */
   keepsSums = false;
   readonly #fs: FileSystem;
   readonly #clock: Clock;
@@ -58,7 +61,8 @@ export class DurableMark {
     this.#path = `${folder}/durable`;
     this.#sequence = sequence;
     this.#last = last;
-    // A slot without a store time was saved when nothing was known. With a time, even 0 durable bytes are a fact.
+    // A `newest` of 0 means that nothing was known when the slot was saved. Otherwise the mark counts, even at offset
+    // 0.
     this.found = last.newest === 0 ? undefined : { ...last };
   }
 
@@ -132,7 +136,7 @@ export class DurableMark {
     this.#last.flushed = Math.min(this.#last.flushed, offset);
   }
 
-  /** Whether a cut is under way, which must not go on before the lower mark is durable. */
+  /** Whether the log is about to be cut. The cut must wait until the lowered mark is durable. */
   get isLowered(): boolean {
     return this.#cap !== Number.POSITIVE_INFINITY;
   }
@@ -173,7 +177,8 @@ export class DurableMark {
 }
 
 /**
- * Whether the checkpoint has the saved values. One flipped bit is tolerated, because another broker would change more.
+ * Whether the checkpoint has the saved values. A difference of one bit is taken for damage to the checkpoint and is
+ * tolerated; another broker would have changed more.
  */
 function belongs(saved: readonly number[], found: readonly number[]): boolean {
   const changed = saved.filter((value, i) => value !== found[i]);

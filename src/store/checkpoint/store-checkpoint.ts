@@ -17,8 +17,8 @@ export const CHECKPOINT_BYTES = 4096;
 type MarkLoader = (values: number[] | undefined) => DurableMark;
 
 /**
- * Holds the six values in memory, and writes their file. The class has the same name in RocketMQ, whose version 4.9
- * wrote the first three fields, 5.1 to 5.3 the first five. A missing field reads 0, which means "not known".
+ * Holds the six values in memory, and writes their file. The class has the same name in RocketMQ. Its version 4.9 wrote
+ * only the first three fields, and 5.1 to 5.3 the first five. A missing field reads 0, which means "not known".
  */
 export class StoreCheckpoint {
   /** The store time (ms) of the last message whose CommitLog bytes are synced. */
@@ -27,7 +27,7 @@ export class StoreCheckpoint {
   logicsMsgTimestamp = 0;
   /** The store time (ms) of the last message in an index file that became full and is synced. */
   indexMsgTimestamp = 0;
-  /** How far the master of this replica had synced its log. */
+  /** How far the master of this replica had synced its log. Only Java brokers set it; Gantry keeps the value. */
   masterFlushedOffset = 0;
   /** The start of the last valid message at the last recovery. In controller mode it is the confirm offset. */
   confirmPhyOffset = 0;
@@ -122,8 +122,8 @@ export class StoreCheckpoint {
   }
 
   /**
-   * Writes and syncs values that were lowered, before what they describe is changed. Unless a write is running, this
-   * blocks, and `done` has run on return.
+   * Writes and syncs the checkpoint after values were lowered. Call it before the data that they covered is changed.
+   * Unless a write is running, this blocks, and `done` has run on return.
    */
   takeBack(done: Done): void {
     if (this.#writing) return this.flushAsync(done);
@@ -170,7 +170,8 @@ export class StoreCheckpoint {
       });
     const { mark } = this;
     if (mark === undefined) return write();
-    // If the mark can't be saved, the next start finds an older one or none. That is only wrong if it was to be lowered.
+    // If the mark can't be saved, the next start finds an older one or none. That is safe, unless the mark had to be
+    // lowered for a cut.
     mark.save(this.values, (error) => (error !== undefined && mark.isLowered ? finish(error) : write()));
   }
 

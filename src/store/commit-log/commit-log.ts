@@ -13,10 +13,9 @@
 // bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and dispatched
 // chunks stay in memory for readers, within a budget.
 
-import { assert, type Clock, type GantryError, guarded, type Logger } from '../../common/index.ts';
-import type { FileSystem, SyncLane } from '../../io/index.ts';
+import { assert, type Clock, type GantryError, guarded } from '../../common/index.ts';
+import type { SyncLane } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
-import type { LogFolders } from '../folders/index.ts';
 import {
   BufferedMemory,
   type Chunk,
@@ -26,27 +25,18 @@ import {
   SegmentFile,
   type SegmentMemory,
   segmentAt,
-  type WarmFiles,
   zeroBytes,
 } from '../segment/index.ts';
 import { LogReads } from './log-reads.ts';
 import { LogSync } from './log-sync.ts';
-import { NewFiles } from './new-files.ts';
+import { NewFiles, type NewFilesDependencies } from './new-files.ts';
 import { Tail } from './tail.ts';
 
 /** After a write that took longer than this, writes go through a thread for a while. */
 const SLOW_WRITE_MS = 25;
 const ASYNC_AFTER_SLOW_MS = 10_000;
 
-export interface CommitLogDependencies {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
-  folders: LogFolders;
-  /** Whether a new file is created and sized outside its folder, and then moved in; see `NewFilesDependencies`. */
-  usesDrafts: boolean;
-  /** Each file has this many bytes. */
-  fileSize: number;
+export interface CommitLogDependencies extends NewFilesDependencies {
   files: SegmentFile[];
   /** The end of the log after recovery. */
   end: number;
@@ -56,21 +46,20 @@ export interface CommitLogDependencies {
   lane?: SyncLane | undefined;
   /** Holds appended bytes until they are written. The default is the memory of the process. */
   memory?: SegmentMemory;
-  /** Writes zeros into files that are made ahead, so that appends find their blocks. */
-  warm?: WarmFiles | undefined;
   /**
-   * This is given with the transient store pool, whose senders have their answers before the write. A failed write is
-   * then reported here and repeated at the next commit. Without it, a failed write goes to `onWriteFailed`.
+   * Set only with the transient store pool, where senders get their answers before the write. A failed write is then
+   * reported here, and tried again at the next commit. Without the pool, a failed write goes to `onWriteFailed`.
    */
   onWriteDelayed?: ((error: GantryError) => void) | undefined;
-  /** Called while the log waits for a file that cannot be made. */
-  onNoFile?: ((error: GantryError) => void) | undefined;
   /** Whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
   mayCommitInto: (base: number) => boolean;
   /** Called from the event loop, never within an append. */
   onCommitted: () => void;
   onFlushed: () => void;
-  /** Called after a failed write, just before everything above `committed` is dropped. None of that stays on disk. */
+  /**
+   * Called after a failed write, just before everything above `committed` is dropped. The dropped bytes have been
+   * erased from the file.
+   */
   onWriteFailed: (error: GantryError) => void;
   /** Called after a failed sync. Nothing above `flushed` will ever count as durable. */
   onSyncFailed: (error: GantryError) => void;
@@ -86,11 +75,13 @@ export class CommitLog {
   /** The time of the oldest append that is not written yet, or 0 if all are. */
   uncommittedSince = 0;
   /**
-   * How many ms the bytes that were written last had waited since their first append. It is -1 once the statistics have
-   * taken the value.
+   * The ms from the first append to the end of the last write, for the statistics. They set it to -1 when they have
+   * read it.
    */
   appendMs = -1;
-  /** Whether a client's message is among the bytes to be written. A put sets it. */
+  /**
+   * Whether a client's message is among the bytes to be written. Only such writes slow down the reads of old messages.
+   */
   hasSends = false;
 
   /** From this offset on the log consists of DLedger entries. */
@@ -158,9 +149,7 @@ export class CommitLog {
     return this.#sync.failure;
   }
 
-  /**
-   * Tells whether another program has shortened a mapped file. Undispatched bytes are then lost until the next start.
-   */
+  /** Tells whether another program has shortened a mapped file. Dispatch then stops until the next start. */
   get isCut(): boolean {
     return this.#isCut;
   }
@@ -200,14 +189,14 @@ export class CommitLog {
     return this.#chunkFor(file, size);
   }
 
-  /** Tells whether a record can lie there: no record spans two files. */
+  /** Tells whether a range lies in one file. If not, it can't be a record. */
   isInOneFile(offset: number, length: number): boolean {
     return Math.floor(offset / this.fileSize) === Math.floor((offset + length - 1) / this.fileSize);
   }
 
   /**
-   * Returns an uncleared buffer for at least `size` bytes of records that have no place yet. End its use with `adopt`
-   * or `giveBuffer`.
+   * Returns an uncleared buffer for at least `size` bytes of records whose offsets are not known yet. End its use with
+   * `adopt` or `giveBuffer`.
    */
   takeBuffer(size: number): Uint8Array {
     return this.#memory.takeBuffer(size);
@@ -218,7 +207,7 @@ export class CommitLog {
     this.#memory.giveBuffer(bytes);
   }
 
-  /** Works like `reserve`, for bytes that lie in a buffer already. Returns their place. */
+  /** Works like `reserve`, for bytes that lie in a buffer already. Returns the physical offset that they will get. */
   makeRoom(size: number): number {
     const file = this.#active();
     if (size + BLANK_BYTES > file.end - this.wrote) this.#fill(file);
@@ -230,7 +219,7 @@ export class CommitLog {
     this.#fill(this.#active());
   }
 
-  /** Appends the first `size` bytes of a buffer from `takeBuffer`, without a copy. `makeRoom` has given their place. */
+  /** Appends the first `size` bytes of a buffer from `takeBuffer`, without a copy. Call `makeRoom` first. */
   adopt(bytes: Uint8Array, size: number): void {
     const file = this.#active();
     this.#assert(size <= bytes.length && size + BLANK_BYTES <= file.end - this.wrote, 'bytes are adopted without room');
@@ -300,7 +289,7 @@ export class CommitLog {
     return !this.#writing && this.#clock.monotonic() >= this.#asyncUntil;
   }
 
-  /** Called after a write that began at `started`. */
+  /** Called after a write that began at `started`. If it was slow, the next writes go through a thread. */
   noteSlow(started: number): void {
     const now = this.#clock.monotonic();
     if (now - started > SLOW_WRITE_MS) this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;
@@ -528,7 +517,7 @@ export class CommitLog {
 
   #advanceCommitted(chunk: Chunk, used: number): void {
     this.committed = chunk.start + used;
-    // Behind a filler's first 8 bytes the file stays empty, so the rest needs no write.
+    // If no chunk holds the next byte, a filler lies there. Only its first 8 bytes are written, so the rest is skipped.
     if (used === chunk.used && this.committed < this.wrote && this.chunkAt(this.committed) === undefined) {
       this.committed = this.#tail.behind(chunk.start)?.start ?? this.wrote;
     }

@@ -14,7 +14,7 @@ import {
   shortRead,
 } from '../segment/index.ts';
 
-/** `readUnpaced` may ask the disk for this many bytes at the same time. */
+/** Reads without the rate limit ("unpaced" reads) may have this many bytes in flight. */
 const UNPACED_BYTES = 2 * 1024 * 1024;
 
 interface ReadLog {
@@ -42,7 +42,7 @@ export interface ReadGuard {
 }
 
 export class LogReads {
-  /** It is undefined if self-repair is off. */
+  /** The self-repair sets this when it is constructed. It stays undefined if self-repair is off. */
   guard: ReadGuard | undefined;
   /** The block of the read cache that was copied from last, and its offset in the log. */
   lastBlock: Block | undefined;
@@ -113,7 +113,10 @@ export class LogReads {
     this.#readFile(this.#paced, offset, length, target, done);
   }
 
-  /** Reads from the file without the rate limit of old messages, for those who must keep up with the senders. */
+  /**
+   * Reads from the file without the rate limit of old messages, for readers such as dispatch, which must keep up with
+   * the senders.
+   */
   readUnpaced(offset: number, length: number, target: Uint8Array, done: Done): void {
     this.#readFile(this.#unpaced, offset, length, target, done);
   }

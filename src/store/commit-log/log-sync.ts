@@ -11,7 +11,7 @@ import type { CommitLogDependencies } from './commit-log.ts';
 const AHEAD_BYTES = 64 * 1024;
 const SMALL_SYNC_BYTES = 16 * 1024;
 
-/** Syncs need to know this of the log's writes. */
+/** The part of the CommitLog that syncs use. */
 export interface LogWrites {
   readonly files: readonly SegmentFile[];
   readonly committed: number;
@@ -127,7 +127,7 @@ export class LogSync {
     this.#waiters.push({ offset, done });
   }
 
-  /** Answers those whose bytes are durable or never will be, and syncs for the others. */
+  /** Calls the waiters whose bytes are durable or never will be, and starts a sync for the others. */
   releaseWaiters(): void {
     const due = this.#waiters.filter((waiter) => waiter.offset <= this.flushed || this.failure !== undefined);
     if (due.length > 0) this.#waiters = this.#waiters.filter((waiter) => !due.includes(waiter));

@@ -21,9 +21,9 @@ export interface NewFilesDependencies {
   /** Writes zeros into files that are made ahead, so that appends find their blocks. */
   warm?: WarmFiles | undefined;
   /**
-   * Whether a new file is created and sized outside its folder, as a draft, and then moved in. Java's DLedger refuses
-   * to start on a folder that holds an empty file, which a kill would otherwise leave between making a file and sizing
-   * it.
+   * Whether a new file is created and sized outside its folder, as a draft, and then moved in. Otherwise a kill between
+   * creating a file and sizing it would leave an empty file in the folder, and Java's DLedger refuses to start with
+   * one.
    */
   usesDrafts: boolean;
   /** Called after each failed attempt to make a file that the log already waits for. */
@@ -81,8 +81,8 @@ export class NewFiles {
   }
 
   /**
-   * A cut may take files out of the log that are still being made. This has them removed when they are finished. If one
-   * stayed, the same file could be made again in another folder.
+   * A cut may take files out of the log that are still being made. Those from `offset` on are removed as soon as they
+   * are finished. If one stayed, it could be made again in another folder, and the log would have it twice.
    */
   dropTaken(offset: number): void {
     for (const file of this.#creating) if (file.base >= offset) this.#unwanted.add(file);
@@ -127,7 +127,7 @@ export class NewFiles {
     });
   }
 
-  /** Goes on at once in another folder, as when a disk has become read-only, or else after a pause. */
+  /** Tries to create the file again: at once if another folder is left to try, or else after a pause. */
   #tryAgain(file: SegmentFile, error: GantryError, untried: readonly string[]): void {
     const { fs, clock, logger, folders, onNoFile } = this.#deps;
     const others = untried.filter((folder) => folder !== file.folder);
@@ -147,12 +147,13 @@ export class NewFiles {
     const { fs, usesDrafts } = this.#deps;
     const draftPath = `${file.folder}.next`;
     const inPlace = (): void => fs.createSized(file.path, file.size, done);
-    // A draft that a crash has left is never used again: on some disks it could be a second name of a file of the log.
+    // A draft that a crash has left is removed, never reused. If the crash interrupted its rename, some file systems
+    // leave it as a hard link to a file of the log.
     if (!usesDrafts || !succeeds(() => fs.remove(draftPath))) return inPlace();
     fs.createSized(draftPath, file.size, (error) => {
       const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(draftPath, file.path));
       if (isMoved) return fs.syncDirectoryLater(file.folder, done);
-      // No draft can be moved into a folder that is the root of its disk.
+      // The rename fails if the folder is the root of its disk, because the draft then lies on another disk.
       succeeds(() => fs.remove(draftPath));
       if (!this.#closed) inPlace();
     });

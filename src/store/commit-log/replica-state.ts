@@ -1,6 +1,6 @@
 /** Holds what replication has decided, for the parts of the store that obey it. */
 export class ReplicaState {
-  /** Whether other brokers have a say in the confirm offset. */
+  /** Whether the confirm offset depends on other brokers, as it does under a controller or in a DLedger group. */
   readonly isShared: boolean;
   /** Nothing above this offset is dispatched. It is Infinity if this broker's disk alone decides. */
   limit: number;

@@ -1,9 +1,9 @@
 // With double writes, queues are stored twice: callers use the leading side, and the following side is a copy. This
-// file copies the units that the following side lacks, while the store runs. RocketMQ lets a side that joins late begin
-// empty, so it is complete only when all older messages have expired.
+// file copies the units that the following side lacks, while the store runs. RocketMQ copies nothing, so a side that
+// was added later is complete only when all older messages have expired.
 //
-// Rows need the store time, which only the log has. So the copy goes through the log once, a window at a time, and each
-// queue takes its units that point into the window.
+// Rows in RocksDB hold the store time, which units in files lack, so it must be read from the log. To read the log only
+// once, the copy moves a window over it. For each window, every queue copies the units whose records lie in it.
 
 import { type Clock, errorText, GantryError, type Logger, peekI64, SeldomWarning, viewOf } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
@@ -50,7 +50,7 @@ export class BackFill {
   /** The queues whose copies lack units. */
   readonly #behind = new Map<ConsumeQueue, ReadAhead | undefined>();
   #isComplete = true;
-  /** Grows whenever a copy falls behind. */
+  /** Counts the calls of `add`, so that a flush can tell whether a queue began to lack units while it ran. */
   #setbacks = 0;
   /** Undefined before the start and after the stop. */
   #deps: FillDependencies | undefined;
@@ -178,7 +178,7 @@ export class BackFill {
     while (this.#deps !== undefined && this.#following.sweep());
   }
 
-  /** Copies some units. If it stops at a record outside the window, it returns that record's place. */
+  /** Copies some units. If it stops at a record outside the window, it returns that record's physical offset. */
   #copy(queue: ConsumeQueue, times: StoreTimes | undefined): number | undefined {
     const copy = queue.copy!;
     const exists = this.#leading.find(queue.topic, queue.queueId) === queue;

@@ -1,7 +1,8 @@
 // Keeps plain ConsumeQueues in files and in RocksDB at once. RocketMQ calls this CombineConsumeQueueStore.
 //
-// Callers see the queues of the leading side. Each queue has a copy on the following side, and that copy may still lack
-// the newer units. A copy that has all units so far gets each new one at once. back-fill.ts fills the others.
+// Callers see the queues of the leading side. Each queue has a copy on the other side, which is called the following
+// side. A copy that is up to date gets each new unit at once. One that lacks units is brought up to date by
+// back-fill.ts.
 
 import type { Done } from '../../io/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
@@ -254,7 +255,7 @@ export class CombinedQueues implements QueueStore {
   }
 }
 
-/** Retention moves only the minimum of the leading queue. */
+/** Gives a copy the minimum of its leading queue, and returns the copy. Retention updates only the leading queue. */
 function followMinimum(queue: ConsumeQueue, copy: ConsumeQueue): ConsumeQueue {
   copy.minOffset = Math.min(queue.minOffset, copy.maxOffset);
   copy.minPhysicalOffset = copy.minOffset === queue.minOffset ? queue.minPhysicalOffset : -1;

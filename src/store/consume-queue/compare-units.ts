@@ -9,7 +9,10 @@ export function queueName({ topic, queueId }: { topic: string; queueId: number }
   return `${topic} queue ${queueId}`;
 }
 
-/** Returns the field in which two units differ. The address of an extended unit equals every tagsCode. */
+/**
+ * Returns the field in which two units differ. If either holds the address of an ext unit, the tagsCodes are not
+ * compared.
+ */
 export function unitDifference(a: DataView, aAt: number, b: DataView, bAt: number): 'record' | 'tagsCode' | undefined {
   if (aAt < 0 || bAt < 0 || !isUnit(a, aAt)) return 'record';
   if (unitOffset(a, aAt) !== unitOffset(b, bAt) || unitSize(a, aAt) !== unitSize(b, bAt)) return 'record';

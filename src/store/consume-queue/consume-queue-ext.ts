@@ -31,7 +31,10 @@ const STEP_UNITS = 3200;
 /** The number of newest units that are read first. A power cut may have torn any of them. */
 const NEWEST_UNITS = 64;
 const WALK_BYTES = 256 * 1024;
-/** A torn write can leave zeros at the end of the stream, and old bytes in the next sectors. */
+/**
+ * This many bytes behind the end of a stream are checked for stale data. After a torn write, old bytes may follow a
+ * sector of zeros.
+ */
 const LOOK_BEHIND_BYTES = 4096;
 const HEAD_BYTES = 10;
 /** The size of a unit must fit into an i16. */
@@ -191,8 +194,8 @@ export class ConsumeQueueExt {
   // --- Called by QueueStore
 
   /**
-   * Removes the ext units of the units from `queueOffset` on, before these are removed themselves. `durably`: on disk,
-   * too.
+   * Removes the ext units of the units from `queueOffset` on, before these are removed themselves. With `durably` they
+   * are removed from disk too.
    */
   beforeCut(queues: QueueStore, queue: ConsumeQueue, queueOffset: number, durably: boolean): void {
     const stream = queue.ext;
@@ -217,7 +220,7 @@ export class ConsumeQueueExt {
     return queues.readUnitsSync(queue, queueOffset, 1, unit) === 1 && isExtAddress(view, 0) ? extPosition(view, 0) : -1;
   }
 
-  /** The queue begins at 0 again. */
+  /** Called when a queue is emptied and begins at 0 again. */
   cleared(queue: ConsumeQueue): void {
     if (queue.ext !== undefined) this.#streams.clear(queue.ext);
   }

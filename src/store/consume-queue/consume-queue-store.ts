@@ -29,7 +29,7 @@ const CREATES_PER_SWEEP = 8;
 /**
  * The budget for the waiting units of all queues. Beyond it, the oldest are written even if they fill less than 4 KiB.
  * It is 64 MiB, and grows to at most 96 MiB with very many queues. A write to a queue whose file is not open takes some
- * 40 microseconds. The first one also creates folders and a file, and takes 200.
+ * 40 microseconds. A queue's first write also creates its folders and its file, and takes about 200 microseconds.
  */
 const MIN_BUDGET_UNITS = (64 * 1024 * 1024) / CQ_UNIT_BYTES;
 const MAX_BUDGET_UNITS = (96 * 1024 * 1024) / CQ_UNIT_BYTES;
@@ -58,7 +58,7 @@ export interface ConsumeQueueStoreOptions {
 }
 
 export class ConsumeQueueStore extends QueueTable implements QueueStore {
-  /** Removes the extended units of queues together with the queues' own units. */
+  /** The ext units, which are cut and removed together with the queues' own units. `QueueKinds` sets this. */
   ext: ConsumeQueueExt | undefined;
   readonly #options: ConsumeQueueStoreOptions;
   readonly #fs: FileSystem;
@@ -80,8 +80,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
    */
   readonly #namesInDoubt = new Set<ConsumeQueue>();
   /**
-   * The queues whose records are dispatched again after a start. Their files may hold old units up to this queue
-   * offset.
+   * For each queue whose records are dispatched again after a start, the queue offset up to which its files may still
+   * hold old units.
    */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
   #created = 0;
@@ -296,20 +296,23 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     }
   }
 
-  /** The next flush syncs the folders of a queue, because the names in them may not be durable. */
+  /** Makes the next flush sync the folders of a queue, because their entries may not be durable. */
   doubtNames(queue: ConsumeQueue): void {
     this.#namesInDoubt.delete(queue);
     this.#folders.doubtNames(queue);
   }
 
-  /** Works as `doubtNames`, once the queue is written again. Most queues of a large store never are. */
+  /**
+   * Works as `doubtNames`, but only when the queue is next written. That saves syncs, as most queues of a large store
+   * are idle.
+   */
   doubtNamesOnceWritten(queue: ConsumeQueue): void {
     this.#namesInDoubt.add(queue);
   }
 
   /**
-   * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are searched
-   * even if no unit is known to be there.
+   * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are cut even
+   * if no unit is known to lie there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
     this.ext?.beforeCut(this, queue, queueOffset, true);
@@ -436,7 +439,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   #write(queue: ConsumeQueue): void {
     queue.assertOrder(this.#options.logger);
     if (this.#namesInDoubt.has(queue)) this.doubtNames(queue);
-    // Later the first unit may be in the files only, so this is the last cheap chance to note where its record lies.
+    // The first unit may leave the memory after this write. Note its physical offset now, while that needs no disk
+    // read.
     const { minOffset } = queue;
     if (queue.minPhysicalOffset < 0 && queue.written <= minOffset && minOffset < queue.maxOffset)
       queue.minPhysicalOffset = queue.physicalOffsetAt(minOffset);

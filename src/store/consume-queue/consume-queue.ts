@@ -55,12 +55,12 @@ export class ConsumeQueue {
   maxPhysicalEnd = -1;
   /** Whether the store's list of queues to write has this one. */
   listed = false;
-  /** Whether someone wants to know of new messages, such as a waiting pull. */
+  /** Whether dispatch reports new messages to the arrival listener, for example for a waiting pull. */
   watched = false;
   readonly #shared: SharedByQueues;
   /** Records of a light queue below this physical offset belong to a deleted queue of the same name. */
   deletedBelow = 0;
-  /** Counts the changes of topics that dispatch had seen when it last looked up `deletedBelow`. */
+  /** The value of `DispatchTopics.changes` when `deletedBelow` was looked up. If they differ, it is looked up again. */
   deletionsSeen = -1;
 
   #first = NO_BLOCK;
@@ -133,7 +133,7 @@ export class ConsumeQueue {
 
   /**
    * Stores the unit of a dispatched record at its queue offset. If units are missing before it, fillers take their
-   * places (I2). Unlike this, RocketMQ's putMessagePositionInfo appends at the queue's end, which moves all later
+   * places (I2). Unlike Gantry, RocketMQ's putMessagePositionInfo appends at the queue's end, which moves all later
    * units. Only queues in RocksDB keep `time`, the record's store time.
    */
   put(physicalOffset: number, size: number, tagsCode: number, queueOffset: number, time = -1): UnitPut {

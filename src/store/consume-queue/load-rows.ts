@@ -18,9 +18,9 @@ import { canBeFolder } from './queue-table.ts';
 import { FILLER_SIZE, isUnit, unitOffset, unitSize } from './unit.ts';
 
 /**
- * Loads the queues, and returns those whose `min` row is wrong. `isOurs` says that Gantry wrote the database last. Java
- * writes `min` rows late or never, and drops expired units without a trace, so its queues are searched.
- * @throws GantryError STORE_DAMAGED, IO.
+ * Loads the queues, and returns those whose `min` row is wrong. `isOurs` says that Gantry wrote the database last. If
+ * not, the first unit of each queue is searched for, because a Java broker writes `min` rows late or never, and doesn't
+ * update them when it drops expired units.
  */
 export function loadRows(database: Database, store: QueueStore, logMinimum: number, isOurs: boolean): ConsumeQueue[] {
   const rows = new Map<ConsumeQueue | undefined, { max: BoundRow; min?: BoundRow }>();

@@ -1,4 +1,5 @@
-// This is the RocksDB database of the ConsumeQueues. Its folder may also hold the topic folders of file queues.
+// Opens, checks and removes the RocksDB database of the ConsumeQueues. Its folder may also hold the topic folders of
+// file queues.
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -38,7 +39,7 @@ export function checkedDatabasePath(fs: FileSystem, config: MessageStoreConfig):
   if (hasQueueDatabase(fs, other)) refuse(`the database of the queues is in ${other}`);
   const clash = fs.list(path).find((name) => clashesWithDatabase(name) && fs.stat(`${path}/${name}`)?.isDirectory);
   if (clash !== undefined) refuse(`RocksDB needs the name of the topic folder ${path}/${clash}`);
-  // Such units hold an address in place of their tagsCode, and a row needs the tagsCode.
+  // With ext units, a queue's units hold an address in place of their tagsCode, and a row needs the tagsCode.
   if (queueLayout(config).sides.length > 1 && fs.list(`${root}/consumequeue_ext`).length > 0) {
     const advice = 'run gantry store migrate on the stopped store';
     throw new GantryError('CONFIG_VALUE', `queues with extended units cannot be written twice: ${advice}`);

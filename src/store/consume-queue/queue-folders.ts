@@ -112,7 +112,7 @@ export class QueueFolders {
     return file;
   }
 
-  /** The next flush syncs the folders of a queue. */
+  /** Makes the next flush sync the folders of a queue. */
   doubtNames({ topic, folder }: Folder): void {
     this.dirty.add(folder);
     this.dirty.add(`${this.#options.root}/${topic}`);
@@ -127,8 +127,8 @@ export class QueueFolders {
   }
 
   /**
-   * Removes the folder of a topic. If that fails, the next start recognizes the old files by the places of their
-   * records.
+   * Removes the folder of a topic. If that fails, the next start recognizes the old files because their records lie
+   * before the offset at which the topic was deleted.
    */
   removeTopic(topic: string): void {
     const { fs, root, logger } = this.#options;

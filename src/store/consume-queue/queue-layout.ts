@@ -1,4 +1,4 @@
-// This is what the settings say about where plain ConsumeQueues lie.
+// Derives from the settings where plain ConsumeQueues lie: in files, in RocksDB or in both.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';

@@ -1,4 +1,5 @@
-// These are the rows of ConsumeQueues in RocksDB (docs/formats/consume-queue.md). `name` is i32 length | 1 | topic | 1.
+// Encodes and decodes the rows of ConsumeQueues in RocksDB (docs/formats/consume-queue.md). The `min` and `max` rows of
+// a queue are called its bounds. In the keys, `name` is i32 length | 1 | topic | 1.
 //
 //   family    key                                        value
 //   default   name | queueId i32 | 1 | queueOffset i64   physicalOffset i64 | size i32 | tagsCode i64 | store time i64
@@ -62,8 +63,9 @@ export function queueOffsetOfKey(key: Buffer): number {
 }
 
 /**
- * In RocketMQ, clients may send to CHECKPOINT_TOPIC, whose `max` row is the checkpoint. Unlike RocketMQ, we call that
- * one bound `end`, so that it can't overwrite the checkpoint.
+ * RocketMQ stores the checkpoint as the `max` row of queue 0 of CHECKPOINT_TOPIC, although clients may send to a topic
+ * of that name. Unlike RocketMQ, Gantry names the real `max` row of that queue `end`, so that it can't overwrite the
+ * checkpoint.
  */
 export function boundKey(topic: string, queueId: number, bound: BoundRow['bound']): Buffer {
   return keyNamed(topic, queueId, topic === CHECKPOINT_TOPIC && queueId === 0 && bound === 'max' ? 'end' : bound);

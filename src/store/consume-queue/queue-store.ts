@@ -1,6 +1,6 @@
-// This is what the store asks of its plain ConsumeQueues, wherever their units lie: in files (consume-queue-store.ts),
-// in RocksDB (rocksdb-queues.ts), or in both (combined-queues.ts). A queue itself knows its minimum, maximum and next
-// offset, and holds its newest units. RocketMQ calls this ConsumeQueueStoreInterface.
+// The interface through which the store uses its plain ConsumeQueues, wherever their units lie: in files
+// (consume-queue-store.ts), in RocksDB (rocksdb-queues.ts), or in both (combined-queues.ts). A queue itself knows its
+// minimum, maximum and next offset, and holds its newest units. RocketMQ calls this ConsumeQueueStoreInterface.
 
 import type { Done } from '../../io/index.ts';
 import type { Ready } from '../segment/index.ts';
@@ -45,8 +45,9 @@ export interface QueueStore {
     time: number,
   ): UnitPut;
   /**
-   * Writes a unit over a damaged one, without a sync: if a power cut undoes that, it is found again. Returns false if
-   * the unit is not read from a file. @throws GantryError IO, DISK_FULL.
+   * Writes a unit over a damaged one. It does not sync: if a power cut undoes the write, the damage is found and mended
+   * again. Returns false if the unit is not read from a file.
+   * @throws GantryError IO, DISK_FULL.
    */
   mendUnit?(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean;
   /** Lets a new queue begin at `queueOffset`, because its earlier messages are gone from the log. */
@@ -61,7 +62,7 @@ export interface QueueStore {
    * be written.
    */
   backlog?(): Promise<void> | undefined;
-  /** Does the cheap part of a flush. `leastPages` is flushConsumeQueueLeastPages. */
+  /** Syncs the open files that have at least `leastPages` unsynced pages (flushConsumeQueueLeastPages). */
   syncPages(leastPages: number, done: Done): void;
   /**
    * Makes durable all changes before the call. Only one flush may run at a time. After an error, the next one tries
@@ -86,18 +87,22 @@ export interface QueueStore {
   readUnits(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array, ready: Ready): number;
   /** May block on the disk. */
   readUnitsSync(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): number;
-  /** Reads past the cache, for lookups that nobody repeats. @throws GantryError IO, STORE_DAMAGED. */
+  /** Bypasses the cache, for lookups that are not repeated. @throws GantryError IO, STORE_DAMAGED. */
   readUnitsOnce(queue: ConsumeQueue, queueOffset: number, count: number, target: Uint8Array): Promise<number>;
 
   // --- Cutting and removing
 
-  /** Removes the units from `queueOffset` on. `force`: look on disk even if no unit is known to be there. */
+  /**
+   * Removes the units from `queueOffset` on. With `force`, the disk is cleared even if no unit is known to lie there.
+   */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void;
   /** Removes the units from `queueOffset` on from memory. They stay on disk until they are overwritten or cut. */
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void;
   /** Returns whether `dropTail` left old units on disk that are still behind the queue's end. */
   hasOldUnits(queue: ConsumeQueue): boolean;
-  /** Takes back the store's own claim that records from this physical offset on have their units. */
+  /**
+   * Lowers the checkpoint that RocksDB keeps in a row, so that it doesn't cover records from this physical offset on.
+   */
   doubtFrom?(physicalOffset: number): void;
   /** Makes earlier cuts and removals durable. Without this method, a cut is durable at once. */
   syncCuts?(): Promise<void>;
@@ -112,6 +117,6 @@ export interface QueueStore {
   remove(topic: string): void;
   removeAll(): void;
 
-  /** Makes nothing durable. */
+  /** Closes the files or the database without a flush. */
   close(): Promise<void> | undefined;
 }

@@ -53,7 +53,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
    * still hold old units.
    */
   readonly #oldEnds = new Map<ConsumeQueue, number>();
-  /** The number of batches that are durable. */
+  /** The number of write batches that are durable. */
   #flushed = 0;
   /** The running flush will make this the checkpoint. */
   #nextCheckpoint = 0;
@@ -65,8 +65,8 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   constructor(options: RocksDbQueuesOptions) {
     const { config } = options;
     const path = queueDatabasePath(config.storePathRootDir, config.useSeparateStorePathForRocksdbCQ);
-    // The units of one file limit a pull, and a gap in a light queue. RocksDB has no such files, so their default
-    // length is used.
+    // Two limits are given in units per queue file: how far one pull scans, and how long a gap in a light queue may be.
+    // RocksDB has no queue files, so the units of a file of the default length are used.
     super(path, 300_000, false);
     this.path = path;
     this.#options = options;
@@ -330,7 +330,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     for (const queue of this.forgetTopic(topic)) this.clear(queue);
   }
 
-  /** RocksDB gives the space of deleted rows back by itself only while new rows come. */
+  /** Frees the space of deleted rows. RocksDB compacts by itself only while new rows are written. */
   #compact(): void {
     let rows = 0;
     for (const queue of this.all()) rows += queue.written - queue.firstKept;

@@ -15,7 +15,7 @@ interface Block {
   readonly from: number;
   readonly end: number;
   readonly bytes: Uint8Array;
-  /** These wait for the block to be read. It is undefined once the block is there. */
+  /** The callbacks that wait for the block. The field is undefined once the block has been read. */
   waiters: Ready[] | undefined;
 }
 
@@ -27,7 +27,10 @@ export class RowReader {
   readonly #maxBlocks: number;
   /** The key is made of the numbers of queue and block. The least recently used block comes first. */
   readonly #blocks = new Map<string, Block>();
-  /** A queue gets a new number when it is cut. */
+  /**
+   * The number of each queue in the keys of `#blocks`. A queue that is cut gets a new one, so its old blocks are not
+   * found.
+   */
   readonly #numbers = new WeakMap<ConsumeQueue, number>();
   #nextNumber = 0;
 

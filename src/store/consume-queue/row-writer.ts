@@ -1,7 +1,8 @@
 // Brings the units of queues from their tails into RocksDB, one batch at a time and outside the event loop.
 //
-// Units wait until each queue has a run of them: neighbouring keys are cheap to insert, and share one `max` row. There
-// is no WAL. So a crash loses the newest batches, and the start dispatches their records again.
+// Units are held back until each queue has a run of consecutive ones, because neighbouring keys are cheap to insert,
+// and share one `max` row. There is no WAL. So a crash loses the newest batches, and the start dispatches their records
+// again.
 
 import { Fifo, type Logger, viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
@@ -43,14 +44,16 @@ export class RowWriter {
   readonly #waiting = new Fifo<ConsumeQueue>();
   #served = 0;
   /**
-   * If the first queue needs several batches, it gives way to the next at this queue offset. Otherwise a busy queue
-   * would stay first for ever.
+   * Where the run of the first queue in `#waiting` ends, if it needs several batches. The end is fixed when the run
+   * begins; otherwise a busy queue would stay first for ever.
    */
   #runEnd = Number.POSITIVE_INFINITY;
-  /** The next batch, and the one that is under way. That one is kept after a failure, and is tried first. */
+  /**
+   * `#next` is being filled, and `#sent` is being written. After a failed write, `#sent` is kept and tried again first.
+   */
   #next = new WriteBatch();
   #sent = new WriteBatch();
-  /** How far `#sent` brings each of its queues. */
+  /** For each queue in `#sent`, the queue offset at which its rows will end after that batch. */
   readonly #sentTo = new Map<ConsumeQueue, number>();
   #writing: Promise<void> | undefined;
   readonly #value = new Uint8Array(ROW_UNIT_BYTES);
@@ -164,7 +167,7 @@ export class RowWriter {
 
   #takeRuns(): void {
     const waiting = this.#waiting;
-    // Each queue comes once at most.
+    // A queue goes into a batch at most once, even if it is put back on the list.
     for (let left = waiting.length; left > 0 && this.#next.count < BATCH_ROWS; left--) {
       const queue = waiting.peek()!;
       this.#runEnd = Math.min(this.#runEnd, queue.maxOffset);

@@ -108,7 +108,9 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
     });
   }
 
-  /** If the folder is gone, its topic was deleted during the flush. The parent folder is synced for that. */
+  /**
+   * A missing folder is no error: its topic was deleted during the flush, and the next flush syncs the parent folder.
+   */
   #syncFolder(folder: string, ended: Done): void {
     const { fs, folders } = this.#options;
     fs.syncDirectoryLater(folder, (error) => {
@@ -126,7 +128,10 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
     }
   }
 
-  /** @throws GantryError if the file could not be written again. A sync would hide that. */
+  /**
+   * Writes a file again if its last sync has failed.
+   * @throws GantryError if that fails. The file must not be synced then, because the sync would report success.
+   */
   #mend(file: SegmentFile, handle: FileHandle): void {
     if (!this.#suspect.has(file)) return;
     writeAgain(handle, file.size);

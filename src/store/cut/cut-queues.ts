@@ -1,4 +1,5 @@
-// Cuts queues of any kind: behind the end of the log, and before a scan dispatches their records again.
+// Removes units from the end of queues of any kind. That is needed when the log is cut, and before a start dispatches
+// their records again.
 
 import type { Logger } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
@@ -16,8 +17,8 @@ import {
 
 /**
  * Drops units whose records don't end at or below `logEnd`. From a plain queue it also drops units of records at or
- * behind `dispatchFrom`. The scan has passed these records, and none belonged to the queue: a power cut has damaged
- * their properties.
+ * behind `dispatchFrom`. The caller gives that offset only for a queue that got none of these records in the scan. If
+ * it has units of them all the same, a power cut has damaged the properties that named the queue.
  */
 export function cutToLog(
   { queues: store, batch }: QueueKinds,
@@ -56,8 +57,8 @@ export function rebuildFrom(
 ): void {
   if (queue.isBatch) return batch.rebuildFrom(queue, physicalOffset);
   // The units from `queueOffset` on are not trusted, since a torn unit can look valid. New units overwrite them, and
-  // `cutToLog` removes the rest. If an earlier unit has a later record, it belongs to a topic that was deleted and
-  // created again; the scan will reach that record.
+  // `cutToLog` removes the rest. If an earlier unit points to a later record, the topic was deleted and created again.
+  // The queue is emptied then, and the scan builds it again.
   let end = Math.min(queueOffset, queue.maxOffset);
   let before = end < queue.maxOffset ? lastPhysicalEnd(store, queue, end) : queue.maxPhysicalEnd;
   if (before > physicalOffset || queueOffset < queue.firstKept) return store.clear(queue);

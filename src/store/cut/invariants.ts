@@ -1,4 +1,4 @@
-// Asserts what a start and a cut of the log both establish (ARCHITECTURE.md, "Invariants").
+// Asserts the invariants that must hold after a start and after a cut of the log (ARCHITECTURE.md, "Invariants").
 
 import { assert, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';

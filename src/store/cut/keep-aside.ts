@@ -16,8 +16,8 @@ export interface Aside {
 }
 
 /**
- * Copies the bytes of the log from `offset` to the last one that is not zero to `<folder>/commitlog-<offset>-<time>`,
- * durably. Returns undefined if there are only zeros.
+ * Copies the bytes of the log from `offset` on into the file `<folder>/commitlog-<offset>-<time>`, durably. Zeros at
+ * the end are left out. Returns undefined if there are only zeros.
  */
 export function keepAside(
   fs: FileSystem,

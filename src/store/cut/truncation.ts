@@ -1,5 +1,5 @@
-// Cuts the log while the store is open, and everything derived from it. The disk is changed in such an order that a
-// start in between never finds a saved position that claims something already cut.
+// Cuts the log while the store is open, and everything derived from it. Saved positions are lowered before the data is
+// cut. So after a crash in the middle, no saved position covers data that is gone.
 
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
@@ -38,17 +38,19 @@ export interface TruncationOptions {
 }
 
 /**
- * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. @throws GantryError
- * IO, DISK_FULL: some of the end may be gone. Returns false, and changes nothing, if retention has removed the file of
- * `offset` meanwhile. With `base`, the log is empty and `offset` is 0: all that is known of earlier bytes goes, and the
- * log moves to `base`.
+ * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. Returns false, and
+ * changes nothing, if retention has removed the file of `offset` meanwhile.
+ *
+ * With `base`, an empty log is moved to begin at that offset, and `offset` must be 0. The queues and the index are
+ * emptied then.
+ * @throws GantryError IO, DISK_FULL: a part of the log's end may be gone.
  */
 export async function truncate(options: TruncationOptions, offset: number, base?: number): Promise<boolean> {
   const { logger, log, kinds, index, cutIdleIndex, checkpoint, derived, deleted, dispatcher, acks, onCut } = options;
   const { replicas } = options;
   const goOn = await derived.pause();
   try {
-    // From here on retention leaves that file alone, because `logCutTo` lowers what counts as durable.
+    // From here on retention can't remove the file of `offset`, because `logCutTo` lowers what counts as durable.
     if (base === undefined && offset < log.minimum) return false;
     // This comes first: no saved position may claim units or bytes that are about to go.
     checkpoint.mark?.lower(offset);
@@ -67,7 +69,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     else moveEmptyLog(options, base);
     onCut(offset);
     dispatcher.startAt(base ?? Math.min(dispatcher.dispatched, offset));
-    // This makes senders from now on wait for a sync of their own bytes.
+    // Lowers the offsets up to which answers are released. Otherwise new messages would count as synced already.
     acks.progress(log.committed, log.flushed);
     deleted.lowerTo(offset);
     dispatcher.forgetTopics();

@@ -34,8 +34,8 @@ export class LogWindow {
   }
 
   /**
-   * Returns the records around `offset`, from memory if possible. While they are being read it returns undefined, and
-   * `onRead` follows.
+   * Returns a range of records that includes `offset`, from memory if possible. If they must be read from the disk, it
+   * returns undefined, and calls `onRead` when the read has ended.
    */
   at(log: CommitLog, offset: number): Records | undefined {
     const held = this.#records;

@@ -6,7 +6,7 @@
 //   INNER_MULTI_QUEUE_OFFSET = 7,0                  the record's offset in each; empty if the put had none
 //   INNER_NUM, INNER_BASE    = 3, 40                the record holds the messages 40, 41 and 42
 //
-// Clients can set these properties. Values that make no sense are left out, and dispatch goes on.
+// Clients can set these properties. Invalid values are left out, and dispatch goes on.
 
 import { PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX } from '../../protocol/index.ts';
@@ -42,8 +42,8 @@ export function dispatchNames(value: string): string[] {
 }
 
 /**
- * Returns the light queues of a record, in order, or undefined if it names none. `fault` says why the properties make
- * no sense.
+ * Returns the light queues of a record, in order, or undefined if it names none. `fault` is set if the properties are
+ * invalid, and says why.
  */
 export function furtherPlaces(
   properties: ReadonlyMap<string, string>,
@@ -67,8 +67,8 @@ export function furtherPlaces(
 }
 
 /**
- * Returns the queue offsets of the messages in a record of a batch topic. Without sensible properties the record counts
- * as one message.
+ * Returns the queue offsets of the messages in a record of a batch topic. Without valid properties the record counts as
+ * one message.
  */
 export function innerRange(
   properties: ReadonlyMap<string, string>,

@@ -62,11 +62,13 @@ export class RecordProperties {
     const view = this.#view;
     let nameStart = start;
     let nameEnd = -1;
-    // Reads four bytes at a time. A word matters only if one of its bytes is as low as the separators.
+    // Reads four bytes at a time, and looks at single bytes only where one is below 3, as the two separators are. Near
+    // the end of the array, 0 stands in for the word, so that all its bytes are looked at.
     for (let at = start, last = bytes.length - 4; at < end; at += 4) {
       const four = at <= last ? view.getInt32(at, true) : 0;
-      // The mask has one bit for each byte that is as low as a separator. A borrow can set the next byte's bit too, so
-      // each byte is checked.
+      // Subtracting 3 from a byte below 3 sets its top bit, and `~four` rules out bytes whose top bit was set before.
+      // So the mask has one bit for each byte below 3. A borrow can set the next byte's bit too, so each byte is
+      // checked.
       for (let low = (four - ABOVE_ENDS) & ~four & HIGH_BITS; low !== 0; low &= low - 1) {
         const i = at + ((31 - Math.clz32(low & -low)) >> 3);
         if (i >= end) break;

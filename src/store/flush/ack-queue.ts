@@ -60,7 +60,7 @@ class TwoWaits {
       this.#status = status;
       this.#reason = reason;
     }
-    // What is not stored here needs no replica.
+    // If the local write has failed, the answer does not wait for the replicas.
     this.#left = status === PutMessageStatus.SERVICE_NOT_AVAILABLE ? 0 : this.#left - 1;
     if (this.#left === 0) this.#target.settle(this.#status, this.#reason);
   }
@@ -159,7 +159,7 @@ export class AckQueue {
 
   /** Releases the answers whose bytes are written or synced. */
   progress(committed: number, flushed: number): void {
-    // After a cut, the bytes that replicas have behind it are not those that this log will get there.
+    // The log was cut. What the replicas have behind the cut are old bytes, and must not count for new messages.
     if (committed < this.#committedTo) this.#replicas = this.#replicas.map((offset) => Math.min(offset, committed));
     this.#committedTo = committed;
     this.#flushedTo = flushed;
@@ -176,8 +176,8 @@ export class AckQueue {
   }
 
   /**
-   * Answers those that have waited too long for a sync. Their messages are in the log, and may or may not survive a
-   * power cut.
+   * Releases the answers that have waited too long for a sync. Their messages are in the log, and may or may not
+   * survive a power cut.
    */
   expire(): void {
     const now = this.#clock.monotonic();
@@ -229,7 +229,8 @@ export class AckQueue {
   }
 
   /**
-   * Answers all that wait for a sync, since none will come. Nobody knows whether bytes above `wrote` are in the files.
+   * Called when a sync has failed. All answers that wait for a sync get FLUSH_DISK_TIMEOUT. So do those that wait for
+   * the write of bytes above `wrote`, since these may or may not be in the files.
    */
   syncFailed(wrote: number, reason: string): void {
     for (const waiter of [...this.#flushed.drain(), ...takeAbove(this.#committed, wrote)]) {

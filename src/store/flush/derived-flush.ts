@@ -79,7 +79,7 @@ export interface FurtherStore {
 }
 
 export class DerivedFlush {
-  /** Why a flush has failed since the last thorough one. */
+  /** The error of the last failed flush. A thorough flush that succeeds clears it. */
   trouble: string | undefined;
   readonly #deps: DerivedFlushDependencies;
   readonly #seldom: SeldomWarning;
@@ -98,7 +98,7 @@ export class DerivedFlush {
   #closed = false;
   /** Counts the cuts of the log. A flush that sees it change has noted positions that no longer count. */
   #cuts = 0;
-  /** Log and queues are durable below this offset, as far as this run has made sure. */
+  /** Log and queues are durable below this offset. It is 0 until the first thorough flush after the start. */
   durableTo = 0;
   /** Holds the checkpoint's values as they were written last. */
   #written = '';
@@ -135,7 +135,8 @@ export class DerivedFlush {
     const leastPages = config.flushConsumeQueueLeastPages;
     if (this.#flushing || this.#isCovered()) return;
     const isDue = clock.monotonic() - this.#lastFlush >= config.flushConsumeQueueThoroughInterval;
-    // The log may be waiting for the checkpoint, and then nothing else starts a flush.
+    // If writes to the log wait for the checkpoint (`mayCommitInto`), the log doesn't grow, and only this timer starts
+    // a flush.
     const isFarAhead = this.#filesAhead(log.wrote) >= FLUSH_AHEAD_FILES;
     if (leastPages === 0 || isDue || isFarAhead) return this.flush();
     this.#flushing = true;
@@ -263,7 +264,7 @@ export class DerivedFlush {
   }
 
   /**
-   * Takes back all claims about bytes behind `end`, where the log is about to be cut. Call it before the cut, while
+   * Lowers all saved positions that lie behind `end`, where the log is about to be cut. Call it before the cut, while
    * flushes pause.
    * @throws GantryError IO, DISK_FULL.
    */

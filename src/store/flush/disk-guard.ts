@@ -7,11 +7,12 @@
 //      ROOM          EXPIRED: expired files go  FORCED: the oldest go        FULL: and sends are refused
 //                    at any hour
 //
-// As in RocketMQ, the emptiest disk of the log counts, since new files go there, or the disk of the store's other files
-// if that is fuller.
+// As in RocketMQ, the limits apply to the emptiest of the log's disks, since new files go there. If the disk with the
+// store's other files is fuller than that, they apply to that disk.
 //
-// With replicasPerDiskPartition above 1, several brokers share the partition. The first two limits then apply to this
-// store's files and its equal share, so that it does not remove its own files because of the others.
+// With replicasPerDiskPartition above 1, several brokers share the partition. The store then compares the size of its
+// own files with an equal share of the partition, so that it doesn't remove files early just because the others use
+// space. The limits for FORCED and FULL still apply to the whole partition as well.
 
 import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
@@ -116,9 +117,9 @@ export class DiskGuard {
   }
 
   /**
-   * The log's file may lie on another disk than the root. No trial file is written on that disk, and only its free
-   * space is measured. A crash could leave the file behind, and RocketMQ does not start with a foreign file in a folder
-   * of the log.
+   * Tests the disk by writing a trial file below the store's root. The log may lie on another disk, of which only the
+   * free space is checked. No trial file is written there, because a crash could leave it behind, and RocketMQ does not
+   * start with a foreign file in a folder of the log.
    */
   #takesWrites(): boolean {
     const { fs, root, fileToWrite } = this.#deps;

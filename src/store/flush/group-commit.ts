@@ -4,8 +4,8 @@
 //    at once   |== A ==|== B ==|== A ==|      each sender waits for two syncs
 //    held      |== A and B ==|··|== A and B ==|
 //
-// So the next sync waits until as many senders wait as before, at most as long as the last sync took. If waiting brings
-// nothing, it is done less often. A single sender never waits.
+// So the next sync is held back until as many senders are waiting as at the end of the last one, but no longer than
+// that sync took. If holding it back gains few senders, it is tried less often. A single sender never waits.
 
 import type { Clock } from '../../common/index.ts';
 import type { AckQueue } from './ack-queue.ts';
@@ -15,10 +15,10 @@ const MAX_HOLD_MS = 0.5;
 const MAX_LOOKS = 200;
 /** After a sync of more bytes than this, the next one starts at once, since many senders share it anyway. */
 const SMALL_SYNC_BYTES = 16 * 1024;
-/** After waits that brought nothing, up to this many syncs start at once. */
+/** After waits in which too few senders came, up to this many syncs start at once. */
 const MAX_SKIPS = 64;
 
-/** Group commit needs this of the log. */
+/** The part of the CommitLog that group commit uses. */
 export interface GroupCommitLog {
   readonly committed: number;
   readonly flushed: number;
@@ -87,7 +87,10 @@ export class GroupCommit {
     this.committed();
   }
 
-  /** Notes whether most of the expected senders came. */
+  /**
+   * Ends a wait. If fewer than half of the expected senders came, the next syncs don't wait, and their number doubles
+   * each time.
+   */
   #judge(missing: number): void {
     this.#holdUntil = 0;
     if (missing * 2 <= this.#expected - this.#waitedBefore) {

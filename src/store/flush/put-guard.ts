@@ -68,8 +68,8 @@ export class PutGuard {
   }
 
   get #behind(): number {
-    // In a replicated log, bytes that wait for replicas are not kept in memory. Only those that wait for the index
-    // count.
+    // This measures the bytes that must stay in memory. Under a controller or DLedger, bytes that wait for replicas can
+    // be read back from the disk, so only those that wait for the index count.
     const end = this.#deps.replicas.isShared ? this.#deps.dispatcher.dispatched : this.#deps.log.committed;
     return end - this.#deps.dispatcher.doneOffset;
   }

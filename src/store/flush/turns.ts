@@ -49,10 +49,9 @@ export interface TurnsDependencies {
 }
 
 export class Turns {
-  /** Counts the calls of `quiet` that have not ended. */
+  /** The number of calls of `quiet` that are still waiting. A stop and a cut of the log make such calls. */
   quietWaits = 0;
   readonly #deps: TurnsDependencies;
-  /** At this many unsynced bytes, an append starts an asynchronous flush. */
   readonly #syncFlush: boolean;
   readonly #log: CommitLog;
   readonly #group: GroupCommit | undefined;
@@ -84,6 +83,7 @@ export class Turns {
     this.#committedTimestamp = deps.dispatcher.lastStoreTimestamp;
   }
 
+  /** Under ASYNC_FLUSH, a write starts a sync if this many bytes are not synced yet. */
   get #flushAtBytes(): number {
     const { flushCommitLogTimed, wakeFlushWhenPutMessage, flushCommitLogLeastPages } = this.#deps.config;
     const wakes = wakeFlushWhenPutMessage && !flushCommitLogTimed;

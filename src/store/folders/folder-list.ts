@@ -8,7 +8,10 @@ export interface FolderList {
   readonly writable: readonly string[];
   /** These folders get no new files. The files that they have are read, completed and removed like all others. */
   readonly readOnly: readonly string[];
-  /** A DLedger log continues the plain log of these folders, if there is one. Other logs have none. */
+  /**
+   * A store that was switched to DLedger keeps its older, plain log in these folders. The list is empty without
+   * DLedger.
+   */
   readonly older: readonly string[];
 }
 
@@ -25,8 +28,8 @@ function splitFolders(list: string | null | undefined): string[] {
 }
 
 /**
- * `ledgerFolder` is given for a DLedger log. Unlike RocketMQ, which reads readOnlyCommitLogStorePaths only if the other
- * setting has a comma, Gantry always reads it.
+ * `ledgerFolder` is given for a DLedger log. Unlike RocketMQ, which reads readOnlyCommitLogStorePaths only if
+ * storePathCommitLog has a comma, Gantry always reads it.
  * @throws GantryError CONFIG_VALUE if no folder is left for new files.
  */
 export function folderListOf(root: string, settings: FolderSettings, ledgerFolder: string | undefined): FolderList {

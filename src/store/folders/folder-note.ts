@@ -6,7 +6,10 @@ import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import type { FolderList } from './folder-list.ts';
 
 export interface FolderNote extends FolderList {
-  /** The store that the note belongs to. A copy of the store must not be led to the original's log. */
+  /**
+   * The store that the note belongs to. The tools compare it, so that for a copy of the store they don't open the log
+   * of the original.
+   */
   readonly root: string;
   readonly savedMs: number;
   /** Holds, for each folder with files, the offset at which one of them begins. */

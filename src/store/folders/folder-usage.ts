@@ -17,7 +17,7 @@ export interface FolderUsage {
   readonly device: number | undefined;
 }
 
-/** `ofFiles` holds the folder of each file. A log in one folder has no such list. */
+/** `ofFiles` holds the folder of each file. Returns undefined for a log in one folder. */
 export function usageOfFolders(
   fs: FileSystem,
   list: FolderList,

@@ -1,10 +1,10 @@
-// Keeps the folders of an open log: chooses one for each new file, and notes which of them have files. RocketMQ calls
-// this MultiPathMappedFileQueue.
+// Keeps the folders of an open log: chooses one for each new file, and records in a note (folder-note.ts) which of them
+// have files. RocketMQ calls this MultiPathMappedFileQueue.
 //
-// The note never names a file that is not there, and no record is written into a folder that it does not name. So a
-// file is entered in the note after it exists durably and before it is used. It is taken out of the note before it is
-// removed. The note names only one file of each folder. It is saved, on the event loop, only when a folder gets its
-// first file or loses the named one.
+// Two rules hold: every file that the note names exists, and every folder with records is in the note. So a file is
+// entered in the note after it exists durably and before it is used, and is taken out before it is removed. The note
+// names only one file of each folder. It is saved, on the event loop, only when a folder gets its first file or loses
+// the named one.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -20,7 +20,10 @@ export interface LogFoldersDependencies {
   root: string;
   list: FolderList;
   fileSize: number;
-  /** Returns the used fractions of a disk above which old files are removed by force, and sends are refused. */
+  /**
+   * Returns two limits for the used fraction of a disk. Above `forced`, old files are removed early; above `full`,
+   * sends are refused.
+   */
   limits: () => { forced: number; full: number };
 }
 
@@ -64,9 +67,9 @@ export class LogFolders {
   }
 
   /**
-   * Returns the folder for a new file. As in RocketMQ, full folders are left out unless all are full. Unlike RocketMQ,
-   * Gantry then still avoids those at which sends would be refused, and it leaves out a folder that has vanished.
-   * `writable` narrows the choice.
+   * Returns the folder for a new file. As in RocketMQ, folders above the limit `forced` are left out, unless all are
+   * above it. Unlike RocketMQ, Gantry then prefers those that are not above `full`, and it leaves out a folder that has
+   * vanished. The folder is chosen among `writable`.
    */
   folderFor(base: number, writable: readonly string[] = this.list.writable): string {
     const { fs, fileSize, limits } = this.#deps;
@@ -92,14 +95,14 @@ export class LogFolders {
     if ([...this.#noted.values()].some(isGone)) this.#save();
   }
 
-  /** Measures each folder. A log in one folder has no such list. */
+  /** Measures each folder. Returns undefined for a log in one folder. */
   usage(): FolderUsage[] | undefined {
     return usageOfFolders(this.#deps.fs, this.list, [...this.#folderAt.values()]);
   }
 
   /**
-   * If the note cannot be saved, it is removed. Retention must be able to make room on a full disk, and a note that
-   * names a removed file would refuse the next start.
+   * Saves the note. If that fails, as on a full disk, the note is removed instead. Retention must still be able to
+   * remove files, and the next start would be refused if the old note named one of them.
    */
   #save(): void {
     const { fs, clock, root } = this.#deps;

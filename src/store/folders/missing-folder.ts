@@ -3,7 +3,8 @@
 // at offsets that are taken. Without the folder of the oldest files, consumers would skip those messages as expired.
 //
 // A folder is suspect if it has no file of the log. That alone proves nothing, since it may be new, or retention may
-// have emptied it. Gantry's note (folder-note.ts) decides. If RocketMQ ran last, the files themselves must tell.
+// have emptied it. Gantry's note (folder-note.ts) decides. If RocketMQ ran last, the note may be outdated, and the
+// remaining files are searched for signs of a missing one.
 
 import { systemClock, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -17,9 +18,12 @@ import { type FolderNote, folderNotePath, readFolderNote } from './folder-note.t
 const MAX_FILLER_BYTES = 16 * 1024 * 1024;
 
 export interface FolderFindings {
-  /** Set if the log must not be used. `reason` follows the folder's path, and says what to do. */
+  /**
+   * Set if the log must not be used. `reason` continues a sentence that begins with the folder's path, and says what to
+   * do.
+   */
   readonly missing?: { readonly folder: string; readonly reason: string };
-  /** These sentences name folders that have no files, although nothing shows that they should. */
+  /** Warnings about folders that have no files, where nothing proves that a file is missing. */
   readonly warnings: readonly string[];
 }
 
@@ -98,7 +102,7 @@ function sameFolderTwice(fs: FileSystem, folders: readonly string[]): FolderFind
   return undefined;
 }
 
-/** Tells whether no other broker has used the store since the note was saved. It may have removed any file. */
+/** Tells whether the note still counts. It doesn't if another broker has run since, which may have removed any file. */
 function isCurrent(fs: FileSystem, root: string, note: FolderNote, checkpoint: StoreCheckpoint): boolean {
   if (checkpoint.physicMsgTimestamp <= note.savedMs) return true;
   return DurableMark.load(fs, systemClock, root, checkpoint.values).found !== undefined;
@@ -113,7 +117,7 @@ function endsWithFiller(fs: FileSystem, path: string, fileSize: number): boolean
   } finally {
     file.close();
   }
-  // Only zeros follow the first bytes of a filler, so the last byte that is not zero is one of these.
+  // Only zeros follow the eight-byte head of a filler, so the last byte that is not zero must lie in that head.
   const last = tail.findLastIndex((byte) => byte !== 0);
   const filler = Buffer.alloc(BLANK_BYTES);
   for (let at = Math.max(0, last - BLANK_BYTES + 1); at <= last; at++) {

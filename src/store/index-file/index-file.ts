@@ -1,5 +1,6 @@
-// This is one index file, and the walk along a slot's chain. Older files are read from disk, the newest from its
-// writer's memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and reports damage.
+// Holds one index file, and looks a key up by following the chain of units in its slot. Older files are read from disk,
+// the newest from its writer's memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and
+// reports damage.
 
 import { type GantryError, peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -19,7 +20,7 @@ export class IndexFile {
   writer: IndexWriter | undefined;
   /** The slot table after a cut, when the one on disk is outdated and there is no writer. */
   slots: Int32Array | undefined;
-  /** Damage was found and reported: `header` may be a guess, and no more keys go in. */
+  /** Whether damage was found and reported. If so, `header` may be a guess, and no more keys go in. */
   damaged = false;
 
   constructor(folder: string, name: string, layout: IndexLayout, header: IndexHeader) {
@@ -53,7 +54,8 @@ export interface IndexUnit {
 /**
  * Yields the units of a key hash with times in [begin, end], newest first.
  * @param onDamage called with the reason if the walk ends early.
- * @param allowed is lowered by each unit. If it falls below 0, the walk has ended early.
+ * @param allowed limits the units that are visited, and is counted down. If it is below 0 afterwards, the limit has
+ * ended the walk.
  * @throws GantryError IO when the file cannot be read.
  */
 export async function* walkChain(
@@ -83,7 +85,7 @@ export async function* walkChain(
       if (hash < 0 || timeDiff < 0 || hash % layout.slots !== slot) {
         return onDamage(`unit ${unit} does not belong to slot ${slot}, whose chain leads there`);
       }
-      // The first unit's difference counts from the end of the file before, but the header has its time.
+      // The first unit's timeDiff counts from the end of the previous file, so its time is taken from the header.
       const storeTimestamp = header.beginTimestamp + (unit === 1 ? 0 : timeDiff * 1000);
       if (hash === keyHash && storeTimestamp >= begin && storeTimestamp <= end) {
         yield { physicalOffset: peekI64(reader.view, at + 4), storeTimestamp };

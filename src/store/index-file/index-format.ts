@@ -100,8 +100,8 @@ export class IndexHeader {
 }
 
 /**
- * Returns the number of seconds that a unit stores for a message: whole seconds after `beginTimestamp`, 0 while there
- * is none, never negative.
+ * Returns the timeDiff of a unit: the whole seconds from `beginTimestamp` to the store time. It is never negative, and
+ * is 0 if the file has no `beginTimestamp` yet.
  */
 export function timeDiffSeconds(storeTimestamp: number, beginTimestamp: number): number {
   if (beginTimestamp <= 0) return 0;
@@ -111,8 +111,8 @@ export function timeDiffSeconds(storeTimestamp: number, beginTimestamp: number):
 
 /**
  * Names a file after `timeMs` (yyyyMMddHHmmssSSS, local time), but always later than `previous`, because names order
- * the files. Unlike ours, RocketMQ's names collide within one millisecond, and a clock that is set back breaks their
- * order.
+ * the files. Unlike Gantry, RocketMQ can give two files the same name within one millisecond, or names in the wrong
+ * order after the clock was set back.
  */
 export function indexFileName(timeMs: number, previous: string | undefined): string {
   const time = new Date(timeMs);

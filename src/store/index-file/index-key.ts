@@ -4,8 +4,8 @@
 import { javaHashUtf8, javaStringHash } from '../../common/index.ts';
 
 /**
- * Which kind of key a query asks for. Files hold K and U in one form; only T differs. RocketMQ calls this
- * MessageConst.INDEX_*_TYPE.
+ * The kind of key that a query asks for: K for a key, U for the unique key, T for the tag. The files don't tell K and U
+ * apart. RocketMQ calls this MessageConst.INDEX_*_TYPE.
  */
 export type IndexType = 'K' | 'U' | 'T';
 

@@ -2,7 +2,7 @@
 // crash, files not known to be durable are scanned and cut to their valid units. The log is then indexed again from
 // `durableOffset`.
 //
-// Unlike this, RocketMQ deletes the newest file after a crash and indexes only the recovered tail, which loses older
+// Unlike Gantry, RocketMQ deletes the newest file after a crash and indexes only the recovered tail, which loses older
 // keys.
 
 import { type Clock, GantryError, type Logger, silentLogger } from '../../common/index.ts';
@@ -34,7 +34,9 @@ export interface IndexOptions {
   layout: IndexLayout;
   /** False when `abort` was there. */
   lastExitClean: boolean;
-  /** The checkpoint says that the first file that ends at this store time is durable, and so are those before it. */
+  /**
+   * The value from the checkpoint. The first file that ends at this store time is durable, and so are those before it.
+   */
   indexMsgTimestamp: number;
   /** No record starts at or beyond this physical offset, as far as is known before recovery; default no limit. */
   maxPhysicalOffset?: number;
@@ -47,8 +49,8 @@ export interface IndexOptions {
   /** Called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp). */
   onSealed?: (endTimestamp: number) => void;
   /**
-   * Called before a sealed file changes, with the end time of the last unchanged file, or 0. Call `done` when
-   * the checkpoint holds that time durably; during the opening, call it synchronously.
+   * Called before a full file that counts as durable is changed, with the end time of the last unchanged file, or 0.
+   * Call `done` when the checkpoint holds that time durably; during the opening, call it synchronously.
    */
   onUnsealed?: (endTimestamp: number, done: Done) => void;
 }
@@ -79,7 +81,8 @@ export interface LoadedIndex {
 export function loadIndex(options: IndexOptions): LoadedIndex {
   const { files, faults } = readHeaders(options);
   const { indexMsgTimestamp: claimed } = options;
-  // A rebuilt file may end at exactly the checkpoint's time although it is not durable yet.
+  // If no full file ends at the checkpoint's time, that time is reset. Otherwise a file that is built again could end
+  // at exactly that time, and would count as durable before it is synced.
   if (claimed > 0 && !files.some((file) => isFull(file) && file.header.endTimestamp === claimed))
     options.onUnsealed?.(0, rethrow);
   return options.lastExitClean ? trust(options, files, faults) : verify(options, files, faults);
@@ -248,7 +251,7 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
 
 /**
  * Returns how many of the oldest files are durable: up to the first that ends at the checkpoint's time. A later file
- * may end in the same millisecond without being synced. Unlike this, RocketMQ trusts that one too.
+ * may end in the same millisecond without being synced. Unlike Gantry, RocketMQ trusts that one too.
  */
 function durableFiles(files: readonly IndexFile[], faults: readonly unknown[], indexMsgTimestamp: number): number {
   const named = files.findIndex((file) => isFull(file) && file.header.endTimestamp === indexMsgTimestamp);
@@ -261,8 +264,9 @@ function isFull(file: IndexFile): boolean {
 }
 
 /**
- * Drops the last message's units, which may be incomplete and may start in the previous file. Updates the disk to match
- * `files`, and returns the offset from which to index again.
+ * Removes the `doubtful` files, and sets `loaded.durableOffset`, from which the log is indexed again. Unless the saved
+ * progress still fits the files, it also drops the units of the last message. They may be incomplete, and may start in
+ * the previous file.
  */
 function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, doubtful: IndexFile[]): void {
   const { fs, path, layout, storeTimeOf } = options;

@@ -238,7 +238,7 @@ function unitTime(
 
 /**
  * Zeroes everything after the units that `header` counts, so old bytes can't be mistaken for units, then writes the
- * header and syncs. Leaves the slots on disk unchanged: they are written only when the file is sealed.
+ * header and syncs. Leaves the slots on disk unchanged: they are written only when the file is full or the store stops.
  * @throws GantryError IO, DISK_FULL.
  */
 export function cutFile(fs: FileSystem, path: string, layout: IndexLayout, header: IndexHeader): void {
@@ -268,7 +268,7 @@ export function removeNewestFirst(
 }
 
 /**
- * Durably rewrites header and slots of a full file from a scan. A crash while sealing may have left them outdated.
+ * Durably rewrites header and slots of a full file from a scan. They may be outdated after a crash.
  * @throws GantryError IO, DISK_FULL.
  */
 export function mendFile(

@@ -2,7 +2,7 @@
 // real key (I3). It can be rebuilt from the CommitLog (docs/formats/index-file.md).
 //
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
-// written and synced in the background.
+// sealed in the background: its slots and header are written, and it is synced.
 
 import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';
 import type { Done, FileSystem } from '../../io/index.ts';
@@ -30,7 +30,7 @@ export class IndexService implements DerivedStore {
   readonly #onSealed: ((endTimestamp: number) => void) | undefined;
   readonly #onUnsealed: IndexOptions['onUnsealed'];
 
-  /** Oldest first; never an empty writer in front of the last. */
+  /** The files, oldest first. */
   #files: IndexFile[];
   /** The last file's writer. It is undefined until the first key arrives, and when there is no file. */
   #writer: IndexWriter | undefined;
@@ -73,7 +73,10 @@ export class IndexService implements DerivedStore {
     return this.#durableOffset;
   }
 
-  /** Save this for the next start (IndexOptions.progress): the files don't show messages without keys. */
+  /**
+   * Save this for the next start (IndexOptions.progress). The files alone don't tell how far indexing has come, because
+   * messages without keys leave nothing in them.
+   */
   get progress(): IndexProgress | undefined {
     return this.#durable;
   }
@@ -127,7 +130,7 @@ export class IndexService implements DerivedStore {
 
   /**
    * Call for each record in log order, also for those without keys. If it returns false (already indexed, or not taking
-   * keys), don't call `putKey`. Unlike this, RocketMQ indexes the last record again at each recovery.
+   * keys), don't call `putKey`. Unlike Gantry, RocketMQ indexes the last record again at each recovery.
    */
   beginMessage(phyOffset: number): boolean {
     if (phyOffset <= this.#lastMessage || this.#standstill !== undefined) return false;
@@ -153,7 +156,8 @@ export class IndexService implements DerivedStore {
 
   /**
    * Yields all offsets with this key's hash, newest first. The caller compares the real key, and decides when to stop.
-   * @param begin, end store times in ms, both inclusive; compared with the second that a unit keeps.
+   * @param begin, end store times in ms, both inclusive. They are compared with the units' times, which are rounded
+   * down to seconds.
    */
   async *candidates(
     topic: string,
@@ -220,7 +224,7 @@ export class IndexService implements DerivedStore {
         if (error === undefined) {
           this.#durableOffset = Math.max(this.#durableOffset, message + 1);
           this.#durable = progress;
-        } else this.#giveUp(error);
+        } else this.#stop(error.message);
         done(error);
       });
     });
@@ -282,8 +286,8 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Durably removes files that end below `minPhysicalOffset`, except the last. Returns their number. @throws
-   * GantryError IO.
+   * Durably removes files that end below `minPhysicalOffset`, except the last. Returns their number.
+   * @throws GantryError IO.
    */
   async deleteExpired(minPhysicalOffset: number): Promise<number> {
     let count = 0;
@@ -391,7 +395,7 @@ export class IndexService implements DerivedStore {
     writer.seal((error) => {
       entry.done = true;
       if (error === undefined) file.writer = undefined;
-      else this.#giveUp(error);
+      else this.#stop(error.message);
       this.#sealed();
     });
   }
@@ -436,7 +440,10 @@ export class IndexService implements DerivedStore {
     else file.slots = writer.slots;
   }
 
-  /** Stops counting full files as durable if a cut at this offset will change them. */
+  /**
+   * Lowers the checkpoint's indexMsgTimestamp, so that it doesn't cover full files that a cut at this offset will
+   * change.
+   */
   async #unseal(physicalOffset: number): Promise<void> {
     const isFull = ({ header }: IndexFile): boolean => header.indexCount >= this.#layout.units;
     const first = this.#files.findIndex((file) => isFull(file) && file.header.endPhyOffset >= physicalOffset);
@@ -472,13 +479,9 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Gives up a file that can't be made durable. It and all later files are removed at shutdown, and rebuilt at the next
-   * start.
+   * Stops indexing until the next start. If a file could not be made durable, it and all later files are removed when
+   * the index closes, and the next start builds them again.
    */
-  #giveUp(error: GantryError): void {
-    this.#stop(error.message);
-  }
-
   #stop(reason: string): false {
     if (this.#standstill === undefined) {
       const from = this.#durableOffset;

@@ -20,7 +20,7 @@ const TWO_32 = 0x1_0000_0000;
 /** The number of units of one write buffer: just under 64 KiB. */
 const BUFFER_UNITS = 3276;
 const PAGE_SHIFT = 12;
-/** The number of units that may wait to be linked. */
+/** New units are linked into the chains of their slots in groups of this many (see `#link`). */
 const LINK_UNITS = 64;
 /** The number of bytes of slots written at once. */
 const SLOT_CHUNK = 64 * 4096;
@@ -29,7 +29,7 @@ const SPARE_BUFFERS = 4;
 /** When more bytes of units than this are waiting, they are written synchronously. */
 const RELIEVE_BYTES = 32 * 1024 * 1024;
 
-/** The units that wait for the disk, or are on their way. */
+/** A buffer of units that wait to be written, or are being written. */
 interface UnitBuffer {
   bytes: Uint8Array;
   view: DataView;
@@ -37,9 +37,9 @@ interface UnitBuffer {
   firstUnit: number;
   /** The number of units in use. */
   count: number;
-  /** The disk reads from `bytes` now. */
+  /** Whether a write from `bytes` is running. */
   inFlight: boolean;
-  /** True if it was written ahead of the queue; `bytes` is then released. */
+  /** True if `#relieve` has written the buffer before its queued step ran. `bytes` is released then. */
   written: boolean;
 }
 
@@ -83,7 +83,7 @@ export class IndexWriter {
   #tail: UnitBuffer;
   /** The number of units at the tail's start that are linked into their slots. The rest have no `previous` yet. */
   #tailLinked = 0;
-  /** The number of units at the tail's start that are in the queue already. */
+  /** The number of units at the tail's start for which a write is queued already. */
   #tailQueued = 0;
   /** The full buffers before the tail, oldest first. */
   #pending: UnitBuffer[] = [];
@@ -120,7 +120,7 @@ export class IndexWriter {
     this.#tail = newBuffer(this.header.indexCount);
   }
 
-  /** No further unit goes into this file. */
+  /** Whether the file takes no more units. */
   get full(): boolean {
     return this.header.indexCount >= this.#limit;
   }
@@ -218,8 +218,8 @@ export class IndexWriter {
   }
 
   /**
-   * Writes everything that is missing (units, slots, header), syncs and closes. Puts have ended. `done` gets the fault,
-   * if any.
+   * Writes everything that is missing (units, slots, header), syncs and closes. No unit may be put afterwards. `done`
+   * gets the fault, if any.
    */
   seal(done: Done): void {
     this.#queueTail();
@@ -241,7 +241,7 @@ export class IndexWriter {
     this.#run();
   }
 
-  /** Drops what is not written and closes once the disk is quiet; the file is about to be removed. */
+  /** Drops what is not written and closes the file when the running step has ended. */
   abandon(done: () => void): void {
     this.#lastTry = true;
     this.#retry?.cancel();
@@ -444,7 +444,8 @@ export class IndexWriter {
     // Slots and chains name units by their number. A unit in another place would hide its key from every look-up.
     assert(buffer.firstUnit + count === this.header.indexCount, 'an index unit is not in its place (I3)', this.#logger);
     if (first === count) return;
-    // A new file gets its header first: without beginTimestamp the units of a killed process could not be read.
+    // A new file gets its header first. The units' times count from beginTimestamp, so after a kill they would be
+    // useless without it.
     if (!this.#exists && buffer.firstUnit + first === 1) this.#addHeaderStep();
     this.#tailQueued = count;
     const position = this.#layout.unitPosition(buffer.firstUnit + first);

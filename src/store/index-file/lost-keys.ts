@@ -1,8 +1,9 @@
-// Compares an index file with keys that the log says it must hold, and keeps those that it has lost.
+// Checks that an index file has the keys of some records of the log. Keys that it has lost are kept in memory, so that
+// look-ups still find them.
 //
-// Units lie in the order of the log, so those of neighbouring records are read at once. That shows damaged units. It
-// does not show a damaged slot or link, which hides sound units from a look-up. So one key is looked up as well, and
-// all of them if that one is not found.
+// Units lie in the order of the log, so the units of neighbouring records can be read in one piece and compared. That
+// finds damaged units, but not a damaged slot or link, which hides sound units from a look-up. So one sample key is
+// also looked up through its slot. If the sample is not found, all keys are looked up.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -13,8 +14,8 @@ import { UNIT_BYTES } from './index-format.ts';
 export const MAX_LOST_KEYS = 100_000;
 
 /**
- * A key that millions of messages share has a chain of millions. So one look-up, and all of one comparison, follow at
- * most this many units. A key that is not reached by then counts as found.
+ * A key that millions of messages share has a chain of millions. So one look-up follows at most MAX_CHAIN_UNITS, and
+ * all look-ups of one check together at most MAX_WALKED_UNITS. A key that is not reached by then counts as found.
  */
 const MAX_CHAIN_UNITS = 1000;
 const MAX_WALKED_UNITS = 10_000;
@@ -87,7 +88,7 @@ async function withoutUnit(handle: FileHandle, file: IndexFile, keys: readonly E
     if (isWritten && peekI64(view, 4) < keys[0]!.physicalOffset) first = middle + 1;
     else high = middle;
   }
-  // Each record may have a unit for its tag too, and records without keys have nothing else.
+  // More units are read than there are keys, because the units of tags lie between them, also for records without keys.
   const count = Math.min(end - first, 2 * keys.length + 16_384);
   const view = await read(first, count);
   const missing: ExpectedKey[] = [];

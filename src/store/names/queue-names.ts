@@ -1,5 +1,5 @@
-// Tells a broker which new names it must refuse, because the store's disk cannot hold them or would take them for
-// others.
+// Tells a broker which new names it must refuse, because the store's disk forbids them or cannot tell them from
+// existing names, as with `Orders` and `orders`.
 
 import { foldName, type NameRules, nameFault } from '../../io/index.ts';
 import { isLightQueue, type QueueKinds } from '../consume-queue/index.ts';
@@ -20,8 +20,8 @@ export class QueueNames {
   }
 
   /**
-   * Tells why a message cannot go to the light queues with these names, or returns undefined if it can. Those in use
-   * are never refused.
+   * Tells why a message cannot go to the light queues with these names, or returns undefined if it can. A queue that is
+   * in use is never refused.
    */
   lightFault(names: readonly string[]): string | undefined {
     for (const name of names) {

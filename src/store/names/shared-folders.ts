@@ -17,9 +17,9 @@ export interface SharedFolder {
 }
 
 /**
- * Returns the folders that belong to one topic, but may hold files of one of `topics` too. That is possible if the
- * second topic has no folder of its own. With `afterJava` it is always possible, because a Java broker does not use
- * escaped names.
+ * Returns the folders that may be shared by two topics: the one whose name the folder has, and one of `topics` whose
+ * name differs only in case. That is possible if the second topic has no folder with an escaped name. With `afterJava`
+ * it is always possible, because a Java broker does not use escaped names.
  */
 export function sharedFolders(
   fs: FileSystem,

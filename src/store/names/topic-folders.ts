@@ -1,4 +1,5 @@
-// Gives each topic folders of its own, also on a disk that cannot hold the topic's name or takes it for another one.
+// Gives each topic folders of its own, also on a disk that forbids the topic's name or cannot tell it from another
+// topic's.
 //
 // A broker refuses such names when they are new. But they can be in the log all the same: a Java broker or an earlier
 // version of Gantry has accepted them, or they come from a master on another system. So the store reaches such a disk

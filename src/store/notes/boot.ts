@@ -1,6 +1,6 @@
 // Tells whether the last process of a store ran since the machine was started. If so, the system still has everything
 // that the process wrote, and a kill has lost none of it. The file `<root>/gantry/boot` names the boot and the file's
-// own id, so that a copy of the folder, made while the broker wrote, does not pass for the original.
+// own id, so that a copy of the folder, made while the broker wrote, is not mistaken for the original.
 
 import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 
@@ -21,7 +21,10 @@ export function isSameBoot(fs: FileSystem, root: string): boolean {
   return bytes !== undefined && Buffer.from(bytes).toString('utf8') === expected;
 }
 
-/** Writes the file `boot`. Call this before anything else is written. @throws GantryError IO, DISK_FULL. */
+/**
+ * Writes the file `boot`. Call this after recovery, before the store takes messages.
+ * @throws GantryError IO, DISK_FULL.
+ */
 export function markBoot(fs: FileSystem, root: string): void {
   writeWhole(fs, pathOf(root), '');
   const text = mark(fs, root);

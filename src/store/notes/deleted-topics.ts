@@ -25,11 +25,11 @@ export class DeletedTopics {
   readonly #path: string;
   #ends: Map<string, number>;
   /**
-   * Topics whose entry in queue-bounds.json may still be that of the deleted topic. The value is the number of the
-   * deletion.
+   * Topics that were deleted after queue-bounds.json was last saved, so that the file may still have their old queues.
+   * Their entries in `#ends` must be kept. The value is what `deletions` was after the deletion.
    */
   readonly #unbound: Map<string, number>;
-  /** Whether the disk may have a deletion that was refused. */
+  /** Whether the file may hold a deletion that was reported as failed. */
   #isInDoubt = false;
   /** The number of deletions so far. */
   deletions = 0;
@@ -84,7 +84,7 @@ export class DeletedTopics {
     for (const topic of topics) this.#unbound.set(topic, this.deletions);
   }
 
-  /** The queues' bounds have been saved. `deletions` is the number of deletions when that began. */
+  /** Called when queue-bounds.json has been saved. `deletions` is the number of deletions when the save began. */
   boundsSaved(deletions: number): void {
     for (const [topic, at] of this.#unbound) if (at <= deletions) this.#unbound.delete(topic);
     if (this.#isInDoubt) this.#putBack();
@@ -104,7 +104,8 @@ export class DeletedTopics {
   }
 
   /**
-   * The log was cut: records appended from `logEnd` on belong to the present topics. @throws GantryError IO, DISK_FULL.
+   * Called after the log was cut. It lowers the ends above `logEnd`, so that new records don't count as deleted.
+   * @throws GantryError IO, DISK_FULL.
    */
   lowerTo(logEnd: number): void {
     const lowered = [...this.#ends].filter(([, end]) => end > logEnd);

@@ -1,15 +1,16 @@
-// Saves how far each ConsumeQueue is durable, in `<root>/gantry/queue-bounds.json`. A start that finds a queue shorter
-// than that knows that files or pages are lost, and dispatches again from where the queue really ends. This is unlike
-// RocketMQ, which trusts the queue and never repairs it.
+// Saves the bound of each ConsumeQueue, which is the queue offset up to which its units are durable, in
+// `<root>/gantry/queue-bounds.json`. A start that finds a queue shorter than that knows that files or pages are lost,
+// and dispatches again from where the queue really ends. This is unlike RocketMQ, which trusts the queue and never
+// repairs it.
 //
-// With thousands of queues, a start takes them as saved here, and reads only their folders, not their files.
+// With thousands of queues, a start takes their ends from this file. It lists their folders, but reads none of their
+// files.
 //
 // The file names the checkpoint that was written after it. If another broker has moved the checkpoint on since, the
 // file is ignored. A bound that is too high only costs a scan.
 //
-// Once all messages of a queue have expired, only its files and this one know the offset at which it goes on. So this
-// file is replaced in one step, and keeps the offsets of such queues through a cut of the log or an interrupted
-// recovery.
+// Once all messages of a queue have expired, only its last file and this file know its next offset. So this file is
+// replaced in one step, and keeps the offsets of such queues through a cut of the log or an interrupted recovery.
 
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
@@ -86,7 +87,9 @@ export interface QueueBounds {
    * goes on if the log has no message for it.
    */
   earlier: BoundsByQueue;
-  /** Set if a recovery saved the file on its way. That recovery has dispatched the records in [from, to). */
+  /**
+   * Set if a long recovery saved the file before it had ended. That recovery has dispatched the records in [from, to).
+   */
   recovered?: { from: number; to: number } | undefined;
   /** Where store times step back in the log, up to logicsPhysicalOffset. */
   times?: SavedTimeOrder | undefined;
@@ -95,7 +98,7 @@ export interface QueueBounds {
   logMinimum: number;
 }
 
-/** Where the file lies, and the notes that it must fit. */
+/** Where the file lies, and the checkpoint and the deleted topics that it is compared with. */
 type BoundsPlace = { fs: FileSystem; root: string; checkpoint: StoreCheckpoint; deleted: DeletedTopics };
 
 /** What to save. */
@@ -188,7 +191,7 @@ function sealed(texts: readonly string[]): Buffer {
   return body.end();
 }
 
-/** Collects such bytes in pieces. */
+/** Builds the same bytes as `sealed`, from texts that are added in several steps. */
 class SealedBody {
   readonly #parts: Buffer[] = [];
   #crc = 0;
@@ -207,8 +210,8 @@ class SealedBody {
 }
 
 /**
- * Removes the CRC from the JSON. @throws Error if the CRC is missing or wrong, as even a topic's name may be damaged
- * then.
+ * Checks the CRC and returns the JSON without it.
+ * @throws Error if the CRC is missing or wrong. No part of the file can be trusted then, not even the names of topics.
  */
 function unsealed(bytes: Uint8Array): string {
   const text = Buffer.from(bytes).toString('utf8');
@@ -219,8 +222,8 @@ function unsealed(bytes: Uint8Array): string {
 }
 
 /**
- * Saves the durable end of every queue. Call this before the checkpoint with these values is written. @throws
- * GantryError IO, DISK_FULL.
+ * Saves the durable end of every queue. Call this before the checkpoint with these values is written.
+ * @throws GantryError IO, DISK_FULL.
  */
 export function saveQueueBounds(fs: FileSystem, root: string, source: BoundsSource): void {
   const { deletions } = source.deleted;
@@ -323,7 +326,7 @@ export function loadQueueBounds(input: BoundsPlace & { isOurs: boolean; logger: 
   }
 }
 
-/** Returns the fields of bounds that say nothing. */
+/** Returns the values for a store of which no bounds are known. */
 export function noBounds(): Omit<QueueBounds, 'lost' | 'logMinimum'> {
   const nothing = { index: undefined, times: undefined, recovered: undefined };
   return { known: false, queues: new Map(), earlier: new Map(), ...nothing };
@@ -355,9 +358,9 @@ export interface QueueBeginning {
 }
 
 /**
- * Takes back the saved bounds durably, because the queues are about to be cut. No cut reaches below a queue's
- * beginning, so the file keeps the beginnings. On a disk that has no room for them it is removed. @throws GantryError
- * IO.
+ * Invalidates the saved bounds durably, because the queues are about to be cut. The file keeps only where each queue
+ * begins, since no cut reaches below that. It is removed if all queues begin at 0, or if the disk is full.
+ * @throws GantryError IO.
  */
 export function dropQueueBounds(
   { fs, root, checkpoint, deleted }: BoundsPlace,

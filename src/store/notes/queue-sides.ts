@@ -1,12 +1,12 @@
-// Notes in `<root>/gantry` which of the two sides of the queues can be trusted. A store that never had RocksDB has no
-// such notes.
+// Queues can lie in files, in RocksDB, or on both of these sides. Notes in `<root>/gantry` record which sides can be
+// trusted. A store that never had RocksDB has no such notes.
 
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 import type { QueueSide } from '../consume-queue/index.ts';
 
 /** A side that is listed neither in `whole` nor in `filling` is outdated, and none of its units counts. */
 export interface QueueSides {
-  /** These sides have all units, apart from what a crash took. */
+  /** These sides have all units, apart from the newest ones that a crash may have lost. */
   whole: QueueSide[];
   /** The units of this side are right, but some are still to be copied. */
   filling?: QueueSide | undefined;

@@ -26,14 +26,14 @@ const LOOK_BYTES = 64 * 1024 * 1024;
  */
 export type SavedSum = [from: number, crc: number, end?: number];
 
-/** Returns the number of units that a start reads below the known end of each queue, if there are `count` queues. */
+/** Returns how many of each queue's newest units a start reads, if there are `count` queues. */
 export function unitsLookedAt(count: number): number {
   return Math.max(1, Math.floor(LOOK_BYTES / CQ_UNIT_BYTES / Math.max(1, count)));
 }
 
 /**
- * Returns the checksums of all queues, or undefined if there are too many queues. All units must be written. @throws
- * GantryError IO.
+ * Returns the checksums of all queues, or undefined if there are too many queues. All units must be written.
+ * @throws GantryError IO.
  */
 export function queueSums(
   kinds: QueueKinds,

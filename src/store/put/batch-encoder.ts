@@ -164,7 +164,7 @@ export class BatchEncoder {
     }
   }
 
-  /** Gives all written records their final places and store time. The first one lies at the beginning of `target`. */
+  /** Gives all written records their final offsets and store time. The first one lies at the beginning of `target`. */
   place(target: Uint8Array, view: DataView, queueOffset: number, physicalOffset: number, storeTimestamp: number): void {
     const { enabledAppendPropCRC } = this.#config;
     const bornHostBytes = this.#source.bornHost.length;

@@ -65,7 +65,7 @@ export class LongBatch {
     return this.status !== PutMessageStatus.PUT_OK;
   }
 
-  /** Hands over the encoded records. */
+  /** Returns the buffer with the encoded records, which then belongs to the caller. */
   take(): Uint8Array {
     const bytes = this.#bytes ?? EMPTY;
     this.#bytes = undefined;

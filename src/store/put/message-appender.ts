@@ -105,8 +105,8 @@ export class MessageAppender {
       const { enabledAppendPropCRC, autoMessageVersionOnTopicLen, maxMessageSize } = this.#config;
       const propertyBytes = propertiesBytes(own, enabledAppendPropCRC, true);
       const size = recordBytes(own, recordVersion(own.topic, autoMessageVersionOnTopicLen), propertyBytes);
-      // As RocketMQ does, this allows nothing beyond maxMessageSize, and gives the same answer to properties that are
-      // too long.
+      // As in RocketMQ, the whole record of a message with light queues must fit into maxMessageSize, not only its
+      // body. Properties that are too long also give MESSAGE_ILLEGAL here.
       if (propertyBytes > MAX_PROPERTIES_BYTES || size > maxMessageSize) {
         result.reason = `the record has ${size} bytes, ${propertyBytes} of them properties; the limits are ${maxMessageSize} and ${MAX_PROPERTIES_BYTES}`;
         return PutMessageStatus.MESSAGE_ILLEGAL;
@@ -300,7 +300,7 @@ export class MessageAppender {
   #queueOf(request: PutRequest): AnyQueue | undefined {
     const { topic, queueId } = request;
     const queue = request.queues?.[queueId] ?? this.#queues.find(topic, queueId);
-    // A pull that waits creates an empty queue, too.
+    // A queue without messages may only have been created by a waiting pull, so its name is checked like a new one.
     if ((queue === undefined || queue.nextOffset === 0) && this.#kinds.isBlocked(topic)) return undefined;
     if (queue === undefined) return canBeFolder(topic) ? this.#kinds.findOrCreate(topic, queueId) : undefined;
     // The first append after each write of the log checks the order of offsets (I2).

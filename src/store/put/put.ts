@@ -49,7 +49,7 @@ export class PutRequest extends RecordSource {
   waitStoreMsgOK = true;
   /**
    * If true, the caller knows that there is no inner-batch flag and no property that begins with INNER_. Otherwise the
-   * store looks itself.
+   * store checks for both.
    */
   plain = false;
   /** The current time, if the caller knows it. With 0 the store asks the clock. */

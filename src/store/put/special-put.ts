@@ -52,7 +52,7 @@ export class SpecialPuts {
   readonly #config: MessageStoreConfig;
   readonly #own = new PutRequest();
   readonly #scan = new RecordProperties();
-  /** Holds the names of the existing light queues, but only while a quota needs their number. */
+  /** The names of the existing light queues, for enableLmqQuota. The set is built when the quota is first checked. */
   #known: Set<string> | undefined;
   readonly #table = new PropertyTable();
   #light: LightPlace[] = [];

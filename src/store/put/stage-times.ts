@@ -13,7 +13,7 @@ export class StageTimes {
   readonly flush: Histogram = new Histogram();
   /** Measures from the moment at which messages may be dispatched until all are. */
   readonly dispatch: Histogram = new Histogram();
-  /** Measures from the first new message that somebody waits for until the waiting pulls have run. */
+  /** Measures from the arrival of a message in a watched queue until the pulls that waited for it have run. */
   readonly wake: Histogram = new Histogram();
   readonly #clock: Clock;
   /** Dispatch began to lag behind at this time. It is 0 while everything is dispatched. */

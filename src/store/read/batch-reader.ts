@@ -11,7 +11,7 @@ import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import { Look, type RecordLook } from './record-look.ts';
 import { answer, isFull, MAX_SLACK, NOBODY_WAITS, settled } from './select-rules.ts';
 
-/** If the unit that was found is doubtful, the scan begins this many units earlier. */
+/** If the binary search finds a unit that may be damaged, the scan begins this many units earlier. */
 const DOUBTED_UNITS = 3;
 
 /** Called for a unit that leads to no record or to a wrong one. */
@@ -51,7 +51,7 @@ export class BatchReader {
     if (first < 0) return false;
     const unit = this.#unit;
     const perFile = this.#queues.unitsPerFile;
-    // Lowered to the end of the file in which the first matching unit lies.
+    // A pull reads only one queue file, so this is lowered to the end of the file with the first unit that it uses.
     let end = queue.endUnit;
     const maxScannedBytes = Math.max(this.#config.maxFilterMessageSize, maxMessages * BATCH_UNIT_BYTES);
     const { committed: logEnd, minimum: logMinimum } = this.#log;
@@ -74,7 +74,8 @@ export class BatchReader {
       const { physicalOffset, size, base, count } = unit;
       // The caller has this record's messages already.
       if (unit.isSound && base + count <= offset) continue;
-      // A unit that does not begin where the last one ended follows a gap, or is damaged. The record decides.
+      // A unit that does not begin where the last one ended follows a gap, or is damaged. The queue offset in its
+      // record tells which.
       const isInOrder = base === next || (!begun && base < offset);
       let isDamaged = !unit.isSound;
       if (!isDamaged && physicalOffset >= logMinimum && (!isInOrder || size > largest)) {
@@ -138,8 +139,9 @@ export class BatchReader {
   }
 
   /**
-   * Returns the queue offset after unit `index`: the next unit's start if its record confirms it, otherwise `end`.
-   * Returns -1 if a disk read is needed first.
+   * Returns the queue offset at which the next pull continues. That is normally `end`, where unit `index` says that it
+   * ends. But its count may be damaged: if the next unit begins earlier, and that unit's record agrees, the next unit's
+   * base is returned. Returns -1 if a disk read is needed first.
    */
   #endOfUnit(queue: BatchQueue, index: number, start: number, end: number, ready: Ready): number {
     const unit = this.#unit;
@@ -147,7 +149,8 @@ export class BatchReader {
       return Math.min(end, queue.maxOffset);
     }
     const { isSound, base, physicalOffset, size } = unit;
-    // A copy of an earlier unit is confirmed by its record too, but would send the consumer back.
+    // A base at or below `start` is ignored. A stale copy of an earlier unit agrees with its record too, but would send
+    // the consumer back.
     if (!isSound || base <= start || base >= end) return end;
     const look = this.#recordLook.queueOffsetAt(physicalOffset, size, base, ready);
     if (look === Look.WAIT) return -1;
@@ -216,8 +219,8 @@ export class BatchReader {
 
   /**
    * For LOWER, returns the queue offset of the first unit stored at `timestamp` or later, or the maximum. For UPPER,
-   * returns that of the last one stored by then, or the minimum. Unlike this, RocketMQ falls back to one less than the
-   * maximum for LOWER, and returns -1 for UPPER unless a unit has exactly this time.
+   * returns that of the last one stored by then, or the minimum. Unlike Gantry, RocketMQ falls back to one less than
+   * the maximum for LOWER, and returns -1 for UPPER unless a unit has exactly this time.
    */
   async offsetByTime(queue: BatchQueue, timestamp: number, boundary: 'LOWER' | 'UPPER'): Promise<number> {
     const { minOffset, maxOffset } = queue;

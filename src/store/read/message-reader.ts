@@ -116,7 +116,7 @@ export class MessageReader {
     if (offset < min) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
     if (offset === max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
     if (offset > max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_BADLY, max);
-    // A program may pass a number that is no queue offset. The scan would take it for a bug of the store.
+    // A program may pass a number that is no queue offset. It would trip an assertion in the scan.
     if (!Number.isInteger(offset)) return answer(result, GetMessageStatus.OFFSET_TOO_SMALL, min);
     const isPlain = !queue.isBatch;
     result.topic = isPlain ? topic : undefined;
@@ -292,7 +292,7 @@ export class MessageReader {
   }
 }
 
-/** Returns whether the record really has the key. Unlike this, RocketMQ compares only hashes. */
+/** Returns whether the record really has the key. Unlike Gantry, RocketMQ compares only hashes. */
 export function hasKey(bytes: Uint8Array, topic: string, key: string, type: IndexType): boolean {
   const record = new RecordView();
   readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);

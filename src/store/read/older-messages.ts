@@ -1,4 +1,4 @@
-// This is all that the store knows of a place that holds messages older than its log, such as a bucket.
+// The interface through which the store reads messages that have left its log, for example from a bucket.
 
 import type { IndexType } from '../index-file/index.ts';
 import type { GetRequest } from './get.ts';
@@ -41,7 +41,10 @@ export interface OlderMessages {
   read(request: Readonly<GetRequest>): Promise<OlderRun>;
   /** Returns the offset of the queue's first message stored at `time` or later, or undefined if all are older. */
   firstSince(topic: string, queueId: number, time: number): Promise<number | undefined>;
-  /** Returns a message's store time if that takes no read. Lists of topics and groups ask for each queue's last one. */
+  /**
+   * Returns a message's store time if it is known without a read. That keeps lists of topics and groups fast, which ask
+   * for the time of each queue's last message.
+   */
   knownTime?(topic: string, queueId: number, offset: number): number | undefined;
   /** Returns the record that starts at a physical offset. */
   recordAt(offset: number): Promise<Uint8Array | undefined>;

@@ -1,5 +1,6 @@
 // Lets the store's reads reach messages that have left the log (older-messages.ts), and hides those that a topic keeps
-// for a shorter time than the log does. While there is no source and no limit, the store does not call it.
+// for a shorter time than the log does. The store bypasses this class while it has no source of older messages and no
+// topic has such a limit.
 //
 //   queue offsets   ··· gone ···│··· a source ···│··· the log ···│
 //                               ^ minOffset      ^ the queue's own minimum
@@ -169,7 +170,8 @@ export class OlderReads {
     const maxCount = Math.min(maxMessages, result.positions.length);
     result.elsewhere = held;
     for (const { bytes, queueOffset: offset, count } of run.records) {
-      // The limits for messages in memory apply, since these are there now and small answers would protect no disk.
+      // The larger limits for messages in memory apply. The records are in memory now, so a smaller answer would save
+      // no read.
       if (isFull(config, result, bytes.length, count, maxCount, maxBytes, true)) return offset;
       const position = positionOf(bytes);
       if (result.firstPosition < 0) result.firstPosition = position;
@@ -196,7 +198,9 @@ export class OlderReads {
     return filter.record?.matches(bytes, record.propertiesStart, record.propertiesEnd) ?? true;
   }
 
-  /** See `MessageStore.unitsOf`. A source has no tagsCode, so it is NaN. An offset without a message has the place -1. */
+  /**
+   * See `MessageStore.unitsOf`. A source has no tagsCode, so it is NaN. An offset without a message has the place -1.
+   */
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
     if (offset >= this.localMin(topic, queueId) || offset < this.minOffset(topic, queueId)) {
       return this.#deps.reader.units(topic, queueId, offset, count, units, ready);
@@ -254,7 +258,8 @@ export class OlderReads {
   /** See `MessageStore.recordAt`. */
   async recordAt(offset: number): Promise<Uint8Array | undefined> {
     const local = await this.#deps.reader.recordAt(offset);
-    // A source may give its records offsets behind the log, if they have lost their own.
+    // Offsets behind the log's end are asked for too: a source may give such offsets to records whose real ones it
+    // doesn't know.
     const isInLog = offset >= this.#deps.log.minimum && offset <= this.#deps.log.wrote;
     if (local !== undefined || !Number.isSafeInteger(offset) || offset < 0 || isInLog) return local;
     for (const source of this.#sources) {

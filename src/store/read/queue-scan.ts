@@ -30,7 +30,7 @@ const STEP_UNITS = 256;
 const Step = {
   /** All its units were looked at. */
   GO_ON: 0,
-  /** Says what was found so far is the answer. */
+  /** The scan ends, and the records found so far are the answer. */
   END: 1,
   /** Nothing was looked at yet, and bytes must be read from disk first. */
   WAIT: 2,
@@ -105,7 +105,7 @@ export class QueueScan {
       if (step === Step.WAIT) return false;
       if (step === Step.END) break;
     }
-    // Damaged units cannot trip these, because `#look` leaves them out.
+    // Damaged units cannot trip these assertions, because `#look` leaves them out.
     const end = result.count === 0 ? 0 : result.positions[result.count - 1]! + result.sizes[result.count - 1]!;
     assert(end <= this.#log.committed, 'a pull returns a record that is not written (I1)', this.#logger);
     const isInOrder = offset + result.count <= this.#next && this.#next <= queue.maxOffset;

@@ -1,8 +1,8 @@
 // Copies the records that a pull has chosen straight into its answer.
 //
 // The newest records come from the log's memory. Recent long ones come straight from the system's page cache. All
-// others come through the read cache, and old ones are checked first. A thread reads whole blocks for it, or single
-// records if those of the pull lie far apart.
+// others come through the read cache, and the CRC of old ones is checked. The cache is filled by a thread, which reads
+// whole blocks, or single records if the records of the pull lie far apart.
 
 import { peekI64, setBytes, viewOf } from '../../common/index.ts';
 import {
@@ -24,7 +24,7 @@ import { removed, removeRecord } from './result-records.ts';
 
 /** No record is shorter. */
 const MIN_RECORD_BYTES = 68;
-/** From this length on, a system call for one piece of the log costs less than its way through the read cache. */
+/** From this length on, reading directly from the page cache costs less than going through the read cache. */
 const MIN_DIRECT_BYTES = 2048;
 /** Records are read singly if on average at least this many other bytes lie between them. */
 const MIN_GAP_BYTES = 32 * 1024;
@@ -216,7 +216,7 @@ export class RecordCopy {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes());
   }
 
-  /** Returns why the bytes are not the record that the unit points to. Unlike this, RocketMQ sends them unchecked. */
+  /** Returns why the bytes are not the record that the unit points to. Unlike Gantry, RocketMQ sends them unchecked. */
   #faultOf(
     bytes: Uint8Array,
     view: DataView,

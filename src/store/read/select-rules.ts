@@ -5,10 +5,13 @@ import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { GetMessageStatus, GetResult } from './get.ts';
 
-/** Callback for reads that must not wait: they return the records found so far. */
+/** The callback for a read that the pull does not wait for, because it can answer with what it has found so far. */
 export const NOBODY_WAITS: Ready = () => {};
 
-/** If a unit's size exceeds maxMessageSize by more than this, the record's own size is compared first. */
+/**
+ * A unit whose size exceeds maxMessageSize by more than this may be damaged. Its size is compared with the record's
+ * before it is used.
+ */
 export const MAX_SLACK: number = 128 * 1024;
 
 /**

@@ -23,7 +23,7 @@ export async function firstSince(queue: TimedQueue, stretches: readonly Stretch[
   for (const [i, { newest, slack }] of stretches.entries()) {
     if (newest < time) continue;
     const [start, end] = await offsetsOf(queue, stretches, i);
-    // A message that is older than `time - slack` has only messages before it that are older than `time`.
+    // If a message is older than `time - slack`, all messages before it are older than `time`, and can be skipped.
     let offset = await firstReaching(queue.timeAt, start, end, time - slack);
     const limit = slack === 0 ? offset : Math.min(end, offset + MAX_SINGLE_STEPS);
     while (offset < limit && (await queue.timeAt(offset)) < time) offset++;

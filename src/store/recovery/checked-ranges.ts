@@ -34,7 +34,7 @@ export class CheckedRanges {
     this.isResumed = this.#ranges.length > 0;
   }
 
-  /** Returns where a check that begins at `offset` goes on. */
+  /** Returns the end of the checked range that holds `offset`, or `offset` itself if none does. */
   behind(offset: number): number {
     return this.#ranges.find(([from, to]) => from <= offset && offset < to)?.[1] ?? offset;
   }

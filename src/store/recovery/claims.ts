@@ -4,6 +4,7 @@
 import { peekI64, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
+import { storeTimeIn } from '../consume-queue/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 /** Whether the bytes at an offset look like the head of a record. */
@@ -25,8 +26,7 @@ export function startByTime(files: readonly SegmentFile[], time: number): number
     const file = files[i]!;
     if (file.handle().readSync(head, 0, head.length, 0) < head.length) continue;
     const view = new DataView(head.buffer, headBytesAt(viewOf(head), 0));
-    const born = view.getInt32(36) & 0x10 ? 20 : 8;
-    const storeTimestamp = view.getInt32(48 + born) * 0x1_0000_0000 + view.getUint32(52 + born);
+    const storeTimestamp = storeTimeIn(view, 0);
     if (view.getInt32(0) > 0 && storeTimestamp > 0 && storeTimestamp <= time) return file.base;
   }
   return files[0]!.base;

@@ -10,9 +10,9 @@
 //
 // If the log has another copy, the damage is first mended from that (../repair).
 //
-// All else happens before the first change on disk, so a refused start leaves every file as it was; only a slow
-// check notes its progress. Unlike Gantry by default, RocketMQ cuts the log at the first bad record, whatever stands behind
-// it. The setting `gantryDamagedRecord=cut` does the same.
+// The check comes before the start changes anything else on disk, so a refused start leaves every file as it was. Only
+// a slow check writes a file, to note its progress. Unlike Gantry's default, RocketMQ cuts the log at the first bad
+// record, whatever stands behind it. The setting `gantryDamagedRecord=cut` does the same.
 
 import { GantryError } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
@@ -29,8 +29,8 @@ import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 import type { FoundStore } from './survey.ts';
 
 /**
- * In a store that Java left, a sound record proves that earlier bad bytes were durable. It is searched in this many
- * bytes behind them.
+ * In a store that Java left, bad bytes were durable if a sound record behind them is older than the checkpoint. Such a
+ * record is searched for in this many bytes.
  */
 const SEARCH_BYTES = 8 * 1024 * 1024;
 
@@ -66,7 +66,10 @@ export class DamageCheck {
   /** The number of records in that part, and the last of them. */
   records = 0;
   readonly last: { physicalOffset: number; storeTimestamp: number } = { physicalOffset: -1, storeTimestamp: 0 };
-  /** Damaged records were replaced: everything derived from the log must be built again from here on. */
+  /**
+   * The offset of the first damaged record that was replaced. What is derived from the log is built again from there
+   * on.
+   */
   replacedFrom: number = Number.POSITIVE_INFINITY;
   /** The report lists these replaced bytes. */
   readonly skipped: Array<{ offset: number; bytes: number; records: number }> = [];
@@ -85,8 +88,8 @@ export class DamageCheck {
 
   /**
    * Checks the durable part of the log from the start of a record on, except what was checked before. If a record is
-   * damaged, gantryDamagedRecord decides: the start is refused, or the record is replaced. @throws GantryError
-   * STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
+   * damaged, gantryDamagedRecord decides: the start is refused, or the record is replaced.
+   * @throws GantryError STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
    */
   async check(from: number): Promise<void> {
     const { files, mender } = this.#input;
@@ -95,7 +98,7 @@ export class DamageCheck {
     const { checked, records } = this;
     const limit = checked.to > checked.from ? checked.from : Number.POSITIVE_INFINITY;
     if (from >= limit) return;
-    // The sums come first, as they also show damage that a record's own checks miss.
+    // The log's checksums are compared first, as they also show damage that a record's own checks miss.
     if (mends) await mendBlocks(mender, files, from, limit, this.#durable?.flushed ?? Number.POSITIVE_INFINITY);
     let first = await this.#findFirst(from, limit);
     while (mends && first !== undefined && (await mendRuns(mender, (await this.#survey(from, first)).runs))) {
@@ -219,7 +222,10 @@ export class DamageCheck {
     return this.#isLostTail(scan.end, durable.flushed) ? undefined : scan.end;
   }
 
-  /** The check of [from, to) begins behind what earlier starts have checked, if the log is still that long. */
+  /**
+   * Returns where the check of [from, to) begins. It skips what earlier starts have checked, if the log is still that
+   * long.
+   */
   #resumeAt(from: number, to: number): number {
     const at = Math.max(from, Math.min(to, this.#noted.behind(from)));
     return segmentAt(this.#input.files, at) === undefined ? from : at;
@@ -259,8 +265,8 @@ export class DamageCheck {
     if (this.#input.config.enableDLegerCommitLog && newest >= time) return false;
     const own = recordLike(files[at]!, offset)?.record.storeTimestamp ?? 0;
     // Several records may share the checkpoint's millisecond, and the last of them may not have been synced. If only
-    // Java has written the store, they count as durable all the same. A store of Gantry's has its own mark for that; if
-    // the mark is lost, a torn end must not refuse the start.
+    // Java has written the store, they count as durable all the same. If Gantry has written it and its durable mark is
+    // lost, they don't, so that a torn end can't refuse the start.
     const isOurs = fs.stat(`${root}/gantry`) !== undefined;
     if (own >= newest && own > 0 && (isOurs ? own < time : own <= time)) return true;
     for (let i = at; i < files.length; i++) {
@@ -269,7 +275,8 @@ export class DamageCheck {
       // The unused part of a file is zeros, up to a gigabyte of them, so the search is limited.
       const found = nextSound(file, from, Math.min(file.end, from + SEARCH_BYTES), verify);
       const behind = recordLike(file, found, verify)?.record;
-      // For the same reason, only a record from an earlier millisecond proves that others were durable.
+      // The last records of the checkpoint's millisecond may not have been synced, so only a record from an earlier
+      // millisecond proves that others were durable.
       if (behind !== undefined) return behind.storeTimestamp > 0 && behind.storeTimestamp < time;
     }
     return false;

@@ -76,7 +76,7 @@ function cutPlanOf(
   return plan;
 }
 
-/** The log is about to be cut at `end`, so the durable mark must not lie behind that. */
+/** Lowers the durable mark to `end`, where the log is about to be cut. */
 function lowerMark({ checkpoint }: FoundStore, end: number): void {
   const { mark } = checkpoint;
   if (mark === undefined || mark.flushed <= end) return;
@@ -139,7 +139,8 @@ function fitPlainQueue(
   logMinimum: number,
 ): void {
   const isAsSaved = plain.ends.isAsSaved(queue);
-  // The queue's files were not read. They may hold units of records that the cut has removed.
+  // If the queue's end was taken from the saved bounds, its files were not read. They may hold units of records that
+  // the cut has removed.
   if (isAsSaved && scan.damage !== undefined) kinds.queues.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   // While enableMultiDispatch is off, light queues get no new units and keep their old ones.
   const isScanned = !clean && !rebuilt.has(queue) && (config.enableMultiDispatch || !isLightQueue(queue.topic));

@@ -38,7 +38,10 @@ const LOST_PROPERTY = 'gantryLost';
 /** The topic of a record for bytes of which no message is known. */
 const LOST_TOPIC = 'gantry-lost';
 
-/** The mark has no closing separator, because the record must fit into the place of a short message. */
+/**
+ * The text of that property, called the mark. It has no closing separator, because the record must fit into the place
+ * of a short message.
+ */
 const MARK: Buffer = Buffer.from(`${LOST_PROPERTY}\u00011`, 'latin1');
 /** The size of the largest record for bytes of which no message is known. */
 const MAX_HOLE_BYTES = 4 * 1024 * 1024;
@@ -133,9 +136,10 @@ function plausible(topic: string, queueId: number, queueOffset: number): boolean
 }
 
 /**
- * Gives missing messages of unknown position to the runs in which they can have lain. First, each run that is a single
- * record gets one, then the others get as many as fit. If several messages can belong to a run, the one with the
- * earliest later neighbour comes first.
+ * Some lost messages are known only from a gap in their queue's offsets. This assigns each of them to a damaged run
+ * that lies between the sound records before and after its gap. First, each run that is a single record gets one
+ * message; then the other runs get as many as fit. If several messages can belong to a run, the one whose gap ends
+ * first in the log is taken, since it has the fewest other choices.
  */
 function assignGaps(
   runs: readonly DamagedRun[],
@@ -228,7 +232,7 @@ function layOut(
     } else if (last !== undefined) last.size += rest;
     else unplaced = rest;
   };
-  /** Bytes before the first record that are too few for a record. The next record begins there instead. */
+  /** Counts bytes at the start of the run that are too few for a record. The first record is extended to cover them. */
   let unplaced = 0;
   let at = run.start;
   for (const one of placed) {

@@ -9,7 +9,10 @@ export interface SidesSurvey {
   layout: Pick<QueueLayout, 'sides' | 'leader' | 'reader'>;
   /** The sides that are on disk. */
   present: readonly QueueSide[];
-  /** What the note says of them. Without a note that still counts, it is what a comparison of the sides has shown. */
+  /**
+   * The state of the sides from queue-sides.json. If that is missing or outdated, it comes from a comparison of the
+   * sides.
+   */
   state: QueueSides;
   isNoted: boolean;
   clean: boolean;
@@ -32,7 +35,8 @@ export function planSides({ layout, present, state, isNoted, clean, hasLog }: Si
     state.filling === side && side !== leader && (clean || side === ROCKSDB);
   const keep = present.filter((side) => whole.includes(side) || goesOnFilling(side));
   if (!hasLog) return { refusal: undefined, keep, rebuildReason: undefined };
-  // A side that was in use before is built again. Only one that was never complete must wait.
+  // An incomplete side that was in use before is built again. One that was never in use can't lead or serve reads until
+  // it has been filled.
   const early = [leader, reader].find((side) => !whole.includes(side) && !state.inUse.includes(side));
   const isRefused =
     early !== undefined && whole.length > 0 && (sides.length > 1 || (isNoted && state.filling === early));

@@ -21,7 +21,7 @@ export interface ScanPlan {
   readonly dispatchFrom: number;
   /** Whether the scan leaves out the records between the start of the file and `dispatchFrom`. */
   readonly isShortcut: boolean;
-  /** Why the scan begins there, in words that can follow "since". */
+  /** Why the scan begins there. The log prints it behind the word "since". */
   readonly reason: string;
 }
 
@@ -43,9 +43,9 @@ function hasLostFirstFile(queue: Survey['lateQueues'][number], bounds: Survey['b
   // so every queue with messages is built again.
   if (saved === undefined) return logMinimum === 0 || (bounds.lost && queue.maxPhysicalEnd > logMinimum);
   if (saved.minOffset >= Math.min(queue.firstKept, saved.bound)) return false;
-  // If retention has moved on since the bounds were saved, it may have removed the file. The file that is first now
-  // nearly always begins with an expired message then. If it begins with one that is still in the log, only the log can
-  // tell.
+  // Files are missing that the queue had when its bounds were saved. If the log still begins at the same offset,
+  // retention can't have removed them. Otherwise it may have, and the queue's first file then nearly always begins with
+  // an expired message. If it begins with one that is still in the log, the queue is built again to be safe.
   return bounds.logMinimum === logMinimum || Math.max(saved.minPhysicalOffset, queue.firstRecord) >= logMinimum;
 }
 
@@ -103,7 +103,8 @@ export function planAfterReplacing(plan: ScanPlan, files: Survey['files'], repla
 }
 
 /**
- * The scan has met a gap in a queue. Neither the checkpoint nor the saved bounds knew of it, so neither can be trusted.
+ * Plans a scan of the whole log, after the first scan has met a gap in a queue. Neither the checkpoint nor the saved
+ * bounds showed that gap, so neither can be trusted.
  */
 export function planAfterGap(files: Survey['files'], queue: QueueName): ScanPlan {
   return scanOf(files[0]!.base, files[0]!.base, `${nameOf(queue)} lacks units`);
@@ -123,7 +124,7 @@ export interface EndSurvey {
   /** How far the checkpoint claims the queues to be durable, and how far the saved bounds claim that of the index. */
   readonly queuesClaim: number;
   readonly indexClaim: number;
-  /** The saved confirm offset; 0 if no other broker has a say in it. */
+  /** The saved confirm offset; 0 without a controller or DLedger. */
   readonly confirmClaim: number;
 }
 
@@ -132,7 +133,10 @@ export interface CutPlan {
   /** What is removed behind `end`: all bytes, after a copy is kept aside; or only files that were made in advance. */
   readonly remove: 'bytes' | 'files' | 'nothing';
   readonly lowersConfirm: boolean;
-  /** The saved claims that reach beyond `end`. They would pass for claims about the bytes that are appended there. */
+  /**
+   * The saved claims that reach beyond `end`. They must be lowered, or they would seem to cover the new records that
+   * are appended there.
+   */
   readonly takeBack: 'queues and index' | 'index' | 'nothing';
 }
 

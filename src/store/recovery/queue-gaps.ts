@@ -103,8 +103,8 @@ export class GapFinder {
   }
 
   /**
-   * Takes in what damaged records still say of themselves, in log order. Behind the last sound record of a queue, they
-   * show missing messages too.
+   * Adds the damaged records whose queue and queue offset are still known, in log order. If one lies behind the last
+   * sound record of its queue, the offsets between the two become a gap.
    */
   follow(
     placed: ReadonlyArray<{ start: number; topic: string; queueId: number; queueOffset: number; sysFlag: number }>,

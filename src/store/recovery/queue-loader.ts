@@ -106,7 +106,8 @@ export class QueueLoader {
     for (const [topic, ofTopic] of this.#surveyedEnds) bounds.queues.set(topic, ofTopic);
     if (rocksDb !== undefined && this.#keepsDatabase) {
       rocksDb.load(logMinimum, this.#saved !== undefined);
-      // Our checkpoint row can be durable before the log is. So it counts alone only if Gantry never ran here.
+      // Gantry's checkpoint row can become durable before the log does. So the scan relies on the row alone only if
+      // Gantry has never run on this store.
       const isAlone = sides.length === 1 && !isOurs && readQueueSides(fs, root) === undefined;
       if (leader === ROCKSDB && !bounds.known) this.#findings.database = { checkpoint: rocksDb.checkpoint, isAlone };
     }
@@ -149,7 +150,8 @@ export class QueueLoader {
   async #chooseSides(): Promise<void> {
     const { fs, logger, bounds, clean, isOurs, files } = this.#options;
     const { leader } = this.#layout;
-    // Java with RocksDB does not move the part of the checkpoint that would show that the bounds are old.
+    // A Java broker with RocksDB doesn't update logicsPhysicalOffset, so outdated bounds would go unnoticed. They are
+    // dropped.
     if (!isOurs) Object.assign(bounds, noBounds());
     const hasDatabase = this.#isSeparate !== undefined && !this.#note.exists;
     const present = QUEUE_SIDES.filter((side) =>
@@ -160,7 +162,8 @@ export class QueueLoader {
       (this.#saved === undefined || (!bounds.known && !this.#saved.whole.includes(leader)));
     const surveyed = needsSurvey ? await this.#survey(present) : undefined;
     const state = this.#saved ?? surveyed ?? { whole: present, inUse: [], filesLackLight: false };
-    // A side that has led before is built again, even if the lack of a checkpoint makes the note doubtful.
+    // A side that was in use is built again instead of refusing the start. For that, even an outdated queue-sides.json
+    // counts.
     const inUse = [...state.inUse, ...(readQueueSides(fs, this.#options.root)?.inUse ?? [])];
     const isNoted = this.#saved !== undefined;
     const plan = planSides({
@@ -178,7 +181,7 @@ export class QueueLoader {
     if (plan.rebuildReason !== undefined) logger.warn(`${plan.rebuildReason}: they are built from the log`);
   }
 
-  /** Compares the sides on disk, through stores of its own. */
+  /** Compares the sides on disk. It opens them in temporary stores, which it closes again. */
   async #survey(present: QueueSide[]): Promise<QueueSides> {
     const { config, bounds, deleted, clean, checkpoint, logMinimum, isOurs } = this.#options;
     const { leader, lightLeader, sides } = this.#layout;

@@ -29,7 +29,10 @@ export interface QueueEndsOptions {
   bounds: QueueBounds;
   /** The number of queues in the store. */
   count: number;
-  /** With more queues than this, those with credible bounds are taken as saved. */
+  /**
+   * With more queues than this, the end of a queue is taken from its saved bound if that fits its files ("taken as
+   * saved").
+   */
   maxQueuesRead: number;
   /**
    * Whether everything that the last process wrote is there: it stopped in order, or it was killed while the machine
@@ -99,8 +102,8 @@ export class QueueEnds {
     // For the following reads, all bytes in the files count as written.
     queue.resetTo(limit, -1);
     queue.minOffset = first;
-    // Whoever cuts units below the saved bounds removes the checksum first. So if there is one, these units must still
-    // match it.
+    // The checksum is removed before units below the saved bounds are cut. So if there is a checksum, the units must
+    // still match it.
     const sum = saved?.sum;
     const fits = sum !== undefined && sum.from >= doubtful && bound > sum.from && bound <= limit;
     if (fits && this.#hasChanged(queue, sum, bound)) {
@@ -202,7 +205,8 @@ export function belongsToDeletedTopic(
   logMinimum: number,
 ): boolean {
   if (deletedBelow === 0) return false;
-  // A queue without messages only tells where it continues. In the present topic that is 0 until some have expired.
+  // A queue without messages has only its next offset. In the new topic that is above 0 only if some of its messages
+  // have expired, which can't be while the offset of the deletion is still in the log.
   if (queue.maxPhysicalEnd < 0) return queue.maxOffset > 0 && deletedBelow >= logMinimum;
   if (queue.maxPhysicalEnd <= deletedBelow) return true;
   const first = readUnit(store, queue, queue.firstKept);

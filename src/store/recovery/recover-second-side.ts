@@ -22,8 +22,8 @@ export function trimSecondSide(queues: CombinedQueues, logMinimum: number): void
 }
 
 /**
- * Runs after the scan. It hands the copies that lack units to the back-fill. That only appends, so those that lack old
- * units are emptied.
+ * Runs after the scan. It hands the copies that lack units to the back-fill. The back-fill can only append, so a copy
+ * that lacks old units is emptied first.
  */
 export function findShortCopies(queues: CombinedQueues, logMinimum: number): void {
   const following = queues.sides[queues.follower];

@@ -53,7 +53,7 @@ function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[
     const { kind, owner, topic } = shared;
     claimNothing(files, checkpoint);
     for (const queue of kinds.of(owner)) {
-      // If the log has no message for the queue any more, it goes on behind what it had.
+      // If the log has no message for the queue any more, it continues at its old end.
       const end = { bound: queue.maxOffset, minOffset: queue.maxOffset, physicalEnd: -1, minPhysicalOffset: -1 };
       if (!bounds.known) raiseBound(bounds.earlier, owner, queue.queueId, end);
       if (queue.isBatch) kinds.batch.clear(queue);
@@ -75,7 +75,10 @@ function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[
   return lost;
 }
 
-/** Light queues have no config, but Gantry has saved their bounds. */
+/**
+ * Yields the topics that have a config, and those with saved bounds. The latter include light queues, which have no
+ * config.
+ */
 function* namesOf(topics: Iterable<string>, bounds: QueueBounds): Generator<string> {
   yield* topics;
   yield* bounds.queues.keys();

@@ -79,8 +79,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
-  // Nothing behind a torn record was synced. A replica gives it up and copies it again, or its log would differ for
-  // ever.
+  // Nothing behind a torn record was synced. A replica cuts its log there and copies the rest again. Otherwise its log
+  // would differ from the master's for ever.
   const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
   const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
   let isTorn = false;
@@ -94,12 +94,13 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     tornFrom: damage.tornFrom,
     checkedTo: damage.checked.from <= plan.scanFrom ? damage.checked.to : 0,
     visit: (bytes, record) => {
-      // The caller scans the whole log then.
+      // After a gap this scan ends, and the caller scans the whole log.
       if (gap !== undefined) return false;
       if (mayBeTorn(record) && hasLostBytes(bytes, record, config.mappedFileSizeCommitLog)) {
         isTorn = isReplica;
         if (isTorn) return false;
-        // Its queues may have a unit of it that only the end of the scan removes.
+        // A light queue may have a unit of this record, which is removed only after the scan. So no progress may be
+        // saved.
         saver.stop();
       }
       if (record.physicalOffset < damage.checked.to) again++;

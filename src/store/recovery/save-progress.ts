@@ -42,7 +42,7 @@ export class ProgressSaver {
     return this.lastOffset > 0 && this.#input.clock.monotonic() >= this.#dueAt;
   }
 
-  /** Saves no more: what follows can be set right only by a scan that reaches the end. */
+  /** Stops saving. The scan calls this when it finds a fault that is mended only after the scan has ended. */
   stop(): void {
     this.#dueAt = Number.POSITIVE_INFINITY;
   }
@@ -96,7 +96,7 @@ export class ProgressSaver {
     checkpoint.flush(true);
   }
 
-  /** The bounds that this start has found, of the queues that are not that long again yet. */
+  /** Returns the saved bounds of the queues that the scan has not yet built up to their former length. */
   #unreached(): BoundsByQueue {
     const { bounds, kinds } = this.#input;
     const unreached: BoundsByQueue = new Map();

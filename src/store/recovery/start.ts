@@ -207,8 +207,8 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
 }
 
 /**
- * Removes the sums from `end` on, and those that another broker may have made wrong. The latter must go before this
- * start writes a checkpoint, after which the store counts as Gantry's again.
+ * Removes the log's checksums (../repair) from `end` on, and those that may be outdated because another broker has run.
+ * The latter must go before this start writes a checkpoint, after which the store counts as Gantry's again.
  */
 function cutSums({ fs, root, checkpoint, mender }: FoundStore, end: number): void {
   if (checkpoint.mark !== undefined && mender === undefined) checkpoint.mark.keepsSums = false;

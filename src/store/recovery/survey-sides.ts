@@ -1,5 +1,5 @@
-// Finds out from the queues themselves which side is whole. That is needed after a Java broker, which notes nothing
-// about it.
+// Compares the queues in files with those in RocksDB, to find out which of these two sides is complete. That is needed
+// after a Java broker has run, because it does not update queue-sides.json.
 
 import { type ConsumeQueue, highestEnd, isLightQueue, type QueueStore } from '../consume-queue/index.ts';
 import { readUnit } from '../cut/cut-queues.ts';
@@ -24,7 +24,10 @@ export class SurveyedSide {
     for (const queue of store.all()) recoverQueueStart(store, queue, logMinimum, false);
   }
 
-  /** Whether the other side shows that this one lacks units: of light queues, or of all others. */
+  /**
+   * Whether this side lacks units that the other one has. `light` chooses between the light queues and all other
+   * queues.
+   */
   lacks(other: SurveyedSide, light: boolean): boolean {
     return other.#queues(light).some((queue) => this.#highest === 0 || this.#lacksUnitsOf(other, queue));
   }
@@ -39,7 +42,10 @@ export class SurveyedSide {
     return end < theirs.maxOffset && (readUnit(other.#store, theirs, end)?.start ?? 0) < this.#durableEnd;
   }
 
-  /** Adds how far the queues had come, as the newer side tells. Queues that are built again must go on from there. */
+  /**
+   * Adds the ends of the queues to `ends`, as the newer side has them. Queues that are built again must go on from
+   * there.
+   */
   addEnds(other: SurveyedSide, light: boolean, ends: QueueBounds['queues'], deleted: DeletedTopics): void {
     const newest = Math.max(this.#highest, other.#highest);
     const sides = [this, other].filter((side) => light || side.#highest === newest || newest <= this.#logMinimum);

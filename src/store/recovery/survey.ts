@@ -49,7 +49,7 @@ export interface SavedStore extends StartDependencies {
   readonly mender: Mender | undefined;
 }
 
-/** The same with its queues. The ends of the plain ones are known. */
+/** A saved store whose queues are loaded. The ends of its plain queues are known. */
 export interface FoundStore extends SavedStore {
   readonly loader: QueueLoader;
   readonly plain: LoadedQueues;
@@ -82,7 +82,10 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
   return saved;
 }
 
-/** Sums that exist are kept in step with the log, even if the program that opens the store has not asked for them. */
+/**
+ * If the log has checksums, they are kept up to date, even if the program that opens the store has not asked for
+ * self-repair.
+ */
 function menderOf(deps: StartDependencies, files: SegmentFile[], wereKept: boolean): Mender | undefined {
   const { fs, root, config, repair } = deps;
   if (!config.gantrySelfRepair || (repair === undefined && fs.stat(sumsFolder(root)) === undefined)) return undefined;
@@ -105,7 +108,8 @@ export async function findQueues(
   const plain = await loader.load();
   const kinds = openQueueKinds(plain.queues, config, { fs, clock, logger, cache }, isBatchTopic, loader.isBlocked);
   saved.onFailure(() => kinds.close());
-  // A replica may have built queues before it had their topic's config. Only Gantry's saved bounds bring them back.
+  // A replica may have built queues of the wrong kind before it had their topic's config. They can be removed only if
+  // Gantry ran last, because the saved bounds are what makes the start build them again.
   const mayRebuild = isOurs && (config.brokerRole === 'SLAVE' || isConfirmedByOthers(config));
   kinds.checkKinds((topic) => deleted.endOf(topic) > 0, mayRebuild);
   return { ...saved, loader, plain, kinds };
@@ -168,7 +172,7 @@ export function surveyOf(store: FoundStore, cutQueues?: Survey['cutQueues'], ind
     const saved = bounds.queues.get(topic)?.get(queueId);
     survey.lateQueues.push({ topic, queueId, firstKept: queue.firstKept, firstRecord, maxPhysicalEnd, saved });
   }
-  // If all plain queues are built again, it tells nothing that they are short.
+  // If all plain queues are built again anyway, short ones are not listed.
   for (const [topic, queueId, { bound }] of survey.rebuildReason === undefined ? eachBound(bounds.queues) : []) {
     const { isBatch = false, maxOffset = 0, maxPhysicalEnd = -1 } = kinds.find(topic, queueId) ?? {};
     if (maxOffset >= bound || (isBatch && cutQueues === undefined)) continue;

@@ -62,9 +62,8 @@ export async function findQueueStart(
 }
 
 /**
- * Returns the first unit from `queueOffset` on that is no filler. If there is none before `end`, the result is `end`,
- * with
- * -1 as its place.
+ * Returns the first unit from `queueOffset` on that is no filler. If there is none before `end`, it returns `end` with
+ * the physical offset -1.
  */
 async function messageFrom(
   store: QueueStore,

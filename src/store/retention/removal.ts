@@ -17,21 +17,27 @@ export interface Removal {
   readonly forced: boolean;
   /** If the file is not removed yet but soon will be, this says when ("in 5 h"). Nothing is counted then. */
   readonly soon?: string;
-  /** Names the messages for people, if they go for another reason than the removal of a file from the disk. */
+  /**
+   * Describes the messages for the log, if something other than a local file is removed, such as a part of a bucket.
+   */
   readonly what?: string;
   /** These queues will begin later. */
   readonly moves: readonly QueueMove[];
 }
 
 /**
- * A floor keeps files in the log for other reasons than consumers. Replicas, timers, delays and half messages have one.
+ * A floor stops retention from removing messages that a part of the broker still needs. Replicas, timers, delay levels
+ * and open transactions each register one. Consumers don't.
  */
 export interface RetentionFloor {
   /** Completes the sentence "... are still needed by". */
   readonly name: string;
   /** Called before `needed` for the same file, for work that takes long and must not block. It must not reject. */
   prepare?(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void>;
-  /** Tells how many of the messages are still needed; 0 lets the file go. A replica counts bytes. It must not throw. */
+  /**
+   * Tells how many of the messages are still needed (for a replica, how many bytes). With 0 the file may go. It must
+   * not throw.
+   */
   needed(removal: Removal): number;
 }
 
@@ -40,7 +46,7 @@ export type RemovalListener = (removal: Removal) => void;
 
 /** Counts what retention has done since the start. */
 export interface RetentionCounts {
-  /** These count the removed CommitLog files, and those among them that were not expired or still needed. */
+  /** These count the removed CommitLog files, and those among them that had not expired yet. */
   files: number;
   forcedFiles: number;
   queueFiles: number;

@@ -35,11 +35,14 @@ import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';
 import type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
 
-/** As in RocketMQ, the first look comes a minute after the start, and a request stays in force for 20 looks. */
+/**
+ * A look is one check for files to remove, made every cleanResourceInterval. As in RocketMQ, the first one comes a
+ * minute after the start, and an administrator's request to remove files stays in force for 20 looks.
+ */
 const FIRST_LOOK_MS = 60_000;
 const LOOKS_OF_A_REQUEST = 20;
 const HOUR_MS = 3_600_000;
-/** A removal is announced when this fraction of the file's time is left. */
+/** A removal is announced when 1 / FORECAST_PART of fileReservedTime is left. */
 const FORECAST_PART = 12;
 /** Other work gets a turn after this many queues. */
 const QUEUES_PER_TURN = 256;
@@ -126,8 +129,9 @@ export class Retention {
   }
 
   /**
-   * Adds somebody whose needs keep files until the disk is too full. With `readsOlder` it can read its messages from a
-   * source of older messages as well, and then keeps them there instead.
+   * Adds a floor, which keeps the files that it needs until the disk is too full. With `readsOlder`, its owner can also
+   * read from a source of older messages. A file that such a source holds may then leave the disk, and the floor keeps
+   * the source from removing the messages instead.
    */
   addFloor(floor: RetentionFloor, readsOlder = false): void {
     this.#floors.push(floor);
@@ -162,7 +166,7 @@ export class Retention {
   /**
    * Removes queues whose messages are all gone from the log, if `mayGo` allows it. Returns their number. A removed
    * queue begins at 0 again if it gets new messages. Unlike RocketMQ's cleanExpiredConsumerQueue, it spares queues that
-   * are in use, which would then begin below the offsets of their groups.
+   * are in use, because their groups' offsets would lie beyond the new end.
    */
   async removeExpiredQueues(mayGo: (topic: string, queueId: number) => boolean): Promise<number> {
     const { log, logger, kinds, derived, dispatcher } = this.#deps;
@@ -179,7 +183,7 @@ export class Retention {
       removed++;
       logger.info(`${topic} queue ${queueId} is removed: its messages are gone from the log`);
     }
-    // Otherwise their saved bounds would outlive them.
+    // The flush saves the bounds without the removed queues. Otherwise the next start would take them for lost.
     if (removed > 0) await new Promise<void>((resolve) => derived.flush(() => resolve()));
     return removed;
   }
@@ -189,7 +193,9 @@ export class Retention {
     this.#run('derived', () => this.#cleanDerived());
   }
 
-  /** Starts the work of a lane, unless it is running. */
+  /**
+   * Starts the cleaning of the log or of the derived files, unless it is running already. The two run independently.
+   */
   #run(lane: Lane, work: () => Promise<void>): void {
     if (this.#stopped || this.#lanes.has(lane)) return;
     const running = work()
@@ -222,7 +228,10 @@ export class Retention {
     }
   }
 
-  /** Tells whether the oldest file need not wait for `deleteWhen`: the log is too long, or nothing is lost with it. */
+  /**
+   * Tells whether the oldest file need not wait for `deleteWhen`. That is so if the log exceeds
+   * `gantryLocalReservedBytes`, or if a source of older messages holds the file.
+   */
   #goesAtAnyHour(): boolean {
     const { log, older } = this.#deps;
     const file = log.files[0]!;

@@ -77,7 +77,7 @@ export class LogReader {
     // Without `| 0`, V8 would keep this index and all that are derived from it as doubles.
     const outcome = readFrame(this.bytes, this.view, (position - this.start) | 0, this.length, verify, record);
     if (outcome === RecordOutcome.RECORD) {
-      // Old bytes of an earlier writer may be valid in all else, but they name another place.
+      // A stale record from an earlier writer may pass all other checks, but it holds another physical offset.
       if (record.frameOffset !== position)
         return this.#damage(`the record says that it lies at ${record.physicalOffset}`);
       this.position = position + record.frameSize;
@@ -99,9 +99,10 @@ export class LogReader {
 
 /**
  * Yields the physical offsets at which a record may begin in `bytes`, which lie at `start` of the log. The size of a
- * damaged record can't be trusted, so its successor is searched for: it has a record's magic and names its own place.
- * Old bytes, and copies of records inside message bodies, name another place. The caller checks the rest of the record.
- * A head that is cut off by the end of `bytes` is not found, so searches must overlap by `RECORD_HEAD_BYTES`.
+ * damaged record can't be trusted, so the next record is searched for: it has a record's magic, and its PHYSICALOFFSET
+ * field equals its position. That rules out stale records, and copies of records inside message bodies. The caller
+ * checks the rest of the record. A head that is cut off by the end of `bytes` is not found, so searches must overlap by
+ * `RECORD_HEAD_BYTES`.
  */
 export function* recordStarts(bytes: Uint8Array, start: number): Generator<number> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

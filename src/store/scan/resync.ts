@@ -15,7 +15,7 @@ export interface DamagedRun {
   /** `start` and `end` are physical offsets. */
   start: number;
   end: number;
-  /** Whether it is a single record, whose size field is credible. */
+  /** Whether the run is a single record whose size field leads to the next record. */
   isOne: boolean;
   reason: string;
 }

@@ -48,7 +48,7 @@ export interface ScanOptions {
   verify: Verify;
   /**
    * Set this after an unclean stop. The last record then counts as torn if its topic or properties contain zeros,
-   * because no CRC covers these bytes. Unlike this, RocketMQ keeps such a record, without its keys and tag.
+   * because no CRC covers these bytes. Unlike Gantry, RocketMQ keeps such a record, without its keys and tag.
    */
   tornTail?: boolean;
   /** Records below this offset were synced and can't be torn. */
@@ -298,7 +298,8 @@ class LogScan {
 }
 
 /**
- * Returns whether a sound record lies at a physical offset in `files[index]`. Behind a filler, the next file is asked.
+ * Returns whether a sound record lies at a physical offset in `files[index]`. If a filler lies there, the start of the
+ * next file is checked instead.
  */
 function soundFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {
   const next = files[index + 1];

@@ -1,6 +1,7 @@
-// Scans the log with the help of threads. They parse it in shares of some MiB, and the records are visited here, in log
-// order. The scan stops before the first thing that is not a plain sound record. It also leaves the last record before
-// that to `LogScan`, because what stands behind a record decides whether it may be torn.
+// Scans the log with the help of threads. The log is divided into shares (share.ts) of a few MiB each. The threads
+// parse these, and the main thread visits their records in log order. The scan stops before the first thing that is not
+// a plain sound record. `LogScan` continues there. It also gets the last record before that place, because whether a
+// record may be torn depends on what follows it.
 //
 //   |== share ==|== share ==|== share ==|= sound =|X bad ...
 //    visited     visited     parsed       parsed    ^ `at`: the record before
@@ -11,7 +12,7 @@ import type { ScanOptions } from './scan-log.ts';
 import { Share } from './share.ts';
 import type { ShareParser } from './share-parser.ts';
 
-/** The number of shares that are parsed, or wait for it, while one is visited. */
+/** While one share is visited, up to this many later ones are handed to the threads. */
 const AHEAD = 3;
 
 /** How far the scan has come. */
@@ -141,9 +142,9 @@ function read(file: SegmentFile, share: Share, position: number): number {
 }
 
 /**
- * Follows the size fields of the records. Returns the bytes of all whole records, whether a filler follows up to the
- * file's end, and the size of the next record if it doesn't fit. Returns 0 if no record follows, or if it lies at or
- * behind `to`.
+ * Steps from record to record by their size fields. `length` is the number of bytes of the whole records, and
+ * `isFiller` says whether the file's filler follows them. `wanted` is the number of bytes that the next record needs,
+ * or 0 if no record follows before `to`.
  */
 function hop(
   file: SegmentFile,

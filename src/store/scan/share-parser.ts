@@ -1,6 +1,6 @@
 // These threads parse the log if much of it must be scanned (RocketMQ calls this enableBuildConsumeQueueConcurrently).
 // They are created with the first share and end with the start of the store. If a thread can't be created, or dies, its
-// shares are parsed here instead.
+// shares are parsed on the main thread instead.
 
 import { SHARE_ENV, Worker } from 'node:worker_threads';
 import { errorText, type Logger } from '../../common/index.ts';
@@ -20,7 +20,10 @@ export interface ShareAnswer {
   count: number;
 }
 
-/** There is seldom more than one free core beside the main thread. A second thread uses the gaps of the first. */
+/**
+ * There is seldom more than one free core beside the main thread. The second thread works while the first waits for its
+ * next share.
+ */
 const THREADS = 2;
 
 interface Waiting {

@@ -1,5 +1,5 @@
-// A share is some 4 MiB of whole records that a thread parses, and the results as plain numbers. The memory is shared
-// between the threads, so nothing is copied.
+// A share is a part of the log that one thread parses: about 4 MiB of whole records, and their parsed fields in arrays
+// of numbers. The memory is shared between the threads, so nothing is copied.
 //
 //   bytes   |-- record --|-- record --|-- record --|          `length` bytes; bytes[0] lies at `base` of the log
 //   ints    12 for each record: where its parts lie in `bytes`, and its small fields

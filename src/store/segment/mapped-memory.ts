@@ -60,7 +60,7 @@ export class MappedMemory implements SegmentMemory {
   /** These panes are ready or being prepared, in log order. */
   #panes: Pane[] = [];
   readonly #used = new Map<Chunk, Pane>();
-  /** The last pane ends here, without its overlap. */
+  /** The last pane ends at this offset, not counting its overlap. It is -1 if the next pane begins at the log's end. */
   #preparedTo = -1;
   #preparing = false;
   #notBefore = 0;
@@ -73,7 +73,7 @@ export class MappedMemory implements SegmentMemory {
     const page = deps.mapper.pageBytes;
     this.#deps = deps;
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
-    // Small files have a few panes, too.
+    // A small file is divided into four panes.
     this.#paneBytes = Math.min(PANE_BYTES, Math.ceil(deps.fileSize / 4 / page) * page);
     this.#overlap = Math.min(OVERLAP_BYTES, this.#paneBytes);
     this.#timer = deps.clock.every(LOOK_MS, () => this.#look());

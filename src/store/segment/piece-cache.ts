@@ -1,6 +1,6 @@
 // Caches single records, called pieces, for readers whose records lie far apart. A whole block would hold mostly bytes
-// that these readers don't need. The pieces are listed under the block in which they begin, so the list shows when so
-// much of a block is wanted that it should be read whole.
+// that these readers don't need. Pieces are grouped by the block in which they begin. When many pieces of one block are
+// wanted, the whole block is read instead.
 
 import type { GantryError } from '../../common/index.ts';
 import type { ReadLane } from './read-lane.ts';
@@ -14,7 +14,7 @@ const PAGE_BYTES = 4096;
 export interface Piece {
   readonly position: number;
   readonly bytes: Uint8Array;
-  /** These are called when the read has ended. From then on the field is undefined, and `bytes` are usable. */
+  /** The callbacks that wait for the read. Once it has ended, the field is undefined, and `bytes` are usable. */
   waiters: Array<(error?: GantryError) => void> | undefined;
 }
 
@@ -33,7 +33,8 @@ export class PieceCache {
 
   /**
    * Returns a piece that begins in the block `key`, and starts its read if it is new. Returns undefined if the block
-   * should be read whole, or if the piece `isEarly` (not needed yet) and there is no room for it.
+   * should be read whole. `isEarly` means that the piece is only read ahead; then undefined is also returned if the
+   * cache is full.
    */
   get(key: number, file: SegmentFile, position: number, length: number, isEarly: boolean): Piece | undefined {
     const pieces = this.#pieces.get(key) ?? [];
@@ -63,7 +64,10 @@ export class PieceCache {
     for (const key of this.#pieces.keys()) if (key >= from && key < to) this.#pieces.delete(key);
   }
 
-  /** Drops the oldest pieces. It stops at one that is being read, because its reader still needs those behind it. */
+  /**
+   * Drops the oldest pieces. Returns false if it meets a piece that is still being read. It stops there, because the
+   * same reader will need the newer pieces too.
+   */
   #makeRoom(): boolean {
     for (const [key, pieces] of this.#pieces) {
       if (this.#pieces.size < this.#maxBlocks) break;

@@ -1,11 +1,11 @@
-// Caches blocks of store files. A read either finds its block here, or requests it and is called back. The first
-// consumer to reach a block waits for it, so the others catch up and share it. For that reason a block is read ahead
-// only if nobody is a little behind, or if the disk is slow.
+// Caches blocks of store files. A read either finds its block here, or requests it and is called back. A consumer that
+// is ahead of others has to wait for each block, which lets the others catch up and share its blocks. Reading ahead
+// would prevent that. So the next block is read ahead only if no other reader is close behind, or if the disk is slow.
 //
 //   block key = file number * 2^24 + block index
 //
-// The oldest block goes first. If it was used since its last turn, it goes to the back of the line instead. Bytes below
-// a block's `valid` never change in the file. Call `forget` when a file is cut.
+// Eviction uses the second-chance rule: the oldest block is dropped, unless it was used since it was last considered;
+// then it becomes the newest. Bytes below a block's `valid` never change in the file. Call `forget` when a file is cut.
 
 import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
 import { type Piece, PieceCache } from './piece-cache.ts';
@@ -22,8 +22,8 @@ export interface Block {
   loading: boolean;
   isUsed: boolean;
   /**
-   * These count how often a read has come here from another block, and hold the cache's count of all such visits at the
-   * first and at the last one.
+   * A visit is a read of this block that follows a read of another block. The cache numbers all visits, and these
+   * fields hold how many this block had, and the numbers of the first and the last one.
    */
   visits: number;
   firstVisit: number;
@@ -87,8 +87,8 @@ export class ReadCache {
 
   /**
    * Copies file bytes to `target[at...]`, and returns how many. Bytes below `limit` are final. If a block is missing,
-   * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed. No block is
-   * read ahead for a reader that is not `isDense`.
+   * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed. `isDense` says
+   * that the reader's records lie close together. If they don't, no block is read ahead.
    */
   copy(
     file: SegmentFile,
@@ -123,7 +123,10 @@ export class ReadCache {
     return copied;
   }
 
-  /** Works as `PieceCache.get`, for final bytes. It also returns undefined if their block is cached or being read. */
+  /**
+   * Works as `PieceCache.get`. The bytes must be committed. It also returns undefined if their block is cached or being
+   * read.
+   */
   piece(file: SegmentFile, position: number, length: number, isEarly: boolean): Piece | undefined {
     const key = this.#keyOf(file, Math.floor(position / this.blockBytes));
     return this.#blocks.has(key) ? undefined : this.#pieces.get(key, file, position, length, isEarly);
@@ -199,7 +202,10 @@ export class ReadCache {
     return undefined;
   }
 
-  /** Tells whether the reader that has just reached this block reads in order, and has nobody to wait for. */
+  /**
+   * Tells whether the reader that has just reached this block comes from the previous one, and no other reader is close
+   * enough behind to catch up with it.
+   */
   #leads(key: number): boolean {
     const since = this.#blocks.get(key - 1)?.firstVisit ?? 0;
     if (since === 0) return false;
@@ -209,8 +215,8 @@ export class ReadCache {
   }
 
   /**
-   * Brings a block that several queues share into this core's cache. Another thread has filled it, and one pass in
-   * order is quicker than a miss for each record.
+   * Loads a block that several queues share into the CPU's cache. Another thread has filled the block, so it is not
+   * there yet, and one sequential pass is quicker than a cache miss for each record.
    */
   #warm({ bytes, valid }: Block): void {
     let bits = 0;

@@ -18,7 +18,7 @@ const SLOW_MS = 1;
 
 export interface ReadLaneDependencies {
   clock: Clock;
-  /** If a reader breaks an invariant when its bytes arrive, that fails the owner of this logger. */
+  /** If a read's callback breaks an invariant, the failure goes to this logger's owner, and is not thrown. */
   logger?: Logger;
   /** At most this many bytes are read at the same time. */
   maxBytes: number;
@@ -104,7 +104,7 @@ export class ReadLane {
     void work.then(this.#logger === undefined ? done : guarded(this.#logger, done));
   }
 
-  /** Sets whether a sync is being waited for. If so, reads run one at a time. */
+  /** Sets whether senders are waiting for a sync. If so, reads run one at a time. */
   yieldTo(sync: boolean): void {
     this.#yielding = sync;
     if (!sync) this.#pump();
@@ -172,7 +172,8 @@ export class ReadLane {
       this.#pump();
     };
     try {
-      // The file may have been removed while this read waited. Left open, it would keep its room on the disk.
+      // The file may have been removed while this read waited. So a pending close is not cancelled: a removed file
+      // takes disk space for as long as it is open.
       const handle = file.handle(false);
       handle.readNoMore();
       handle.read(target, 0, length, position, ended);

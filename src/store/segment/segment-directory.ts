@@ -10,12 +10,12 @@
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 
-/** The owner of files knows their folder. */
+/** An object, such as a queue, that can tell the folder of its files. The files then need no copy of that path. */
 export interface InFolder {
   readonly folder: string;
 }
 
-/** Stands for one file of such a folder. */
+/** One file of the CommitLog or of a queue. */
 export class SegmentFile {
   /** The offset of the file's first byte in the whole range. */
   readonly base: number;
@@ -88,7 +88,7 @@ export class SegmentFile {
     this.onFree?.();
   }
 
-  /** Tells whether a read or a sync of it is under way. */
+  /** Tells whether a read or a sync of the file is under way. */
   get isPinned(): boolean {
     return this.#pins > 0;
   }
@@ -122,7 +122,7 @@ export function segmentNames(fs: FileSystem, folder: string): string[] {
   return fs.list(folder).filter((name) => SEGMENT_NAME.test(name));
 }
 
-/** `loadSegments` needs to know this of the files. */
+/** Describes the files that `loadSegments` loads. */
 export interface SegmentFolder {
   fs: FileSystem;
   /** The files of all these folders together form one range. */
@@ -136,7 +136,9 @@ export interface SegmentFolder {
    * instead of causing an error.
    */
   derived: boolean;
-  /** Tells, for derived files, whether an unexpected length means damage. Otherwise it means a changed setting. */
+  /**
+   * For derived files: tells whether a file with this unexpected length is damaged. If not, the setting was changed.
+   */
   isDamage?: (length: number) => boolean;
   logger: Logger;
 }
@@ -216,8 +218,8 @@ function findSegments({ fs, paths, size, logger }: SegmentFolder): Map<string, s
 }
 
 /**
- * RocketMQ can leave an empty duplicate: it makes a file ahead on one disk, and then again on another when the first
- * fills up.
+ * Returns the error for a file that lies in two folders. RocketMQ can leave an empty duplicate: it makes a file ahead
+ * on one disk, and then again on another when the first fills up.
  */
 function twoFiles(files: readonly SegmentFile[]): GantryError {
   const blank = files.find(isBlank);
@@ -247,13 +249,16 @@ export function zeroBytes(handle: FileHandle, position: number, length: number):
   }
 }
 
-/** The search stops after this many zeros: a torn write is never that far from the end of the written data. */
+/**
+ * A cut looks for the last byte that it must erase, and stops after this many zeros in a row. Even a torn write leaves
+ * no gap that long.
+ */
 const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 
 /**
  * Durably erases everything from `offset` on: removes later files, and zeroes the rest of this one. The file never
- * changes its length, because brokers refuse to start on a short file. `keepsFirst` keeps an only file even if it
- * becomes empty, since its name records the offset. The caller must drop its caches first.
+ * changes its length, because brokers refuse to start on a short file. With `keepsFirst`, the last remaining file is
+ * kept even if it becomes empty, because its name records where the data begins. The caller must drop its caches first.
  */
 export function cutSegments(
   fs: FileSystem,

@@ -1,9 +1,10 @@
-// This memory holds appended bytes until they are committed. Both kinds of segments share this interface.
+// Provides the memory that holds appended bytes until they are committed. There are two kinds (`gantrySegments`):
 //
 //   buffered   memory of the process; a commit writes it to the file                            (the default)
 //   mapped     pages of the file itself, reserved and present before they are needed; a commit has nothing to write
 //
-// A chunk holds bytes [start, start + used) of the log. Only a commit cares about its kind (docs/design/store.md).
+// A chunk holds bytes [start, start + used) of the log. Only a commit needs to know whether it is mapped
+// (docs/design/store.md).
 
 import type { SegmentFile } from './segment-directory.ts';
 
@@ -22,12 +23,13 @@ export interface Chunk {
 /** Hands out the memory that the log grows in. */
 export interface SegmentMemory {
   /**
-   * Returns memory for at least `size` bytes at `offset`. `mayMap` says that all earlier bytes are written, so that a
-   * kill can leave no hole.
+   * Returns memory for at least `size` bytes at `offset`. The memory may be mapped only if `mayMap` says that all
+   * earlier bytes are in the file. Otherwise a kill could leave a hole in the log.
    */
   chunkFor(file: SegmentFile, offset: number, size: number, mayMap: boolean): Chunk;
   /**
-   * Tells whether a chunk at `offset` would be mapped. If so, the caller leaves its unmapped chunk before that is full.
+   * Tells whether a chunk at `offset` would be mapped. If so, the caller ends its buffered chunk early, to get back to
+   * mapped memory.
    */
   canMap(file: SegmentFile, offset: number): boolean;
   /** Releases a chunk that is no longer read. */
@@ -47,7 +49,7 @@ export interface SegmentMemory {
 /** An ordinary chunk has this many bytes. A larger record or batch gets a chunk of its own, a multiple of that. */
 const CHUNK_BYTES = 1024 * 1024;
 /**
- * This many ordinary chunks are kept for reuse. The next limit is for the bytes of longer ones. Fresh memory costs a
+ * At most FREE_CHUNKS ordinary buffers, and FREE_LONG_BYTES of longer ones, are kept for reuse. Fresh memory costs a
  * page fault every 4 KiB.
  */
 const FREE_CHUNKS = 2;

@@ -8,12 +8,12 @@
 //      ╱ │  ╱    │   ╱
 //   ─────┴───────┴──────── log
 //
-// The number of stretches is limited. Beyond the limit, a step back in time begins no new stretch, and raises the
-// `slack` of the present one instead.
+// The number of stretches is limited. Beyond the limit, a step back in time begins no new stretch. It is recorded as
+// the `slack` of the present stretch instead, and a search allows for that much disorder there.
 
 /**
- * There can be very many steps back of up to a second, because a Java broker with DLedger reads the clock before it
- * locks the log.
+ * Steps back of up to a second get a lower limit of stretches. There can be very many of them, because a Java broker
+ * with DLedger reads the clock before it locks the log.
  */
 const SMALL_STEP_MS = 1000;
 const MAX_STRETCHES_FOR_SMALL_STEPS = 64;
@@ -38,7 +38,10 @@ export interface SavedTimeOrder {
 }
 
 export class TimeOrder {
-  /** The records from this physical offset on are known. Older ones were stored while nobody kept track. */
+  /**
+   * The records from this physical offset on are known. The order of older ones has not been examined yet
+   * (time-survey.ts).
+   */
   from = 0;
   /** The physical offset of the last record that is known. */
   #to = -1;
@@ -51,8 +54,8 @@ export class TimeOrder {
     this.from = saved.from;
     this.#to = saved.to;
     this.#stretches = saved.stretches.map(([start, oldest, newest, slack]) => ({ start, oldest, newest, slack }));
-    // After a start, new records join a stretch with slack only if no more stretches are allowed. So the slack goes
-    // away when that stretch's records expire.
+    // If the last stretch has slack, new records begin a new stretch, unless the limit is reached. So the slack goes
+    // away when the records of the old stretch expire.
     const last = this.#stretches.at(-1);
     if (last?.slack === 0 || this.#stretches.length >= MAX_STRETCHES) this.#open = last;
   }
@@ -102,7 +105,7 @@ export class TimeOrder {
     for (const stretch of newer) this.#append(stretch);
   }
 
-  /** The log ends at `end` now. */
+  /** Called when the log is cut at `end`. */
   cut(end: number): void {
     this.from = Math.min(this.from, end);
     if (this.#to < end) return;
@@ -111,7 +114,7 @@ export class TimeOrder {
     this.#open = this.#stretches.at(-1);
   }
 
-  /** The log begins at `minimum` now. */
+  /** Forgets the stretches that end at or below `minimum`, where the log begins now. */
   dropBelow(minimum: number): void {
     while (this.#stretches.length > 1 && this.#stretches[1]!.start <= minimum) this.#stretches.shift();
   }

@@ -30,8 +30,8 @@ export class TimeSurvey {
   }
 
   /**
-   * Returns the order of store times. With `isNeeded`, that of the whole log; but a survey that takes long goes on in
-   * the background, and the order is known only in part until it ends.
+   * Returns the order of store times. With `isNeeded`, the unknown part of the log is read first. If that takes longer
+   * than MAX_WAIT_MS, it continues in the background, and the result covers only a part of the log.
    */
   async order(isNeeded: boolean): Promise<TimeOrder> {
     if (!isNeeded) return this.#order;
