@@ -6,7 +6,7 @@
 //
 // Only acknowledgements move the group's offset, so unacknowledged messages are never lost.
 
-import { errorText } from '../../common/index.ts';
+import { errorText, reportBroken } from '../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
 import { type Channel, type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../store/index.ts';
@@ -181,6 +181,7 @@ export class PopLiteProcessor {
       try {
         got = await this.#takeFrom(queue, wants, popTime, left, room, pop);
       } catch (error) {
+        if (reportBroken(this.#context.logger, error)) throw error;
         this.#context.logger.error(`lite pop of ${key}: ${errorText(error)}`);
         this.#context.lite.events.failed(clientId, group);
       } finally {

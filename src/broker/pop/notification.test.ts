@@ -109,7 +109,7 @@ test('who waits is told of a message, of one that came back, and that its time i
 test('of an ordered queue that is closed nothing is told until it is free', async () => {
   const { broker, context, has, wait, put } = await world();
   await put('a');
-  context.orders.popped('x', false, 'T', 'G', 0, broker.clock.now(), 5000, [0]);
+  context.orders.popped('x', 'T', 'G', 0, broker.clock.now(), 5000, [0]);
   assert.equal(await has({ order: true }), 'false false');
   assert.equal(await has({ order: true, attemptId: 'x' }), 'true false');
   const waiting = wait({ order: true });

@@ -17,6 +17,7 @@ import {
 } from '../../remoting/index.ts';
 import { GetResult, type TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { reportFailure } from '../longpolling/failed-request.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
 import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
@@ -141,6 +142,16 @@ export class NotificationProcessor {
   }
 
   #lookOn(notification: Notification): void {
+    try {
+      this.#lookAtRest(notification);
+    } catch (error) {
+      const { group, topic } = notification;
+      const remark = reportFailure(this.#context.logger, `a notification of ${group} for ${topic}`, error);
+      notification.answer(ResponseCode.SYSTEM_ERROR, remark, NOTHING);
+    }
+  }
+
+  #lookAtRest(notification: Notification): void {
     const { places } = notification;
     if (!notification.isWanted) {
       notification.forget();

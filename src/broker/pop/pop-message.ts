@@ -11,6 +11,7 @@ import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
 import { type ExtFields, FrameWriter, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetResult, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { reportFailure } from '../longpolling/failed-request.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
 import { tooManyWait } from '../refusal-remarks.ts';
 import { lacksOnlyReplicas } from '../requests/connection-answers.ts';
@@ -186,10 +187,20 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return [...(retryFirst ? [...retry, own] : [own, ...retry]), ...retryStage(names[1], true)];
   }
 
-  /** Visits what is left of the queues. */
+  /** Visits the remaining queues, and then answers the pop or lets it wait. */
   goOn(pop: Pop): void {
+    try {
+      this.#visitRest(pop);
+    } catch (error) {
+      const remark = reportFailure(this.context.logger, `a pop of ${pop.group} from ${pop.topic}`, error);
+      this.#refuse(pop, ResponseCode.SYSTEM_ERROR, remark);
+    }
+  }
+
+  #visitRest(pop: Pop): void {
     const { stages } = pop;
-    while (pop.stage < stages.length) {
+    const { failStop } = this.context.logger;
+    while (pop.stage < stages.length && failStop?.failure === undefined) {
       const stage = stages[pop.stage]!;
       const visits = stage.only >= 0 ? 1 : stage.queues;
       // As in RocketMQ, retry topics that come last are skipped once the pop has enough messages.
@@ -204,7 +215,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
         return;
       }
     }
-    this.#end(pop);
+    // After a broken invariant, in this pop or elsewhere, the broker hands out nothing and lets no pop wait.
+    if (failStop?.failure === undefined) this.#end(pop);
+    else this.#refuse(pop, ResponseCode.SYSTEM_ERROR, failStop.failure.message);
   }
 
   #queueOf(pop: Pop, { only, queues }: PopStage): number {

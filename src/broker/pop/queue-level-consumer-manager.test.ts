@@ -33,7 +33,7 @@ function world(fs?: MemoryFileSystem, startMs?: number) {
   );
   orders.whenFree((topic, group, queueId) => freed.push(`${topic}/${group}/${queueId}`));
   const pop = (attemptId: string | undefined, offsets: number[], invisibleTime = 1000): string =>
-    orders.popped(attemptId, false, 'T', 'G', 1, clock.now(), invisibleTime, offsets);
+    orders.popped(attemptId, 'T', 'G', 1, clock.now(), invisibleTime, offsets);
   const blocked = (attemptId?: string): boolean => orders.isBlocked(attemptId, 'T', 'G', 1, 1000);
   return { clock, disk, orders, freed, topics, groups, settings, pop, blocked };
 }

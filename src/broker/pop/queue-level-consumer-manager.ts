@@ -92,7 +92,6 @@ export class QueueLevelConsumerManager extends ConfigManager {
    */
   popped(
     attemptId: string | undefined,
-    _isRetry: boolean,
     topic: string,
     group: string,
     queueId: number,

@@ -5,7 +5,7 @@
 //
 // A visit waits only for data from disk. Then the pop continues later, and the queue stays locked until then.
 
-import { errorText, type GantryError, viewOf } from '../../common/index.ts';
+import { type GantryError, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import {
   addItem,
@@ -21,6 +21,7 @@ import {
 import { isRetryTopic } from '../../protocol/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { reportFailure } from '../longpolling/failed-request.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { INIT_MIN, type Pop, type PopStage } from './pop.ts';
 import type { PopQueue } from './pop-queue.ts';
@@ -81,7 +82,7 @@ export class QueueVisit {
       const isOver = this.#generation !== undefined && this.#generation !== this.#queue.generation;
       if (!isOver && !this.#step()) return false;
     } catch (error) {
-      this.#failed(errorText(error));
+      this.#failed(error);
     }
     this.#end();
     return true;
@@ -90,17 +91,18 @@ export class QueueVisit {
   readonly #ready = (error?: GantryError): void => {
     if (error !== undefined) {
       // Retention has just deleted these messages: skip them.
-      if (error.code !== 'REMOVED') this.#failed(error.message);
+      if (error.code !== 'REMOVED') this.#failed(error);
       this.#end();
     } else if (!this.run()) return;
     this.#deps.goOn(this.#pop);
   };
 
-  #failed(reason: string): void {
+  /** The pop goes on with its other queues, unless the error is a broken invariant. */
+  #failed(error: unknown): void {
     const { topic, group, queueId } = this.#queue;
     // Prevents an immediate new run.
     this.#pop.emptyRuns = Number.POSITIVE_INFINITY;
-    this.#deps.context.logger.error(`a pop of ${group} from ${topic} queue ${queueId} failed: ${reason}`);
+    reportFailure(this.#deps.context.logger, `a pop of ${group} from ${topic} queue ${queueId}`, error);
   }
 
   #end(): void {
@@ -346,7 +348,6 @@ export class QueueVisit {
     const { group, topic, queueId } = queue;
     const counts = this.#deps.context.pop.order.popped(
       attemptId,
-      this.#stage.isRetry,
       topic,
       group,
       queueId,
