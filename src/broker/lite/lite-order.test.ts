@@ -93,3 +93,14 @@ test('an invisible time that no timer takes is waited for, and what is out for a
   order.clean();
   assert.equal(order.size, 0);
 });
+
+test('a queue whose messages are made visible at once is reported as free', () => {
+  const { clock, freed, order } = setup();
+  const popTime = clock.now();
+  order.popped(undefined, 'changed', 'g', popTime, 5000, [0]);
+  order.popped(undefined, 'suspended', 'g', popTime, 5000, [0]);
+  clock.advance(100);
+  order.changeVisible('changed', 'g', 0, popTime, clock.now());
+  order.suspend('suspended', 'g', popTime, clock.now());
+  assert.deepEqual(freed, ['changed g', 'suspended g']);
+});

@@ -131,7 +131,7 @@ export class LiteOrder {
     if (popped === undefined || popped.popTime !== popTime || !popped.offsets.includes(offset)) return;
     popped.visibleAt ??= new Map();
     popped.visibleAt.set(offset, visibleAt);
-    this.#setTimer(popped, queue, group);
+    this.#timeChanged(popped, queue, group);
   }
 
   /** Changes when all outstanding messages become visible again. This pop is not counted as a delivery. */
@@ -140,8 +140,15 @@ export class LiteOrder {
     if (popped === undefined || popped.popTime !== popTime) return;
     popped.counts = new Map([...popped.counts].map(([offset, count]) => [offset, Math.max(0, count - 1)]));
     popped.visibleAt = undefined;
-    popped.invisibleTime = visibleAt - popTime;
+    // `isBlocked` would take 0 or less for a time that was never set.
+    popped.invisibleTime = Math.max(1, visibleAt - popTime);
+    this.#timeChanged(popped, queue, group);
+  }
+
+  /** A client can make its messages visible at once. No timer is set then, so the free queue is reported here. */
+  #timeChanged(popped: Popped, queue: string, group: string): void {
     this.#setTimer(popped, queue, group);
+    if (popped.timer === undefined) this.#onFree(queue, group);
   }
 
   /** Forgets the outstanding messages of a queue. */
