@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readWhole, writeWhole } from '../../io/index.ts';
-import { createOffsetMessageId } from '../../message/index.ts';
+import { createOffsetMessageId, MAX_PROPERTIES_BYTES, propertiesTextInJavaOrder } from '../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
@@ -52,6 +52,21 @@ test('a half message whose check fails, or that nobody can end, stops nobody', a
   assert.deepEqual(parked, ['bad', 'u1', 'u2', 'u3', 'u4', 'u5', 'u6', 'u7', 'u8', 'u9', 'u10']);
   assert.equal(w.broker.context.transactions.counts.setAside, 1);
   assert.equal(w.broker.logger.texts('error').filter((text) => /half message u4 .* is given up/.test(text)).length, 1);
+});
+
+test('a half message with no room for the count of its checks is parked, and stops nobody', async () => {
+  const w = await new World().start();
+  await w.half('u1', { pad: 'x' });
+  const [first] = await w.all(TRANS_HALF_TOPIC);
+  const room = MAX_PROPERTIES_BYTES - propertiesTextInJavaOrder(first!.properties).length;
+  await w.half('u2', { pad: 'x'.repeat(room - 10) });
+  await w.half('u3');
+  await w.pass(7000);
+  await w.round();
+  assert.deepEqual(w.asked, ['u1', 'u3']);
+  const parked = (await w.all(TRANS_CHECK_MAX_TIME_TOPIC)).map((message) => message.messageId);
+  assert.deepEqual(parked, ['u2']);
+  assert.match(w.broker.logger.texts('error').join('\n'), /half message u2 .* is given up: .* too long/);
 });
 
 test('a half message whose record is damaged is named, counted and passed over', async () => {

@@ -206,14 +206,18 @@ export class TransactionCheck {
     const offset = half.queueOffset;
     const verdict = this.verdictOn(half, checkTimesOf(half));
     if (verdict.action === 'wait') return false;
-    if (verdict.action === 'park') {
-      this.park(half, verdict.why);
-      queue.forget(offset);
-      this.#deps.ops.add(queue.queueId, offset);
-    } else if (verdict.action === 'ask') this.#check(queue, half, verdict.group);
-    else if (away) this.#renew(queue, half, verdict.immune ? preparedOffset(half) : {});
-    else queue.kept.set(offset, { offset, dueMs: verdict.dueMs, endMs: verdict.endMs, group: verdict.group });
+    if (verdict.action === 'park') this.#giveUp(queue, half, verdict.why);
+    else if (verdict.action === 'ask') this.#check(queue, half, verdict.group);
+    else if (!away || this.#renew(queue, half, verdict.immune ? preparedOffset(half) : {}) === undefined) {
+      queue.kept.set(offset, { offset, dueMs: verdict.dueMs, endMs: verdict.endMs, group: verdict.group });
+    }
     return true;
+  }
+
+  #giveUp(queue: HalfQueue, half: StoredMessage, why: string): void {
+    this.park(half, why);
+    queue.forget(half.queueOffset);
+    this.#deps.ops.add(queue.queueId, half.queueOffset);
   }
 
   verdictOn(half: StoredMessage, checks: number): Verdict {
@@ -260,7 +264,9 @@ export class TransactionCheck {
 
   #check(queue: HalfQueue, half: StoredMessage, group: string): void {
     const times = checkTimesOf(half) + 1;
-    const { result, message } = this.#renew(queue, half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(times) });
+    const copy = this.#renew(queue, half, { [PropertyName.TRANSACTION_CHECK_TIMES]: String(times) });
+    if (copy === undefined) return this.#giveUp(queue, half, 'the copy that a check needs is too long to be stored');
+    const { result, message } = copy;
     const { store } = this.#deps;
     const { wroteOffset, wroteBytes, queueOffset, storeTimestamp } = result;
     this.noteAsked(wroteOffset);
@@ -297,14 +303,15 @@ export class TransactionCheck {
     }
   }
 
-  /** Stores a copy at the end of the queue. @throws NotNow */
+  /** Stores a copy at the end of the queue. Returns undefined if the copy is too long to be stored. @throws NotNow */
   #renew(
     queue: HalfQueue,
     half: StoredMessage,
     properties: Record<string, string>,
-  ): { result: PutResult; message: InternalMessage } {
+  ): { result: PutResult; message: InternalMessage } | undefined {
     const message = renewed(half, properties);
     const result = this.#put(message, half);
+    if (result === undefined) return undefined;
     queue.renew(half.queueOffset, result.queueOffset);
     // A copy with this property ends when its original does, so the original must not be recorded as ended.
     if (!(PropertyName.TRAN_PREPARED_QUEUE_OFFSET in properties)) this.#deps.ops.add(queue.queueId, half.queueOffset);
@@ -316,20 +323,30 @@ export class TransactionCheck {
   park(half: StoredMessage, why: string): void {
     const { logger, metrics, createParkTopic } = this.#deps;
     if (!createParkTopic()) throw new NotNow(`${TRANS_CHECK_MAX_TIME_TOPIC} cannot be saved`);
-    this.#put(parked(half), half);
-    logger.error(`${nameOf(half)} is given up: ${why}. It lies in ${TRANS_CHECK_MAX_TIME_TOPIC} now`);
-    this.counts.parked++;
+    if (this.#put(parked(half), half) === undefined) {
+      logger.error(`${nameOf(half)} is given up: ${why}. It is too long for ${TRANS_CHECK_MAX_TIME_TOPIC}: set aside`);
+      this.counts.setAside++;
+    } else {
+      logger.error(`${nameOf(half)} is given up: ${why}. It lies in ${TRANS_CHECK_MAX_TIME_TOPIC} now`);
+      this.counts.parked++;
+    }
     const topic = half.properties.get(PropertyName.REAL_TOPIC);
     if (topic !== undefined) metrics.add(topic, -1);
   }
 
-  #put(message: InternalMessage, half: StoredMessage): PutResult {
+  /**
+   * Returns undefined if the store will never take this message, which must not hold up the half messages behind it.
+   * @throws NotNow after any other refusal.
+   */
+  #put(message: InternalMessage, half: StoredMessage): PutResult | undefined {
     const { store, storeHost, logger } = this.#deps;
     const result = new PutResult();
     store.put(toPutRequest(message, storeHost), result);
     if (result.status === PutMessageStatus.PUT_OK) return result;
     const why = `${putStatusName(result.status)} ${result.reason}`;
     logger.warn(`${nameOf(half)} cannot be moved: ${why}`);
+    const { MESSAGE_ILLEGAL, PROPERTIES_SIZE_EXCEEDED } = PutMessageStatus;
+    if (result.status === MESSAGE_ILLEGAL || result.status === PROPERTIES_SIZE_EXCEEDED) return undefined;
     throw new NotNow(why);
   }
 
