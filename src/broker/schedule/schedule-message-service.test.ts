@@ -36,7 +36,7 @@ class World extends ClockWorld {
     const { schedule, store } = this.broker.context;
     schedule.stop();
     await this.settle(store.close());
-    schedule.close();
+    await this.settle(schedule.close());
   }
 
   async send(level: number, body: string, properties: Record<string, string> = {}): Promise<void> {
@@ -475,4 +475,18 @@ test('enableScheduleMessageStats: what is delivered is counted, in its topic and
     assert.equal(traffic.gets.of(`${SCHEDULE_TOPIC}@SCHEDULE_CONSUMER`).messages, expected);
     await w.stop();
   }
+});
+
+test('a stop waits for a save of the offsets that is still under way', async (t) => {
+  const w = await new World().start();
+  const { schedule, store } = w.broker.context;
+  let isSaved = false;
+  t.mock.method(schedule.offsets, 'persistLast', async () => {
+    await setImmediate();
+    isSaved = true;
+  });
+  schedule.stop();
+  await w.settle(store.close());
+  await schedule.close();
+  assert.ok(isSaved);
 });

@@ -16,46 +16,30 @@
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here those are set aside, logged and counted.
 
-import { errorText, type GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
+import { errorText, type GantryError, type Timer, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
-import {
-  PropertyName,
-  RecordOutcome,
-  RecordView,
-  readRecord,
-  type StoredMessage,
-  toMessage,
-  Verify,
-} from '../../message/index.ts';
-import { isHalfTopic, isRetryTopic, SCHEDULE_TOPIC, topicNameFault } from '../../protocol/index.ts';
+import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../message/index.ts';
+import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import {
   GetMessageStatus,
-  GetResult,
   getStatusName,
   isStored,
-  type MessageStore,
   PutMessageStatus,
-  PutResult,
   parseDelayLevels,
-  putStatusName,
   QueueUnits,
   type Removal,
   type RetentionFloor,
 } from '../../store/index.ts';
-import type { BrokerConfig } from '../broker-config.ts';
-import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
-import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
 import { OwnLog } from '../own-log.ts';
-import type { TrafficStats } from '../traffic-stats.ts';
+import { DelayDelivery, RETRY, type ScheduleDependencies } from './delay-delivery.ts';
+import { DelayLevel, type PendingRun, RUN_MESSAGES } from './delay-level.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
 /** The time in ms until a failed step is repeated. */
 const RETRY_MS = 100;
 /** Two tries of an asynchronous delivery are at most this far apart. */
 const MAX_RETRY_MS = 60_000;
-/** Damaged messages are logged one by one up to this number. */
-const MAX_LOGGED = 1000;
 /** At most this many messages are delivered in one event-loop turn. */
 const TURN_MESSAGES = 256;
 /** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
@@ -64,55 +48,8 @@ const MAX_PENDING = 1024;
 const LOOK_MS = 500;
 /** No timer is set for longer than this, because the runtime's timers are limited to 31 bits. */
 const MAX_WAIT_MS = 86_400_000;
-/** These two limit one run. */
-const RUN_MESSAGES = 32;
+/** One run reads at most this many bytes. */
 const RUN_BYTES = 1024 * 1024;
-
-/** The parts of the broker that this service uses. */
-export interface ScheduleDependencies {
-  readonly config: BrokerConfig;
-  readonly store: MessageStore;
-  /** The address of this broker, as records store it. */
-  readonly storeHost: Uint8Array;
-  readonly stats: BrokerStats;
-  readonly traffic: TrafficStats;
-}
-
-/** The deliveries of one run, waiting for the disk. */
-interface Flight {
-  /** The level's next offset once they are durable. */
-  next: number;
-  readonly count: number;
-  /** Where the last of the deliveries ends in the log. */
-  readonly end: number;
-  /**
-   * Whether the run no longer holds up its level. The offset moves past it only when its records can't be cut from the
-   * log any more.
-   */
-  done: boolean;
-}
-
-/** The working state of one level. */
-interface Level {
-  readonly level: number;
-  readonly delayMs: number;
-  /** The next queue offset to read. */
-  offset: number;
-  timer: Timer | undefined;
-  /** The wall-clock time in ms at which `timer` is due. */
-  wakeMs: number;
-  busy: boolean;
-  /** The runs that the offset has not passed, oldest first, and the number of messages in those that are not done. */
-  flights: Flight[];
-  pending: number;
-  /** When to continue after enough of `pending` is done; undefined while the level doesn't wait for that. */
-  held: number | undefined;
-  /** How often the message at `offset` was refused. */
-  tries: number;
-  /** The number of messages to read in the next run: many while the level is behind, one while it is on time. */
-  ask: number;
-  readonly result: GetResult;
-}
 
 export class ScheduleMessageService implements RetentionFloor {
   readonly name = 'the delay levels';
@@ -121,16 +58,14 @@ export class ScheduleMessageService implements RetentionFloor {
   readonly #configDeps: ConfigDependencies;
   readonly #deps: ScheduleDependencies;
   readonly #delays: readonly number[];
-  readonly #levels: Level[] = [];
+  readonly #levels: DelayLevel[] = [];
   #timers: Timer[] = [];
   #running = false;
   /** Messages that may still be delivered in this turn. Each waiting level gets at least one run per turn. */
   #turnLeft = 0;
   /** Levels that continue in the next turn. */
-  readonly #waiting: Level[] = [];
-  /** Undeliverable messages set aside since startup. */
-  #setAside = 0;
-  readonly #seldom: SeldomWarning;
+  readonly #waiting: DelayLevel[] = [];
+  readonly #delivery: DelayDelivery;
   readonly #units = new QueueUnits();
 
   constructor(configDeps: ConfigDependencies, deps: ScheduleDependencies) {
@@ -139,12 +74,12 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#deps = deps;
     this.log = new OwnLog(deps.store);
     this.#delays = parseDelayLevels(deps.store.config.messageDelayLevel);
-    this.#seldom = new SeldomWarning(configDeps.clock, configDeps.logger);
+    this.#delivery = new DelayDelivery(configDeps, deps, this.log);
   }
 
   /** Counts the messages set aside since startup: damaged ones, and those that no topic accepts. */
   get setAside(): number {
-    return this.#setAside;
+    return this.#delivery.setAside;
   }
 
   /** Tells whether all due messages have been delivered. */
@@ -195,20 +130,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#running = true;
     this.#levels.length = 0;
     for (let level = 1; level <= this.#delays.length; level++) {
-      this.#levels.push({
-        level,
-        delayMs: this.#delays[level - 1]!,
-        offset: this.offsets.of(level),
-        timer: undefined,
-        wakeMs: 0,
-        busy: false,
-        flights: [],
-        pending: 0,
-        held: undefined,
-        tries: 0,
-        ask: RUN_MESSAGES,
-        result: new GetResult(),
-      });
+      this.#levels.push(new DelayLevel(level, this.#delays[level - 1]!, this.offsets));
     }
     for (const level of this.#levels) this.#wakeAt(level, clock.now());
     this.#timers = [
@@ -226,7 +148,7 @@ export class ScheduleMessageService implements RetentionFloor {
 
   /** Drops the working state after `stop`. Reads and waits that end later have no effect. */
   forget(): void {
-    for (const level of this.#levels.splice(0)) level.flights = [];
+    for (const level of this.#levels.splice(0)) level.runs = [];
   }
 
   /** Goes on from the new end of the log, after records were cut that may have been read. */
@@ -240,13 +162,13 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Saves the exact offsets. It is called after the store has closed, when all deliveries are on disk. */
-  close(): void {
+  async close(): Promise<void> {
     const { flushed } = this.log.watermarks;
     for (const level of this.#levels) {
-      for (const flight of level.flights) flight.done ||= flight.end <= flushed;
-      this.#settle(level);
+      for (const run of level.runs) run.done ||= run.end <= flushed;
+      level.settle(this.log.keptEnd);
     }
-    this.offsets.close();
+    await this.offsets.close();
   }
 
   /**
@@ -270,7 +192,7 @@ export class ScheduleMessageService implements RetentionFloor {
   #look(): void {
     const now = this.#configDeps.clock.now();
     for (const level of this.#levels) {
-      this.#settle(level);
+      level.settle(this.log.keptEnd);
       if (level.timer !== undefined && now >= level.wakeMs) {
         // The wall clock was set ahead. The level's timer measures a duration, and so doesn't notice that.
         level.timer.cancel();
@@ -281,7 +203,7 @@ export class ScheduleMessageService implements RetentionFloor {
     }
   }
 
-  #wakeAt(level: Level, atMs: number): void {
+  #wakeAt(level: DelayLevel, atMs: number): void {
     if (!this.#running) return;
     const { clock } = this.#configDeps;
     const waitMs = atMs - clock.now();
@@ -298,7 +220,7 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Continues in the next turn, so that other work can run. */
-  #nextTurn(level: Level): void {
+  #nextTurn(level: DelayLevel): void {
     level.busy = true;
     this.#waiting.push(level);
     if (this.#waiting.length > 1) return;
@@ -312,18 +234,18 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Ends a run. The level continues at `untilMs`, or sleeps until a new message arrives. */
-  #rest(level: Level, untilMs?: number): void {
+  #rest(level: DelayLevel, untilMs?: number): void {
     level.busy = false;
     if (untilMs !== undefined) this.#wakeAt(level, untilMs);
   }
 
-  #fail(level: Level, error: unknown): void {
+  #fail(level: DelayLevel, error: unknown): void {
     this.#configDeps.logger.error(`delay level ${level.level} cannot be read (${errorText(error)}); it is tried again`);
     this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
   }
 
   /** Reads the next messages of a level and delivers those that are due. */
-  #run(level: Level): void {
+  #run(level: DelayLevel): void {
     if (!this.#running || level.busy || this.#levels[level.level - 1] !== level) return;
     level.busy = true;
     try {
@@ -333,7 +255,7 @@ export class ScheduleMessageService implements RetentionFloor {
     }
   }
 
-  #step(level: Level): void {
+  #step(level: DelayLevel): void {
     const { store } = this.#deps;
     const { result } = level;
     const again = (error?: GantryError): void => {
@@ -349,7 +271,7 @@ export class ScheduleMessageService implements RetentionFloor {
       topic: SCHEDULE_TOPIC,
       queueId,
       offset: level.offset,
-      maxMessages: level.ask,
+      maxMessages: level.readCount,
       maxBytes: RUN_BYTES,
       filter: MATCH_ALL,
     };
@@ -365,7 +287,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.#deliver(level, bytes, next);
   }
 
-  #nothingFound(level: Level): void {
+  #nothingFound(level: DelayLevel): void {
     const { result } = level;
     const next = result.nextBeginOffset;
     const empty =
@@ -376,11 +298,13 @@ export class ScheduleMessageService implements RetentionFloor {
       this.#rest(level);
       return;
     }
-    if (result.status !== GetMessageStatus.OFFSET_TOO_SMALL) this.#setAside += Math.max(0, next - level.offset);
+    if (result.status !== GetMessageStatus.OFFSET_TOO_SMALL)
+      this.#delivery.setAside += Math.max(0, next - level.offset);
     this.#configDeps.logger.warn(
       `delay level ${level.level}: nothing can be read at ${level.offset} (${getStatusName(result.status)}); it continues at ${next}`,
     );
-    this.#advance(level, next, 0, 0);
+    this.#turnLeft--;
+    level.advance(next, 0, 0);
     this.#rest(level, this.#configDeps.clock.now());
   }
 
@@ -388,7 +312,7 @@ export class ScheduleMessageService implements RetentionFloor {
    * Delivers the due messages among the records of `level.result`, whose data is in `bytes`. `next` is the queue offset
    * after them.
    */
-  #deliver(level: Level, bytes: Uint8Array, next: number): void {
+  #deliver(level: DelayLevel, bytes: Uint8Array, next: number): void {
     const { result, offset: first } = level;
     const units = this.#units;
     const now = this.#configDeps.clock.now();
@@ -404,7 +328,7 @@ export class ScheduleMessageService implements RetentionFloor {
     for (let i = 0; i < result.count; i++) {
       // Units without a record in the result point to damaged or deleted messages.
       while (unit < units.count && units.positions[unit] !== result.positions[i])
-        this.#unreadable(level, first + unit++);
+        this.#delivery.unreadable(level.level, first + unit++);
       const offset = first + unit;
       const tag = unit < units.count ? units.tags[unit] : undefined;
       unit++;
@@ -418,8 +342,8 @@ export class ScheduleMessageService implements RetentionFloor {
           until = dueMs;
           break;
         }
-        const wrote = this.#deliverOne(level, toMessage(bytes, record), offset);
-        if (wrote < 0) {
+        const wrote = this.#delivery.deliver(level.level, toMessage(bytes, record), offset);
+        if (wrote === RETRY) {
           reached = offset;
           until = now + this.#retryMs(level);
           break;
@@ -430,56 +354,31 @@ export class ScheduleMessageService implements RetentionFloor {
           count++;
         }
       } else {
-        this.#unreadable(level, offset);
+        this.#delivery.unreadable(level.level, offset);
       }
       at += size;
       due++;
     }
-    if (reached === next) while (first + unit < next) this.#unreadable(level, first + unit++);
-    level.ask = due === result.count ? Math.min(RUN_MESSAGES, level.ask * 2) : Math.max(1, due);
-    const flight = this.#advance(level, reached, count, end);
-    if (flight !== undefined) this.#whenDurable(level, flight);
+    if (reached === next) while (first + unit < next) this.#delivery.unreadable(level.level, first + unit++);
+    level.readCount = due === result.count ? Math.min(RUN_MESSAGES, level.readCount * 2) : Math.max(1, due);
+    this.#turnLeft -= Math.max(1, count);
+    const run = level.advance(reached, count, end);
+    if (run !== undefined) this.#whenDurable(level, run);
     if (level.offset === reached) this.#goOn(level, until);
     // The deliveries were lost meanwhile.
     else this.#rest(level, now + RETRY_MS);
   }
 
   /**
-   * Continues reading at `next`. The saved offset follows when these `count` deliveries, and all earlier ones, are
-   * durable.
-   */
-  #advance(level: Level, next: number, count: number, end: number): Flight | undefined {
-    this.#turnLeft -= Math.max(1, count);
-    level.offset = next;
-    level.pending += count;
-    const last = level.flights.at(-1);
-    if (count > 0) {
-      const flight: Flight = { next, count, end, done: false };
-      level.flights.push(flight);
-      return flight;
-    }
-    if (last === undefined) this.offsets.set(level.level, next);
-    else last.next = next;
-    return undefined;
-  }
-
-  /**
    * Returns when a message is due, in ms since 1970. If `tag` is NaN, the unit holds an ext address instead, and the
    * time is computed as RocketMQ does for a lost ext unit.
    */
-  #dueTime(level: Level, tag: number | undefined, storeTimestamp: number): number {
+  #dueTime(level: DelayLevel, tag: number | undefined, storeTimestamp: number): number {
     return tag === undefined || Number.isNaN(tag) ? storeTimestamp + level.delayMs : tag;
   }
 
-  #unreadable(level: Level, offset: number): void {
-    if (++this.#setAside > MAX_LOGGED) return;
-    this.#configDeps.logger.error(
-      `delay level ${level.level}: the message at ${offset} cannot be read and is set aside`,
-    );
-  }
-
   /** Returns the ms until a refused message is tried again. Asynchronous delivery waits as RocketMQ's doResend does. */
-  #retryMs(level: Level): number {
+  #retryMs(level: DelayLevel): number {
     const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxResendNum2Blocked } = this.#deps.config;
     level.tries++;
     if (!enableScheduleAsyncDeliver || level.tries <= scheduleAsyncDeliverMaxResendNum2Blocked) return RETRY_MS;
@@ -487,8 +386,8 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** Continues at `untilMs`, unless too many deliveries wait for the disk. */
-  #goOn(level: Level, untilMs: number): void {
-    if (level.pending > this.#maxPending) level.held = untilMs;
+  #goOn(level: DelayLevel, untilMs: number): void {
+    if (level.pending > this.#maxPending) level.heldUntilMs = untilMs;
     else this.#rest(level, untilMs);
   }
 
@@ -497,14 +396,14 @@ export class ScheduleMessageService implements RetentionFloor {
     return enableScheduleAsyncDeliver ? scheduleAsyncDeliverMaxPendingLimit : MAX_PENDING;
   }
 
-  #whenDurable(level: Level, flight: Flight): void {
-    this.log.whenDurable(flight.end, true, (status, reason) => {
-      if (!level.flights.includes(flight)) return;
+  #whenDurable(level: DelayLevel, run: PendingRun): void {
+    this.log.whenDurable(run.end, true, (status, reason) => {
+      if (!level.runs.includes(run)) return;
       if (status === PutMessageStatus.PUT_OK) {
-        this.#landed(level, flight);
+        this.#written(level, run);
       } else if (isStored(status)) {
         this.#configDeps.logger.warn(`delay level ${level.level} waits for its deliveries to be durable: ${reason}`);
-        this.#waitForFlush(level, flight);
+        this.#waitForFlush(level, run);
       } else {
         this.#configDeps.logger.warn(
           `delay level ${level.level}: deliveries were not stored and are repeated: ${reason}`,
@@ -515,92 +414,34 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /** The records are already in the log. Storing them again would deliver them twice. */
-  #waitForFlush(level: Level, flight: Flight): void {
+  #waitForFlush(level: DelayLevel, run: PendingRun): void {
     this.#configDeps.clock.after(RETRY_MS, () => {
-      if (!this.#running || !level.flights.includes(flight)) return;
-      if (this.log.watermarks.flushed >= flight.end) this.#landed(level, flight);
-      else this.#waitForFlush(level, flight);
+      if (!this.#running || !level.runs.includes(run)) return;
+      if (this.log.watermarks.flushed >= run.end) this.#written(level, run);
+      else this.#waitForFlush(level, run);
     });
   }
 
-  #landed(level: Level, flight: Flight): void {
-    flight.done = true;
-    level.pending -= flight.count;
-    this.#settle(level);
-    const until = level.held;
+  #written(level: DelayLevel, run: PendingRun): void {
+    run.done = true;
+    level.pending -= run.count;
+    level.settle(this.log.keptEnd);
+    const until = level.heldUntilMs;
     if (until === undefined || level.pending > this.#maxPending) return;
-    level.held = undefined;
+    level.heldUntilMs = undefined;
     // This runs inside a callback of the store, so new messages must wait for the next turn.
     if (until <= this.#configDeps.clock.now()) this.#nextTurn(level);
     else this.#rest(level, until);
   }
 
-  /** Moves the saved offset past the oldest runs that are done, and that the log keeps. */
-  #settle({ flights, level }: Level): void {
-    const { keptEnd } = this.log;
-    while (flights[0]?.done && flights[0].end <= keptEnd) this.offsets.set(level, flights.shift()!.next);
-    // On a slave that acts as master, any number of finished runs may pile up behind one that no master takes. They are
-    // merged into one.
-    while (flights[0]?.done && flights[1]?.done && flights[2]?.done) flights.splice(1, 1);
-  }
-
   /** Restarts behind the last durable delivery. */
-  #lost(level: Level): void {
-    const firstLost = level.flights.findIndex((flight) => !flight.done);
-    level.flights.length = firstLost;
-    level.pending = 0;
-    level.offset = level.flights.at(-1)?.next ?? this.offsets.of(level.level);
+  #lost(level: DelayLevel): void {
+    level.rewind();
     // The current run continues from there by itself.
-    if (level.busy && level.held === undefined) return;
-    level.held = undefined;
+    if (level.busy && level.heldUntilMs === undefined) return;
+    level.heldUntilMs = undefined;
     level.timer?.cancel();
     level.timer = undefined;
     this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
-  }
-
-  /**
-   * Delivers one message. Returns the end of its record in the log; 0 if it is set aside, -1 if it must be tried again.
-   */
-  #deliverOne(level: Level, message: StoredMessage, offset: number): number {
-    const topic = message.properties.get(PropertyName.REAL_TOPIC) ?? '';
-    const queueId = parseJavaInt(message.properties.get(PropertyName.REAL_QID) ?? '') ?? -1;
-    const name = `delay level ${level.level}: message ${message.messageId} at ${offset}`;
-    if (isHalfTopic(topic) || queueId < 0 || topicNameFault(topic) !== undefined) {
-      const place = `topic "${topic}", queue ${message.properties.get(PropertyName.REAL_QID)}`;
-      this.#setAside++;
-      this.#configDeps.logger.error(`${name} is set aside: it belongs into ${place}`);
-      return 0;
-    }
-    if (isRetryTopic(topic) && message.physicalOffset < this.#deps.store.deletedBelow(topic)) {
-      this.#seldom.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
-      return 0;
-    }
-    // The properties DELAY, REAL_TOPIC and REAL_QID stay, as in RocketMQ.
-    const copy = { ...copyOf(message), topic, queueId, preparedTransactionOffset: 0 };
-    const request = toPutRequest(copy, this.#deps.storeHost);
-    const result = new PutResult();
-    this.log.put(request, result);
-    switch (result.status) {
-      case PutMessageStatus.PUT_OK:
-        if (this.#deps.config.enableScheduleMessageStats) this.#count(level, topic, result);
-        return result.wroteOffset + result.wroteBytes;
-      case PutMessageStatus.MESSAGE_ILLEGAL:
-      case PutMessageStatus.PROPERTIES_SIZE_EXCEEDED:
-        this.#setAside++;
-        this.#configDeps.logger.error(`${name} is set aside, ${topic} cannot take it: ${result.reason}`);
-        return 0;
-      default:
-        this.#seldom.warn(`level ${level.level}`, `${name} waits: ${putStatusName(result.status)} ${result.reason}`);
-        return -1;
-    }
-  }
-
-  /** Counts a delivery, as RocketMQ's PutResultProcess#onSuccess does. */
-  #count(level: Level, topic: string, result: PutResult): void {
-    const { stats, traffic } = this.#deps;
-    traffic.delivered(topic, level.level - 1, result.wroteBytes);
-    stats.events?.stored(topic, 'delay', result);
-    stats.putMessages++;
-    stats.putBytes += result.wroteBytes;
   }
 }
