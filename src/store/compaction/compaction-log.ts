@@ -275,11 +275,9 @@ export class CompactionLog {
   /** Skips messages that retention deleted before they were copied; they are lost. */
   #skipRemoved(minOffset: number): void {
     if (this.taken >= minOffset) return;
-    const lost = minOffset - this.taken;
-    if (this.list.maxOffset > 0 || lost > 0)
-      this.host.logger.warn(
-        `${this.topic} queue ${this.queueId}: the messages from ${this.taken} to ${minOffset - 1} were deleted from the CommitLog before they were copied to the compaction log`,
-      );
+    this.host.logger.warn(
+      `${this.topic} queue ${this.queueId}: the messages from ${this.taken} to ${minOffset - 1} were deleted from the CommitLog before they were copied to the compaction log`,
+    );
     this.taken = minOffset;
   }
 

@@ -2,7 +2,7 @@
 // continues with the next one that exists. Tags are ignored, and no offset is too small. RocketMQ does this in
 // CompactionLog#getMessage and SparseConsumeQueue#iterateFromOrNext.
 
-import { type GantryError, type QueueOffset, viewOf } from '../../common/index.ts';
+import { type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere } from '../read/get.ts';
 import { removed, removeRecord } from '../read/result-records.ts';
@@ -194,9 +194,6 @@ export class CompactionReads implements RecordsElsewhere {
 }
 
 /** Returns the pair of files that contains a position of the log. */
-export function pairAt(pairs: readonly FilePair[], position: number): FilePair | undefined {
+function pairAt(pairs: readonly FilePair[], position: number): FilePair | undefined {
   return pairs.find(({ base, log }) => position >= base && position < base + log.size);
 }
-
-/** Works like `Ready`, but is always called exactly once, and never synchronously. */
-export type Waiter = (error?: GantryError) => void;

@@ -14,20 +14,13 @@ import { emptyResult } from '../read/result-records.ts';
 import { answer } from '../read/select-rules.ts';
 import type { Removal, RetentionFloor } from '../retention/removal.ts';
 import type { Ready } from '../segment/index.ts';
-import {
-  COMPACTION_FOLDER,
-  type CompactionSizes,
-  CompactionUnit,
-  compactionSizes,
-  UNSYNCED_BYTES,
-} from './compaction-format.ts';
+import { COMPACTION_FOLDER, type CompactionSizes, compactionSizes, UNSYNCED_BYTES } from './compaction-format.ts';
 import { type CompactionHost, CompactionLog, type LogOwner } from './compaction-log.ts';
 import { type CompactionOutcome, CompactionRun } from './compaction-run.ts';
-import { readUnit } from './cutting.ts';
 import { compactionFolders, loadPairs, logFolderOf, queueFolderOf, settleFolders } from './load-pairs.ts';
-import { mendRecord, mendUnits } from './mending.ts';
+import { mendAt } from './mending.ts';
 import { mapEntries } from './offset-map.ts';
-import { PairList } from './pair-list.ts';
+import { type FilePair, PairList } from './pair-list.ts';
 import { dropPlan, isBeingReplaced, loadPlan, moveUp, removeOld } from './replacement.ts';
 import { clearLog, cut, verifyLog } from './verify-log.ts';
 import { nextTurn, syncFolder } from './waits.ts';
@@ -400,22 +393,11 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /** Repairs a record that a pull found damaged. */
-  async #mend(log: CompactionLog, pair: PairList['pairs'][number], position: number): Promise<void> {
+  async #mend(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
     // Let the pull finish first.
     await nextTurn(log.host.clock);
-    const unit = new CompactionUnit();
     try {
-      if (log.list.pairs.includes(pair) && mendUnits(log, pair) > 0) log.mended(position);
-      for (let low = 0, high = pair.unitsWritten - 1; low <= high; ) {
-        const middle = Math.floor((low + high) / 2);
-        if (!readUnit(pair, middle, unit)) return;
-        if (unit.position === position) {
-          if (log.list.pairs.includes(pair)) await mendRecord(log, pair, unit, 'found by a pull');
-          return;
-        }
-        if (unit.position < position) low = middle + 1;
-        else high = middle - 1;
-      }
+      await mendAt(log, pair, position);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       this.#seldom.warn('mend', `${pair.log.path} cannot be mended (${errorText(error)})`);

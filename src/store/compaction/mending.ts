@@ -6,9 +6,9 @@ import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { QueueUnits } from '../read/queue-units.ts';
 import { settled } from '../read/select-rules.ts';
-import { type CompactionUnit, UNIT_BYTES, writeUnit } from './compaction-format.ts';
+import { CompactionUnit, UNIT_BYTES, writeUnit } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
-import { scanUnits } from './cutting.ts';
+import { readUnit, scanUnits } from './cutting.ts';
 import type { FilePair } from './pair-list.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
 
@@ -75,6 +75,26 @@ export async function mendRecord(
   const record = new RecordView();
   const outcome = readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, record);
   return outcome === RecordOutcome.RECORD ? { bytes, record } : undefined;
+}
+
+/**
+ * Repairs what a pull has found damaged at `position`: first the units of the pair, then the record. A pair that a
+ * compaction or a cut has removed meanwhile is left as it is.
+ * @throws GantryError IO, DISK_FULL.
+ */
+export async function mendAt(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
+  const unit = new CompactionUnit();
+  if (log.list.pairs.includes(pair) && mendUnits(log, pair) > 0) log.mended(position);
+  for (let low = 0, high = pair.unitsWritten - 1; low <= high; ) {
+    const middle = Math.floor((low + high) / 2);
+    if (!readUnit(pair, middle, unit)) return;
+    if (unit.position === position) {
+      if (log.list.pairs.includes(pair)) await mendRecord(log, pair, unit, 'found by a pull');
+      return;
+    }
+    if (unit.position < position) low = middle + 1;
+    else high = middle - 1;
+  }
 }
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */
