@@ -59,7 +59,7 @@ function getBrokerLiteInfo(context: Context, request: Request): void {
   });
 }
 
-/** Returns the parent topic. If it is missing or of another type, sends an error and returns undefined. */
+/** Returns the parent topic. If it is missing or its type is not LITE, sends an error and returns undefined. */
 function parentOf({ topics }: Context, request: Request, name: string | undefined): TopicConfig | undefined {
   const topic = name === undefined ? undefined : topics.select(name);
   if (topic === undefined) request.respond(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name ?? null}] not exist.`);

@@ -1,14 +1,15 @@
 // Distributes news about lite topics to the clients that subscribe to them. A client may subscribe to thousands of lite
 // topics, but its next pop reads only those for which it has an event. An event is the name of a queue. It goes to one
-// client of each group, and each client can have a limited number.
+// client of each group. A client can hold only a limited number of events.
 //
 //   message arrives ─────┐
 //   queue is unblocked ──┼─► event for one client of the group; its waiting pop is woken
 //   new subscription ────┘       │ no client has room ─► later, all its subscriptions are checked ("full dispatch")
 //                                └ the client doesn't pop ─► its events go to another client (scan)
 //
-// Each full dispatch has its own timer. This is unlike RocketMQ's LiteEventDispatcher, which looks for those that are
-// due every liteEventCheckInterval.
+// A full dispatch makes up for events that could not be given to anybody: it checks all subscriptions of a client for
+// unread messages. Each planned full dispatch has its own timer, whereas RocketMQ's LiteEventDispatcher looks for due
+// ones every liteEventCheckInterval.
 
 import type { Clock, Logger, Random, Timer } from '../../common/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
@@ -167,7 +168,7 @@ export class LiteEvents implements SubscriptionListener {
     this.#clients.clear();
   }
 
-  /** Checks all subscriptions of a client or group for unread messages. RocketMQ calls this doFullDispatchForClient. */
+  /** Checks all subscriptions of a client for unread messages. RocketMQ calls this doFullDispatchForClient. */
   fullForClient(clientId: string, group: string): void {
     const { config, endOf, offsets, subscriptions } = this.#options;
     const subscription = subscriptions.of(clientId);

@@ -1,5 +1,5 @@
-// Deletes lite topics, with their offsets and subscriptions: those without new messages for as long as the parent topic
-// allows, and all of a deleted parent.
+// Deletes lite topics, with their offsets and subscriptions. A lite topic is deleted when it has had no new message for
+// the time that its parent topic sets, or when the parent is deleted.
 //
 // Unlike RocketMQ's AbstractLiteLifecycleManager, it loses no message that arrives between the check and the deletion.
 // The queue is checked again when its deletion begins, and sends to it are refused until it is gone.

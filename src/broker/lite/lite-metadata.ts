@@ -41,8 +41,8 @@ export function isExclusive(group: SubscriptionGroupConfig | undefined): boolean
 }
 
 /**
- * Tells whether a lite topic is read from its beginning again after another client has taken it over, or after its
- * client has unsubscribed.
+ * Tells whether the group's offset in a lite topic goes back to 0 on an event: `exclusive` when another client takes
+ * the lite topic over, `unsubscribe` when its client unsubscribes.
  */
 export function isReset(group: SubscriptionGroupConfig | undefined, when: 'exclusive' | 'unsubscribe'): boolean {
   return group?.attributes.get(`lite.sub.reset.offset.${when}`)?.toLowerCase() === 'true';

@@ -10,7 +10,7 @@
 
 import type { Clock, Timer } from '../../common/index.ts';
 
-/** An acknowledgement without effect has one of these results. Any other result is the offset to commit. */
+/** `ack` returns one of these instead of an offset if the acknowledgement has no effect. */
 export const Acked = { ILLEGAL: -1, STALE: -2 } as const;
 
 /** After this time, old state is removed. The messages became visible again long before. */
@@ -28,7 +28,9 @@ interface Popped {
   readonly acked: Set<number>;
   /** The wall-clock time in ms at which a message becomes visible again, if it has its own time. */
   visibleAt: Map<number, number> | undefined;
-  /** How often messages were popped before; 0 is left out. */
+  /**
+   * How often each message was popped before, by queue offset. A message without an entry is popped for the first time.
+   */
   counts: ReadonlyMap<number, number>;
   readonly at: number;
   /** This timer fires when the queue is free again. */
@@ -110,8 +112,9 @@ export class LiteOrder {
 
   /**
    * Records an acknowledgement. Returns the offset to commit, ILLEGAL if the pop has no such message, or STALE if the
-   * messages were popped again meanwhile. `committed` is the group's present offset. Unlike in RocketMQ, an
-   * acknowledgement for a queue of which nothing is known, as after a restart, does not skip earlier messages.
+   * messages were popped again meanwhile. `committed` is the group's present offset. After a restart nothing is known
+   * about the pop, so only an acknowledgement of the very next message counts. RocketMQ accepts any, and so skips
+   * earlier messages.
    */
   ack(queue: string, group: string, offset: number, popTime: number, committed: number): number {
     const popped = this.#table.get(keyOf(queue, group));
@@ -174,8 +177,8 @@ export class LiteOrder {
   }
 
   /**
-   * Tells when the last outstanding message becomes visible again; in the past if there is none. RocketMQ calls this
-   * getMaxLockFreeTimestamp.
+   * Returns the wall-clock time in ms at which the last unacknowledged message becomes visible again, or 0 if there is
+   * none. RocketMQ calls this getMaxLockFreeTimestamp.
    */
   #freeAt(popped: Popped): number {
     let latest = 0;

@@ -7,12 +7,12 @@ import { errorText, javaStringHash, SeldomWarning } from '../../common/index.ts'
 import { liteParts } from './lite-names.ts';
 
 /**
- * Asks a name server for the broker name of each write queue of a topic, in the order that Java clients use. It is
- * undefined if there is no route.
+ * Asks a name server for the broker name of each write queue of a topic, in the order that Java clients use. The result
+ * is undefined if the topic has no route.
  */
 export type WriteQueues = (topic: string) => Promise<readonly string[] | undefined>;
 
-/** A route is valid for this time. RocketMQ asks equally often. */
+/** A route is valid for this time. RocketMQ refreshes its routes at the same interval. */
 const FRESH_MS = 30_000;
 /** At most this many routes are kept, since clients can name any topic. */
 const MAX_ROUTES = 4096;

@@ -16,7 +16,7 @@ type Context = Pick<BrokerContext, 'groups' | 'lite' | 'logger'>;
 const OPTIONS: readonly OffsetOption['type'][] = ['POLICY', 'OFFSET', 'TAIL_N', 'TIMESTAMP'];
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
 
-/** RocketMQ calls this LiteSubscriptionDTO. */
+/** One change that a client wants made to its subscriptions. RocketMQ calls this LiteSubscriptionDTO. */
 interface Wish {
   readonly action: (typeof ACTIONS)[number] | undefined;
   readonly clientId: string;
@@ -116,7 +116,9 @@ function illegal(text: string): { code: number; remark: string } {
   return { code: ResponseCode.ILLEGAL_OPERATION, remark: `java.lang.IllegalStateException: ${text}` };
 }
 
-/** Leaves out lite topics whose name is impossible, since they can't have messages. */
+/**
+ * Reads one change from the request. Leaves out lite topics whose name is impossible, since they can't have messages.
+ */
 function readWish(json: JsonObject): Wish {
   const topic = readText(json, 'topic') ?? '';
   const lites = (readList(json, 'liteTopicSet') ?? []).map(String).filter((lite) => lite !== '');

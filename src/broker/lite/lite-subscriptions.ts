@@ -1,10 +1,10 @@
 // Subscriptions of clients to lite topics, by client and by queue. They are kept in memory only. Clients renew them
-// regularly; others expire.
+// regularly, and a subscription that is not renewed expires.
 //
 //   client ─► Subscription { group, topic, queues }          queue ─► clients that subscribe to it
 //
-// A wildcard group consumes all lite topics of its parent. It has one entry, named <topic>@<group>. RocketMQ calls this
-// LiteSubscriptionRegistryImpl.
+// A wildcard group consumes all lite topics of its parent. Its clients are listed under the made-up queue name
+// <topic>@<group>. RocketMQ calls this class LiteSubscriptionRegistryImpl.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import { type Channel, RequestCode } from '../../remoting/index.ts';
@@ -15,7 +15,7 @@ import { liteParts } from './lite-names.ts';
 import type { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 
-/** RocketMQ calls this ClientGroup. */
+/** A client and the group that it belongs to. */
 export interface ClientGroup {
   readonly clientId: string;
   readonly group: string;
@@ -30,7 +30,10 @@ export interface LiteSubscription {
   updatedAt: number;
 }
 
-/** RocketMQ calls this OffsetOption. */
+/**
+ * Where a new subscription begins to read: at the start or the end (POLICY), at an offset, or `value` messages before
+ * the group's offset (TAIL_N).
+ */
 export interface OffsetOption {
   readonly type: 'POLICY' | 'OFFSET' | 'TAIL_N' | 'TIMESTAMP';
   readonly value: number;
@@ -55,7 +58,10 @@ export interface LiteSubscriptionsOptions {
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
   readonly order: LiteOrder;
-  /** A function because the listener needs the subscriptions, and so is constructed after them. */
+  /**
+   * Returns the listener. This is a function because the listener needs the subscriptions, and so is constructed after
+   * them.
+   */
   readonly listener: () => SubscriptionListener;
   /** Whether a lite topic belongs to this broker or has messages here. RocketMQ calls this isSubscriptionActive. */
   readonly isActive: (topic: string, queue: string) => boolean;
@@ -104,8 +110,8 @@ export class LiteSubscriptions {
 
   /**
    * Returns why a client may not subscribe to these lite topics, or undefined. If `whole` is true, they replace its
-   * present subscriptions. Unlike RocketMQ, which checks only additions and allows any number in one request, we check
-   * what the client would have afterwards.
+   * present subscriptions. The quota applies to what the client would have afterwards. RocketMQ checks only additions,
+   * and allows any number in one request.
    */
   overQuota(
     clientId: string,
@@ -252,7 +258,8 @@ export class LiteSubscriptions {
       logger.info(`lite subscriptions of ${clientId} (group ${group}, topic ${topic}) end: it did not renew them`);
       this.removeAll(clientId);
     }
-    // These clients were refused, or others took over their only lite topic.
+    // A client has a connection but no subscription if it was refused, or if another client took over its only lite
+    // topic.
     for (const clientId of this.#channels.keys()) if (!this.#clients.has(clientId)) this.#channels.delete(clientId);
   }
 
@@ -288,7 +295,8 @@ export class LiteSubscriptions {
     this.#options.listener().unsubscribed(clientId, client.group, queue);
     if (clients.size > 0) return true;
     this.#queues.delete(queue);
-    // Searches from the end: group names contain no "@", but topic names are chosen by clients.
+    // If this was the entry of a wildcard group, <topic>@<group>, the group has lost its last client. The name is split
+    // at its last "@", since a group's name never contains one.
     const at = queue.lastIndexOf('@');
     const groups = at < 0 ? undefined : this.#wildcards.get(queue.slice(0, at));
     if (groups?.delete(queue.slice(at + 1)) === true && groups.size === 0) this.#wildcards.delete(queue.slice(0, at));

@@ -28,7 +28,7 @@ type Context = Pick<
 const MAX_MESSAGES = 32;
 /** A request that arrives more than this many ms after its deadline is refused. */
 const TOO_LATE_MS = 500;
-/** One response has at most this many bytes. */
+/** A pop reads no further queue once its response has this many bytes. */
 const MAX_POP_BYTES = 4 * 1024 * 1024;
 
 /** The fields of the request. */
@@ -261,8 +261,8 @@ export class PopLiteProcessor {
   }
 
   /**
-   * Returns the group's offset in a queue. A new group starts as it does with a pop of the latest messages. RocketMQ
-   * calls this getPopOffset.
+   * Returns the group's offset in a queue. A new group starts at the first message if that is recent, and otherwise at
+   * the last one. RocketMQ calls this getPopOffset.
    */
   async #offsetOf(queue: string, group: string): Promise<number> {
     const { config, lite, offsets, store } = this.#context;

@@ -7,7 +7,10 @@ import { MAX_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import type { WriteQueues } from './lite-sharding.ts';
 
-/** Returns a function that asks the name servers known at the time of the call. Without any, the broker is alone. */
+/**
+ * Returns a function that asks the name servers known at the time of the call. If there are none, the function finds no
+ * route, and the broker keeps all lite topics.
+ */
 export function writeQueues(servers: NameServers): WriteQueues {
   return async (topic) => {
     const route = servers.nameServers().length === 0 ? undefined : await topicRoute(servers, topic);

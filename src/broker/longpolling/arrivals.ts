@@ -1,6 +1,6 @@
 // Reports the arrival of messages to everything that waits for them: pulls, pops and notifications. The store accepts
-// one listener and reports only queues that are switched on. A queue stays on while anything waits for it.
-// RocketMQ calls this NotifyMessageArrivingListener.
+// only one listener, and reports only the queues that it was asked to watch. This class is that listener. It keeps a
+// queue watched while any request waits for it. RocketMQ calls this NotifyMessageArrivingListener.
 
 import type { MessageStore, TagFilter } from '../../store/index.ts';
 
@@ -66,12 +66,12 @@ export class Arrivals {
     if (index >= 0) this.#waiters.splice(index, 1);
   }
 
-  /** Switches on the reports for a queue. */
+  /** Asks the store to report the arrivals in a queue. */
   watch(topic: string, queueId: number): void {
     this.#store.watch(topic, queueId, true);
   }
 
-  /** Switches off the reports for a queue, unless somebody else waits for it. */
+  /** Ends the reports for a queue, unless another service still waits for it. */
   release(topic: string, queueId: number): void {
     for (const waiter of this.#waiters) if (waiter.waitsFor(topic, queueId)) return;
     this.#store.watch(topic, queueId, false);

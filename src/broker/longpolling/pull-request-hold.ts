@@ -23,7 +23,10 @@ export interface HeldPull extends WaitingRequest, Queue {
 type PullLine = Line<HeldPull, Queue>;
 
 const SWEEP_MS = 250;
-/** After this many sweeps (5 s), pulls are also answered if only messages that don't match their filter have come. */
+/**
+ * Once in this many sweeps (every 5 s), a pull is also answered if its queue has new messages that don't match its
+ * filter.
+ */
 const SWEEPS_PER_CATCH_UP = 20;
 
 export class PullRequestHold implements ArrivalWaiter {

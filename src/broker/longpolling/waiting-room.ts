@@ -14,8 +14,8 @@
 //   PopLongPolling    a line for each queue and group   one pop, since the others no longer see a popped message
 //   LiteHold          a line for each client            one pop of the client that has the event
 //
-// A line has a single timer, which a wake-up leaves running. So a busy consumer, whose request waits and is woken
-// thousands of times a second, sets no timer for each wait.
+// A line has a single timer for its earliest deadline, and waking a request does not cancel it. The request of a busy
+// consumer waits and is woken thousands of times a second, and so needs no new timer each time.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import { InTurns } from '../in-turns.ts';

@@ -17,8 +17,12 @@ type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
  * itself.
  */
 const MAX_OFFSETS = 64;
+/** At most this many PendingAck objects are kept for reuse. */
 const KEPT = 64;
-/** The words of a receipt handle that identify the check point. Queue id and offset of the message follow. */
+/**
+ * Matches the first six words of a receipt handle, which identify the check point. The remaining words are the queue id
+ * and the offset of the message.
+ */
 const NAMING_WORDS = /^(?:[^ ]* ){6}/;
 
 /** Acknowledgements of one check point. */
@@ -49,7 +53,7 @@ export class AckBatches {
     this.#answers = answers;
   }
 
-  /** Returns the entry that a request belongs to: the last one, if it matches and has room. */
+  /** Returns the newest entry if the request acknowledges the same check point and the entry has room for it. */
   match(header: HeaderView): PendingAck | undefined {
     const last = this.#pending.at(-1);
     if (last?.handleStart === undefined || last.offsets.length >= MAX_OFFSETS) return undefined;
@@ -128,7 +132,10 @@ export class AckBatches {
   }
 }
 
-/** Creates no string for a header from the network. Text beyond ASCII may then count as different. */
+/**
+ * Tells whether a field of the header begins with `text`. It compares bytes, to avoid creating a string. So it may
+ * return false for equal text beyond ASCII; such a request is then parsed completely.
+ */
 function startsWith(header: HeaderView, name: string, text: string): boolean {
   const index = header.indexOf(name);
   if (index < 0 || header.escaped[index] === 1) return header.get(name)?.slice(0, text.length) === text;

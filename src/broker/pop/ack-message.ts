@@ -54,7 +54,10 @@ export class AckMessageProcessor {
     });
   }
 
-  /** Stores the acknowledgements of a turn of the server, at its end. Their answers wait for that. */
+  /**
+   * Is called at the end of each event-loop turn. It stores that turn's acknowledgements, and lets their answers wait
+   * for the log.
+   */
   endTurn(): void {
     this.#turn.end();
     this.#answers.endTurn();
@@ -184,7 +187,10 @@ export class AckMessageProcessor {
     return offsets.length === 0 ? undefined : { topic, offsets };
   }
 
-  /** Returns undefined if there is nothing to store. */
+  /**
+   * Stores the acknowledgements of one check point. Returns whether that worked, or undefined if they name no existing
+   * message or revive queue.
+   */
   #store(ack: BatchAck, brokerName: string | undefined): boolean | undefined {
     const { pop, traffic } = this.#context;
     const { group, popTime, queueId, reviveQueueId, startOffset } = ack;

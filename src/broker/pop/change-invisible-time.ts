@@ -116,8 +116,8 @@ export class ChangeInvisibleTimeProcessor {
     // both.
     const aheadMs = handle.popTime - now;
     let popTime = aheadMs >= 0 && aheadMs < MAX_AHEAD_MS ? handle.popTime + 1 : now;
-    // In kvStore the same holds for the deadline, which is part of a row's key. Unlike RocketMQ, which loses the
-    // message then, we move the deadline.
+    // In kvStore, the deadline is part of a row's key. If it stayed the same, deleting the old row would delete the new
+    // one too, so it is moved by 1 ms. RocketMQ loses the message in this case.
     if (config.popConsumerKVServiceEnable && popTime + invisibleTimeMs === handle.popTime + handle.invisibleTimeMs)
       popTime++;
     const fields = { popTime, invisibleTime: invisibleTimeMs, reviveQid: handle.reviveQueueId };

@@ -183,8 +183,8 @@ export class NotificationProcessor {
   }
 
   /**
-   * Returns the queues to look at: those of the topic, then those of the group's retry topics, which need not match the
-   * filter.
+   * Returns the queues to look at: those of the topic, then those of the group's retry topics. The filter applies only
+   * to the topic's own queues.
    */
   #places(wants: Notification): Place[] {
     const { config, random, topics } = this.#context;

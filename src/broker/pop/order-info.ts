@@ -5,8 +5,8 @@ import type { JsonObject, PrettyBean } from '../../common/index.ts';
 import { readInteger, readIntegerMap, readList, readObject, readText, toInteger } from '../json-fields.ts';
 
 /**
- * An acknowledgement moves no offset if its message was not delivered, if another pop delivered it, or if the queue is
- * unknown.
+ * The results of an acknowledgement that moves no offset. ILLEGAL: the pop did not deliver this message. STALE: it
+ * belongs to an earlier pop. UNKNOWN: nothing is known about pops of this queue.
  */
 export const Acknowledged = { ILLEGAL: -1, STALE: -2, UNKNOWN: -3 } as const;
 
@@ -24,8 +24,8 @@ export class OrderInfo {
    */
   readonly nextVisible: Map<number, number>;
   /**
-   * How often a message was delivered before, by queue offset; 0 is left out. It is undefined if this is the first
-   * known pop.
+   * How often each message was delivered before, by queue offset. Messages that are delivered for the first time have
+   * no entry. The map is undefined for the first known pop of the queue.
    */
   consumed: Map<number, number> | undefined;
   lastConsumeMs: number;
@@ -70,8 +70,8 @@ export class OrderInfo {
   }
 
   /**
-   * Tells whether a pop must wait. A repeated attempt, whose response was lost, need not. RocketMQ calls this
-   * needBlock.
+   * Tells whether a new pop must wait for these messages. A pop with the same `attemptId` need not wait: its client
+   * repeats it because the answer was lost. RocketMQ calls this needBlock.
    */
   blocks(attemptId: string | undefined, invisibleTime: number, now: number): boolean {
     if (this.attemptId !== undefined && this.attemptId === attemptId) return false;
@@ -81,8 +81,8 @@ export class OrderInfo {
   }
 
   /**
-   * Returns the wall-clock time in ms at which the first outstanding message becomes visible again, or `now` if none
-   * is; undefined if unknown.
+   * Returns the wall-clock time in ms at which the first message that still blocks the queue becomes visible again.
+   * Returns `now` if no message blocks it, and undefined if the time is not known.
    */
   freeAt(now: number): number | undefined {
     if (this.offsets.length === 0) return undefined;

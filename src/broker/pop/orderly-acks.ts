@@ -40,8 +40,9 @@ export function ackOrderly(
       return;
     }
     let next = pop.order.commitAndNext(topic, group, queueId, offset, popTime);
-    // After a crash, nobody knows which messages were delivered. Unlike RocketMQ, we don't move the offset past this
-    // message, because that would skip earlier ones that are not acknowledged.
+    // After a crash, it is not known which messages were delivered. The offset then moves only if this message is the
+    // very next one. RocketMQ moves it past any acknowledged message, and so skips earlier ones that are not
+    // acknowledged.
     if (next === Acknowledged.UNKNOWN && offset === old) next = offset + 1;
     if (next === Acknowledged.ILLEGAL) {
       const key = popQueueKey(topic, group, queueId);

@@ -7,8 +7,8 @@
 //                   └─► check point stored, offset moves ─► acknowledgements stored ─► entry removed
 //
 // A check point is the stored record of a pop: which messages were delivered, to which group, and until when. An entry
-// is checked when something happens to it. This is unlike RocketMQ's PopBufferMergeService, which checks every entry
-// every 5 ms.
+// is looked at only when it gets an acknowledgement or its time is up. This is unlike RocketMQ's PopBufferMergeService,
+// which checks every entry every 5 ms.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import {
@@ -54,7 +54,10 @@ interface Entry {
 export class PopBufferMerge {
   readonly #deps: PopBufferMergeDependencies;
   readonly #entries = new Map<string, Entry>();
-  /** Entries by the tick in which they must be stored, if they are still here. */
+  /**
+   * The entries, by the tick (time / TICK_MS) in which they must be stored. An entry stays listed after it is fully
+   * acknowledged, and is skipped then.
+   */
   readonly #ticks = new Map<number, Entry[]>();
   #timer: Timer | undefined;
   #stopped = false;
@@ -208,7 +211,8 @@ export class PopBufferMerge {
 
 /** Returns why an acknowledgement must be stored, or '' if it can stay in memory. RocketMQ calls this addAk. */
 function refusalAt(ck: PopCheckPoint, config: BrokerConfig, now: number): string {
-  // kvStore can't take an acknowledgement before its pop.
+  // In kvStore an acknowledgement deletes a row, and a pop in memory has no row yet. So its acknowledgements must stay
+  // in memory too.
   if (config.popConsumerKVServiceInit || config.popConsumerKVServiceEnable) return '';
   if (reviveTimeOf(ck) - now < config.popCkStayBufferTimeOut + MARGIN_MS) return 'its time is nearly over';
   if (now - ck.popTime > config.popCkStayBufferTime - MARGIN_MS) return 'it is about to leave the memory';

@@ -29,7 +29,10 @@ export interface PopToCheck {
   readonly channel: { readonly remoteAddress: string };
 }
 
-/** All pops share one such object. The results of `refusalOf` are valid until its next call. */
+/**
+ * All pops share one such object. If `refusalOf` allows a pop, it leaves the pop's settings in `topic` and `group`,
+ * where they are valid until the next call.
+ */
 export class PopChecks {
   readonly #context: Context;
   topic!: TopicConfig;

@@ -17,7 +17,8 @@ export class PopFilters {
   }
 
   /**
-   * Returns undefined if the expression is invalid. If it took long to compile, the connection's next requests wait.
+   * Returns the filter, or undefined if the expression is invalid. After compiling a long expression, it pauses the
+   * connection for a moment, so that one client can't keep the broker busy.
    */
   of(topic: string, expression: string | undefined, type: string | undefined, channel: Channel): TagFilter | undefined {
     if (expression === undefined || expression === '') return MATCH_ALL;

@@ -4,9 +4,9 @@
 //   a message arrives ─► it wakes one pop whose filter matches ─► the pop runs at the end of the turn
 //                                                                 └─ if it leaves messages, it wakes the next one
 //
-// So pops need only one wake-up per turn and line. A notification takes no messages, so each message wakes another one.
-// This differs from RocketMQ's PopLongPollingService, which wakes a pop for every message although most of them find
-// nothing, and which checks the filter of only one waiting pop.
+// So at most one pop of a line is woken in each turn. Notifications are different: they take no messages and wake
+// nobody, so each message wakes one of them. RocketMQ's PopLongPollingService wakes a pop for every message, although
+// most of those pops find nothing. It also checks the filter of only one waiting pop.
 
 import type { Clock } from '../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
@@ -37,7 +37,7 @@ export interface PopLongPollingOptions {
   readonly arrivals: Arrivals;
   /** The number of readable queues of a topic; 0 if it doesn't exist. */
   readonly queuesOf: (topic: string) => number;
-  /** True for notifications. Each message then wakes one, the one with the latest deadline. */
+  /** True if this object holds notifications. Each message then wakes the notification with the latest deadline. */
   readonly notifications?: boolean;
 }
 
@@ -57,7 +57,9 @@ interface WaitingGroup {
   readonly queues: Map<number, PopLine>;
   /** The ids of the topic's queues that are watched. */
   readonly watched: Set<number>;
-  /** Both generations of retry topics are read, whichever is written. */
+  /**
+   * The group's retry topics in both formats of the name, V1 and V2. Pops read both, whichever the broker writes to.
+   */
   readonly retryTopics: readonly RetryTopic[];
 }
 
@@ -90,7 +92,8 @@ export class PopLongPolling implements ArrivalWaiter {
       sweepMs: SWEEP_MS,
       lineOf: (pop) => this.#lineOf(pop),
       closed: (line) => this.#closed(line.key),
-      // The first message of a new retry topic was not reported, since nothing watched the topic yet.
+      // A retry topic is created by its first message, so nothing was watching it when that message came. The sweep
+      // therefore wakes a pop when it finds a new retry topic.
       swept: ({ key }) => this.#watchRetries(key.group) && this.#wakeForRetry(key.group),
       abandoned: (line) => this.#wakeNext(line),
     });

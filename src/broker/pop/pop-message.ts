@@ -5,7 +5,7 @@
 //             │ retry topics come first or last
 //             └ nothing is found, and the client may wait ─► the pop is held (pop-long-polling.ts)
 //
-// Allocates one object for each pop and each queue visit, and none for a message.
+// This path allocates one object for each pop and each queue visit, and none for a message.
 
 import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
 import { type ExtFields, FrameWriter, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -50,8 +50,8 @@ const SPARE_BODIES = 8;
 const MAX_SPARE_BYTES = 1024 * 1024;
 const HUNDRED = 100;
 /**
- * If the queue chosen at random is ahead of a second one in the log by between this many bytes and MAX_LEAD_BYTES, a
- * pop begins at the second. Queues that are further apart share no reads anyway.
+ * `#turnOf` prefers its second queue if the first is ahead of it in the log by more than MIN_LEAD_BYTES and less than
+ * MAX_LEAD_BYTES. Queues that are further apart could not share their reads from disk anyway.
  */
 const MIN_LEAD_BYTES = 256 * 1024;
 const MAX_LEAD_BYTES = 64 * 1024 * 1024;
@@ -151,9 +151,10 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 
   /**
-   * Chooses where a pop begins: at a random queue, or at a second one that is a little behind it in the log. If chance
-   * alone decided, the queues of a backlog would drift apart, and each would read the whole log from disk. A backlog
-   * that fits into the read cache is read only once anyway, so there all queues get the same share, as in RocketMQ.
+   * Chooses the queue at which a pop begins, and returns it as a value for `Pop.turn`. Normally the choice is random,
+   * as in RocketMQ. That is costly for a backlog that is larger than the read cache. The messages of all queues are
+   * mixed in the log, so if the queues drift apart, each of them reads the same blocks from disk again. In that case
+   * two queues are compared, and the pop begins at the one that is further back in the log.
    */
   #turnOf(pop: Pop, topic: TopicConfig, chance: number): number {
     const { store } = this.context;
@@ -169,8 +170,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   }
 
   /**
-   * As in RocketMQ, a pop reads one kind of retry topic. Unlike in RocketMQ, it also reads the other kind if it finds
-   * nothing else.
+   * Returns the topics to visit, in order. A group can have two retry topics, with a V1 and a V2 name. As in RocketMQ,
+   * a pop reads one of them, before or after the topic itself. Unlike in RocketMQ, it also reads the other one if it
+   * finds nothing else.
    */
   #stages(pop: Pop, { topicName, readQueueNums }: TopicConfig, chance: number, retryFirst: boolean): PopStage[] {
     const { config, topics } = this.context;
@@ -230,6 +232,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return ((this.context.config.priorityOrderAsc ? queues - 1 - visit : visit) + turn) % queues;
   }
 
+  /** Visits one queue. Returns false if the visit must wait; `goOn` is then called later. */
   #visit(pop: Pop, stage: PopStage, queueId: number): boolean {
     const { config, pop: pops, store } = this.context;
     const { topic } = stage;
@@ -245,8 +248,9 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     }
     if (!queue.tryLock()) {
       if (pop.wants.isOrder) {
-        // Unlike RocketMQ, we don't skip the queue. A pop that is repeated after a lost answer would then wait for its
-        // own messages.
+        // An ordered pop waits for the lock, whereas RocketMQ skips the queue. The lock may be held by an earlier
+        // attempt of this same pop, whose answer the client has given up on. Skipping would leave the client waiting
+        // for messages that were handed to that attempt.
         pop.visit--;
         queue.whenFree(() => this.goOn(pop));
         return false;
@@ -264,12 +268,16 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     return new QueueVisit(this, pop, stage, queue).run();
   }
 
-  /** Is called when a queue that a pop found locked is free again. This pop or a similar waiting one then reads it. */
+  /**
+   * Is called when a queue that a pop has skipped is unlocked. If the pop is still running, it will look again before
+   * it waits. Otherwise one of the group's waiting pops is woken to read the queue.
+   */
   #isFree(pop: Pop): void {
     pop.hasWaited = true;
     this.context.pop.waiting.notify(pop.topic, pop.group, pop.queueId);
   }
 
+  /** Returns the number of messages in a queue that the group has not popped yet. */
   #behind(topic: string, queueId: number, latest: number, committed: number): number {
     const { store } = this.context;
     const offset = Math.max(latest, committed);
@@ -317,8 +325,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (polling === Polling.HELD) {
       pop.channel.meter?.waits(pop.opaque);
       this.#giveBody(pop);
-      // Unlike RocketMQ, we don't retry whenever messages are left. That would spin while a queue is locked or has too
-      // many in flight.
+      // A pop is woken at once only if the filter has skipped messages and more follow. RocketMQ wakes one whenever
+      // messages are left, which is a busy loop while a queue is locked or has too many unacknowledged messages.
       if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;
     }

@@ -4,16 +4,16 @@
 //        │  check points   │  check points     │
 //        │  not synced     │  not stored       │  not popped yet
 //
-// A pop moves the last position. The committed offset, which everybody else sees, follows when the pop's check point is
-// in the log. (With the merge buffer it also follows when all messages are acknowledged.) Pops are committed in their
-// order. consumerOffset.json gets an offset only after the check point is synced. So after a power failure, each
+// A pop moves the third position.. The committed offset, which everybody else sees, follows when the pop's check point
+// is in the log. (With the merge buffer it also follows when all messages are acknowledged.) Pops are committed in
+// their order. consumerOffset.json gets an offset only after the check point is synced. So after a power failure, each
 // message is popped again or comes back through its check point.
 //
-// RocketMQ has this in PopBufferMergeService and QueueLockManager. Unlike this class, they save offsets without
-// checking what is synced.
+// RocketMQ has this in PopBufferMergeService and QueueLockManager, which save offsets without checking what is synced.
 
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 
+/** Finished pops are joined each time this many more pops wait to be committed. */
 const MANY_WAITING = 1024;
 
 /** One pop whose offset may not be saved yet. */
@@ -42,7 +42,10 @@ export class PopQueue {
   inFlight = 0;
   /** The wall-clock time in ms of the last pop. */
   usedMs = 0;
-  /** The start offset and time of the last check point. Two check points with equal values could not be told apart. */
+  /**
+   * The start offset and the pop time of the last check point. The next check point must differ in one of them, or an
+   * acknowledgement could not tell the two apart.
+   */
   lastStart = -1;
   lastPopTime = -1;
   /** The physical offset of the last message that was popped. */
@@ -96,7 +99,10 @@ export class PopQueue {
 
   // --- Positions
 
-  /** A pop that waited must take nothing if this value has changed meanwhile. */
+  /**
+   * A pop that waits for the disk compares this number before and after. If it has changed, what the pop has read is
+   * out of date, and must not be delivered.
+   */
   get generation(): number {
     if (this.#offsets?.removed === true) this.clear();
     return this.#generation;
@@ -184,7 +190,7 @@ export class PopQueue {
     this.#positions.commit(offsets, this.queueId, ranges[at - 1]!.next);
   }
 
-  /** Allows saving of offsets whose check points lie before `flushed`. */
+  /** Lets the saved offset pass the pops whose check points end at or before `flushed` in the log. */
   synced(flushed: number): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;

@@ -8,13 +8,11 @@ import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts
 import type { OwnLog } from '../own-log.ts';
 import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
 
-/**
- * As in RocketMQ, a queue is removed when it has been unused for this long. The next value is the time between two
- * checks.
- */
+/** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
 const UNUSED_MS = 300_000;
+/** The time between two searches for unused queues. */
 const SWEEP_MS = 30_000;
-/** After this many pops, the queue checks which of them are synced. */
+/** Each time a queue has this many more unsaved pops, it forgets those that are synced by now. */
 const MANY_PENDING = 256;
 
 export interface PopQueuesOptions {
@@ -40,7 +38,10 @@ export class PopQueues {
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
   /** Queues with pops whose offset may not be saved yet. */
   readonly #pending = new Set<PopQueue>();
-  /** Earlier pops are not included in `inFlight`. RocketMQ calls this shouldStartTime. */
+  /**
+   * When the broker started. Pops from before that time are not counted in `inFlight`. RocketMQ calls this
+   * shouldStartTime.
+   */
   readonly #startMs: number;
   readonly #upkeep: InTurns;
   #timer: Timer | undefined;
@@ -72,7 +73,8 @@ export class PopQueues {
   stop(): void {
     this.#timer?.cancel();
     this.#upkeep.stop();
-    // Pops whose check points have reached no other broker are undone.
+    // A slave that acts as master sends its check points to other brokers. Pops whose check points have not arrived
+    // there are undone.
     if (this.#isActing) this.cut(this.#safeEnd);
   }
 
@@ -152,14 +154,17 @@ export class PopQueues {
   }
 
   /**
-   * A slave that acts as master never keeps a check point for a second try (role/escape.ts). So other brokers have all
-   * those below `committed`.
+   * Returns the offset in `#log` up to which check points can't be lost any more. On a slave that acts as master, that
+   * is `committed`: a check point there has either reached another broker or failed, and is never kept for a second try
+   * (role/escape.ts).
    */
   get #safeEnd(): number {
     return this.#isActing ? this.#log.watermarks.committed : this.#log.safeEnd;
   }
 
-  /** Allows saving of synced offsets. Returns true if other offsets still have to wait. */
+  /**
+   * Lets the saved offsets pass all pops whose check points are safe. Returns true if other pops still have to wait.
+   */
   #synced(): boolean {
     const safeEnd = this.#safeEnd;
     for (const queue of this.#pending) {
@@ -170,7 +175,8 @@ export class PopQueues {
   }
 
   /**
-   * Forgets all pops, because another broker serves them from now on. Those whose check points it may lack are undone.
+   * Forgets all pops, because another broker serves the groups from now on. If that broker may lack the check point of
+   * a pop, the group's offset first goes back to where the pop began.
    */
   forget(): void {
     if (!this.#isActing) this.cut(this.#log.keptEnd);
@@ -184,7 +190,7 @@ export class PopQueues {
     }
   }
 
-  /** Undoes the pops whose check points lie behind `end`. */
+  /** Undoes the pops whose check points lie beyond `end`. */
   cut(end: number): void {
     for (const queue of this.#pending) queue.cut(end);
   }

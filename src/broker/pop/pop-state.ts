@@ -1,27 +1,41 @@
 // Everything that the broker knows about pops, in one object for all services and request processors.
 //
 // A pop delivers messages and hides them from the rest of the group for an "invisible time". The group's offset moves
-// past them at once, so the offset alone can't bring back a message that is never acknowledged. A check point does
-// that: it is a record that says which messages were delivered, to which group, and until when. Acknowledgements are
-// records too. When the time is up, the revive service matches the two, and copies every message without an
-// acknowledgement to the group's retry topic, which pops read as well.
-//
-//            nothing to deliver
-//   pop ──────────────────────────► waiting ◄── a message arrives, or a blocked queue becomes free
-//    │ reads from `nextOffset`
-//    ├─ in order ───────► order     blocks the queue until all is acknowledged; needs no check point
-//    ├─ merge buffer on ► buffer    matches acknowledgements in memory, and stores only what stays open ─┐
-//    ├─ acting master ──► unstored  keeps the pop in memory if no master takes its check point           │
-//    └─ otherwise ──────► revive    stores the check point, in the log or in RocksDB ◄───────────────────┘
-//                           │
-//                           ├─► queues: the group's offset moves, and may be saved once the check point is synced
-//                           └─► time is up ─► revive/ ─► retry topic ─► a later pop
+// past them at once, so that other members can pop the next ones. The offset alone therefore can't bring back a message
+// that is never acknowledged. A check point does that: it is a record that says which messages were delivered, to which
+// group, and until when. Acknowledgements are records too. When the time is up, the revive service (revive/) matches
+// the two. It copies every message without an acknowledgement to the group's retry topic, which pops read as well.
 //
 // One rule holds all of this together: the saved offset of a group passes a message only if that message is
 // acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
-// `queues` enforces the rule for each queue and group; pop-queue.ts draws its three positions.
 //
-// `notifications` holds the requests that only ask whether a pop would find something.
+// A pop is remembered in one of four ways. queue-visit.ts tries them in this order:
+//
+//   when                         field       what is kept, and where               the group's offset moves when
+//   the client asks for order    `order`     the blocked queue, in a JSON file     a message is acknowledged
+//   no master takes check points `unstored`  the whole pop, in memory only         the whole pop is acknowledged
+//   enablePopBufferMerge is on   `buffer`    the pop, in memory for some seconds   it is acknowledged, or stored
+//   otherwise                    `revive`    a check point, in the log or RocksDB  the check point is stored
+//
+// The first two need no retry topic. Their unacknowledged messages still lie ahead of the group's offset, and are
+// popped again from their own queue. The third saves writes: only a pop that stays open for long is passed on to
+// `revive`. An acknowledgement takes the same way as its pop. Its receipt handle shows only whether the pop was in
+// order, so `ackInMemory` asks `unstored` and `buffer` first, and what they don't know is stored through `revive`.
+//
+// This is an example of the usual, fourth way. A group pops offsets 10 to 12 with an invisible time of 30 s:
+//
+//    0 s   The check point {10, 11, 12} is stored, and the group's offset becomes 13. Then the client gets its answer.
+//          consumerOffset.json may say 13 only once the check point is synced. A power cut before that leaves 10 in
+//          the file, so the messages are popped again.
+//    2 s   The client acknowledges 10 and 12. Like the check point, these records wait in the timer.
+//   30 s   The timer has delivered all of them to the revive topic. The revive service finds no acknowledgement for
+//          11, and copies that message to the retry topic. A later pop finds it there.
+//
+// `queues` keeps track of these offsets for each queue and group; pop-queue.ts draws them.
+//
+// A pop that finds nothing is held in `waiting`. A new message wakes it through `Arrivals`. But messages can also
+// become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
+// ordered queue ends, a queue no longer has too many unacknowledged messages, or the time of a pop in `unstored` is up.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -51,17 +65,25 @@ export interface PopStateDependencies extends RevivePutDependencies {
 }
 
 export class PopState {
+  /** How far each group has popped each queue, and how much of that may be saved. */
   readonly queues: PopQueues;
+  /** Stores check points and acknowledgements. The service that reads them again is `BrokerContext.revive`. */
   readonly revive: RevivePut;
+  /** Matches pops and acknowledgements in memory, if enablePopBufferMerge is on. */
   readonly buffer: PopBufferMerge;
+  /** Keeps the pops of a slave that acts as master, while no other master takes their check points. */
   readonly unstored: UnstoredPops;
+  /** Holds the pops that wait for a message. */
   readonly waiting: PopLongPolling;
+  /** Holds the waiting requests that only ask whether a pop would find something. */
   readonly notifications: PopLongPolling;
+  /** Blocks a queue that is popped in order, until its messages are acknowledged or visible again. */
   readonly order: QueueLevelConsumerManager;
-  /** The rows in kvStore, if a setting asks for it. */
+  /** The popped messages in the RocksDB database kvStore. It is undefined unless a setting asks for that database. */
   readonly rows: KvPut['rows'] | undefined;
 
   readonly #deps: PopStateDependencies;
+  /** If kvStore is open, this is the same object as `revive`. */
   readonly #kv: KvPut | undefined;
 
   constructor(deps: PopStateDependencies) {
@@ -101,8 +123,8 @@ export class PopState {
   }
 
   /**
-   * Tells whether a receipt handle of this broker can contain this revive queue. The topic may have had more queues
-   * earlier.
+   * Tells whether this broker can have handed out a receipt handle with this queue of the revive topic. The topic's own
+   * number of queues counts too, because `reviveQueueNum` may have been higher earlier.
    */
   isReviveQueue(queueId: number): boolean {
     const { config, topics } = this.#deps;
@@ -111,8 +133,8 @@ export class PopState {
   }
 
   /**
-   * Returns the start of the next pop of a queue, after pops that still wait for their check points, or -1 if the group
-   * has no offset.
+   * Returns the offset at which the group's next pop of a queue begins, or -1 if the group has no offset. That is
+   * beyond the group's offset while earlier pops still wait for their check points.
    */
   nextOffset(topic: string, group: string, queueId: number): number {
     const { offsets } = this.#deps;
@@ -130,7 +152,7 @@ export class PopState {
     this.notifications.notifyGroups(topic, queueId);
   }
 
-  /** Counts the open pops that are noted in RocksDB, up to `max`. */
+  /** Counts the unacknowledged messages in kvStore, up to `max`. */
   async openInRows(max: number): Promise<number> {
     return (await this.#kv?.rows.findDue(0, Number.MAX_SAFE_INTEGER, max))?.length ?? 0;
   }
@@ -148,7 +170,7 @@ export class PopState {
     this.buffer.start();
   }
 
-  /** Stores what is still in memory. */
+  /** Ends that work. The pops in `buffer` are stored. Those in `unstored` are forgotten, and will be popped again. */
   stop(): void {
     this.buffer.stop();
     this.unstored.stop();

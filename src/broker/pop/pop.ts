@@ -27,10 +27,11 @@ export interface PopWants {
 export interface PopStage {
   readonly topic: string;
   readonly isRetry: boolean;
-  /** The number of queues of the topic. `only` is the one queue that was asked for, if any. */
+  /** The number of queues of the topic. */
   readonly queues: number;
+  /** The one queue that the client asked for, or -1 if all are visited. */
   readonly only: number;
-  /** Such a stage is visited only if no message was found before. */
+  /** If this is true, the stage is visited only if the earlier stages have found no message. */
   readonly isLast?: boolean;
 }
 
@@ -39,8 +40,8 @@ export interface PopRunner {
 }
 
 /**
- * With this value a group without an offset starts at the first message, otherwise at the end. RocketMQ calls this
- * ConsumeInitMode.
+ * If a pop has this `initMode`, a new group starts at the first message. With any other value it starts at the end.
+ * RocketMQ calls this ConsumeInitMode.
  */
 export const INIT_MIN = 0;
 
@@ -51,7 +52,7 @@ export class Pop implements WaitingPop {
   readonly wants: PopWants;
   readonly #runner: PopRunner;
 
-  // The following fields are the results of the current run.
+  // A run is one pass over the queues. The following fields hold the progress and the results of the current run.
   popTime = 0;
   reviveQueueId = 0;
   /** Decides which queue of a topic is visited first. */
@@ -59,7 +60,7 @@ export class Pop implements WaitingPop {
   stages: PopStage[] = [];
   stage = 0;
   visit = 0;
-  /** Messages found, and messages that are left in the visited queues. */
+  /** `count` is the number of messages found. `rest` is the number of messages that remain in the visited queues. */
   count = 0;
   rest = 0;
   /** Messages were skipped because of the filter, and more messages follow. */
@@ -68,6 +69,7 @@ export class Pop implements WaitingPop {
   hasWaited = false;
   /** Consecutive runs that waited and found nothing. */
   emptyRuns = 0;
+  /** These three become the answer's fields startOffsetInfo, msgOffsetInfo and orderCountInfo. */
   starts = '';
   offsets = '';
   orderCounts = '';

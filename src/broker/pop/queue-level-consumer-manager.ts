@@ -2,8 +2,8 @@
 // timers that report when a queue is no longer blocked. It is saved from time to time. After a crash the committed
 // offsets decide, and messages may be delivered again.
 //
-// RocketMQ calls this QueueLevelConsumerManager. Unlike this class, it keeps the state of a deleted topic until the
-// next save, so a new topic with the same name can start blocked.
+// RocketMQ's class of the same name keeps the state of a deleted topic until the next save, so there a new topic with
+// the same name can start blocked.
 
 import { type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
 import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../message/index.ts';
@@ -23,7 +23,7 @@ export interface OrderTables {
   readonly hasGroup: (group: string) => boolean;
 }
 
-/** These answers serve a table that is only read and checked. */
+/** For a caller that only loads the file to check it, and has no topics or groups. */
 export const NO_ORDER_TABLES: OrderTables = {
   enableNotifyAfterPopOrderLockRelease: () => false,
   queuesOf: () => undefined,
@@ -149,7 +149,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     const order = this.#find(topic, group, queueId);
     if (order === undefined) return Acknowledged.UNKNOWN;
     const next = order.info.acknowledge(offset, popTime);
-    // If this was the last one, the caller wakes the waiting pops.
+    // If this acknowledgement has freed the queue, the caller wakes the waiting pops.
     if (next >= 0) this.#changed(topic, group, queueId, order, true);
     return next;
   }
@@ -288,7 +288,8 @@ function beansOf({ queues }: GroupOrder): OrderBeans {
 }
 
 /**
- * Returns undefined for a key without "@". RocketMQ skips keys that don't give two parts; valid names contain no "@".
+ * Reads one entry of the file. Returns undefined if its key is not of the form `topic@group`; RocketMQ skips such
+ * entries too.
  */
 function readGroupOrder(key: string, json: JsonObject): GroupOrder | undefined {
   const queues = new Map<number, QueueOrder>();

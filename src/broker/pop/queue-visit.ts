@@ -55,7 +55,10 @@ export class QueueVisit {
   #result: GetResult | undefined;
   #step: () => boolean;
   #hasMoved = false;
-  /** Whether the visit reads messages again that were not acknowledged in time, for pops in unstored-pops.ts. */
+  /**
+   * True if the visit reads messages a second time, because their pop is kept in unstored-pops.ts and was not
+   * acknowledged in time.
+   */
   #isAgain = false;
   /** Where a group without an offset begins, unless the queue's first message is recent. */
   #first = 0;
@@ -100,7 +103,8 @@ export class QueueVisit {
   /** The pop goes on with its other queues, unless the error is a broken invariant. */
   #failed(error: unknown): void {
     const { topic, group, queueId } = this.#queue;
-    // Prevents an immediate new run.
+    // A pop that finds nothing may run again at once. It would only meet the same error, so its repeats are used up
+    // here.
     this.#pop.emptyRuns = Number.POSITIVE_INFINITY;
     reportFailure(this.#deps.context.logger, `a pop of ${group} from ${topic} queue ${queueId}`, error);
   }
@@ -130,7 +134,11 @@ export class QueueVisit {
     return this.#findBeginning();
   }
 
-  /** The group has no offset in this queue. That need not mean that the group is new: the queue may be new instead. */
+  /**
+   * Finds the start for a group that has no offset in this queue. If the group is new to the topic, the client's
+   * `initMode` decides. But the queue may be the new one, and then the group must miss none of its messages
+   * (docs/design/delivery.md, "Where a group begins").
+   */
   #findBeginning(): boolean {
     const { beginnings, offsets, store } = this.#deps.context;
     const queue = this.#queue;
@@ -189,8 +197,8 @@ export class QueueVisit {
     const { group, topic, queueId } = queue;
     const { attemptId, invisibleTimeMs, isOrder } = pop.wants;
     if (isOrder) {
-      // Unlike in RocketMQ, messages behind blocked ones are not counted as left over, since that would wake pops in
-      // vain.
+      // Unlike in RocketMQ, the messages of a blocked queue are not added to `pop.rest`. That would wake other pops,
+      // which would find the queue blocked too.
       if (context.pop.order.isBlocked(attemptId, topic, group, queueId, invisibleTimeMs)) return true;
       queue.inFlight = 0;
     }
@@ -229,8 +237,9 @@ export class QueueVisit {
       status === GetMessageStatus.OFFSET_OVERFLOW_BADLY ||
       status === GetMessageStatus.OFFSET_FOUND_NULL;
     if (isLost && !this.#hasMoved && !this.#isAgain) {
-      // The read begins again at the valid offset. This is unlike RocketMQ, which keeps the wrong offset in the check
-      // point, which may then contain negative differences.
+      // The group's offset lies outside the queue, so the read begins again at the nearest valid offset. The check
+      // point will start there too. RocketMQ keeps the invalid offset as its start, so its offset differences can be
+      // negative.
       this.#hasMoved = true;
       if (nextBeginOffset > request.offset && !this.#pop.wants.isOrder) {
         context.pop.queues.add(queue, request.offset, nextBeginOffset, 0);
@@ -309,8 +318,8 @@ export class QueueVisit {
       pop.body.set(records, at);
       pop.bodyBytes += records.length;
     }
-    // A batch is acknowledged and redelivered as one message. This is unlike RocketMQ, which counts its members, and so
-    // blocks the queue in the end.
+    // A batch that is stored as one record is acknowledged as one message, so it counts once here. RocketMQ counts each
+    // of its members, so there the count keeps growing until it blocks the queue.
     if (!this.#isAgain) this.#queue.inFlight += count;
     const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;
@@ -325,7 +334,10 @@ export class QueueVisit {
     return true;
   }
 
-  /** In the answer, these messages get the same count of deliveries as if they had come through the retry topic. */
+  /**
+   * Hides messages again that are popped a second time from their own queue. It raises `reconsumeTimes` in the answer's
+   * bytes, so the client sees the same count as if they had come through the retry topic.
+   */
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, popTime, wants } = this.#pop;
     const view = viewOf(body);
@@ -372,8 +384,8 @@ export class QueueVisit {
       pop.refused = `queue ${queue.queueId} of ${queue.topic} is damaged at offset ${offset}`;
       return false;
     }
-    // After a reset, a second check point could get the same offset and ms, and so the same key. RocketMQ calls this a
-    // mergeKey conflict.
+    // After a reset of the offset, two pops in the same millisecond could begin at the same offset. Their check points
+    // would have the same key, so the second pop takes nothing. RocketMQ calls this a mergeKey conflict.
     if (queue.lastStart === offset && queue.lastPopTime === pop.popTime) return false;
     const ck: PopCheckPoint = {
       startOffset: offset,

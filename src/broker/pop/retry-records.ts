@@ -1,6 +1,6 @@
-// Rewrites messages from a retry topic for a pop response: they get the topic that the client asked for. Since that
-// topic doesn't say where a message lies, the property POP_CK contains its full receipt handle. As RocketMQ does, it
-// always writes records of version 1.
+// Rewrites messages from a retry topic for a pop response: they get the topic that the client asked for. The client
+// then can't tell where a message is really stored, so its full receipt handle is added as the property POP_CK. As in
+// RocketMQ, the rewritten records always have version 1.
 //
 // If a message's properties have no room for the handle, it is sent unchanged, under its retry topic. Clients then
 // build the handle from the response's startOffsetInfo, as for any message. This is unlike RocketMQ, which leaves such

@@ -4,8 +4,9 @@ import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 
 /**
- * The one that is written comes first. Unlike RocketMQ, the V2 topic is also read without enableRetryTopicV2: the
- * setting may have been on earlier, and a retry that has no room for its group's name always goes there.
+ * Returns the names of the retry topics, beginning with the one that new retries go to. Unlike RocketMQ, the V2 topic
+ * is also read without enableRetryTopicV2: the setting may have been on earlier, and a message whose properties have no
+ * room for ORIGIN_GROUP always goes there.
  */
 export function retryTopicsToRead(config: BrokerConfig, topic: string, group: string): string[] {
   const v1 = popRetryTopicV1(topic, group);

@@ -1,7 +1,7 @@
-// Stores check points and acknowledgements for the revive topic, which PopReviveService reads to find messages that
-// were not acknowledged in time. They go through the timer, which delivers a check point one second before its
-// acknowledgements. The text of the properties is byte for byte that of RocketMQ's buildCkMsg and appendAck, since the
-// order in their maps doesn't depend on the values.
+// Stores check points and acknowledgements for the revive topic. PopReviveService reads that topic to find the messages
+// that were not acknowledged in time. The records first wait in the timer: acknowledgements until the pop's time is up,
+// and the check point until one second earlier. Their properties are written from a fixed template, which gives the
+// same bytes as RocketMQ's buildCkMsg and appendAck.
 
 import type { Clock, Random } from '../../common/index.ts';
 import {
@@ -44,7 +44,10 @@ export interface RevivePutDependencies {
 /** What the client asked for in a pop. */
 export type PopOrigin = Pick<PopWants, 'topic' | 'attemptId'>;
 
-/** Rapid changes may push the pop time this far ahead of the clock. A larger lead means the clock was set back. */
+/**
+ * Each change of an invisible time needs a new pop time, so several changes in one millisecond push it ahead of the
+ * clock. A pop time that is further ahead than this means that the clock was set back.
+ */
 export const MAX_AHEAD_MS = 1000;
 
 /** The separators between properties. */
@@ -84,8 +87,9 @@ export class RevivePut {
   }
 
   /**
-   * Calls `end`, which acknowledges the old pop. A crash must not keep that acknowledgement and lose the new check
-   * point, so the call may have to wait. If it does, the returned promise resolves when both are durable.
+   * Ends the old pop after a change of the invisible time, by calling `end`. A crash must not keep that acknowledgement
+   * and lose the new check point. In the log, their order ensures this, so `end` runs at once. KvPut may have to sync
+   * first; it then returns a promise that resolves when both are durable.
    */
   replace(_old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     end();
@@ -99,8 +103,8 @@ export class RevivePut {
   }
 
   /**
-   * Appends a check point. Returns true if it is in the log (see `result`); it counts once committed. Otherwise see
-   * `reason`.
+   * Appends a check point to the log. If it returns true, `recordEnd` says where the record ends; it is not written to
+   * the file yet. If it returns false, `reason` says why.
    */
   checkPointInLog(ck: PopCheckPoint, reviveQueueId: number): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
@@ -130,7 +134,7 @@ export class RevivePut {
     return isStored;
   }
 
-  /** Tells where in `log` the answer to the last request must wait. */
+  /** Returns the offset up to which `log` must be durable before the last request is answered. */
   get logEnd(): number {
     return this.recordEnd;
   }

@@ -17,7 +17,7 @@ const LOOK_MS = 200;
 
 /** A message that is not acknowledged. */
 interface Open {
-  /** The messages of one pop share this. */
+  /** The pop that delivered the message. `left` is the number of its messages that are not acknowledged. */
   readonly pop: { readonly range: PoppedRange; left: number };
   visibleMs: number;
   /** How often it has come back. */
@@ -60,7 +60,7 @@ export class UnstoredPops {
     return true;
   }
 
-  /** Returns the first messages of a queue whose time is over and whose offsets follow each other. */
+  /** Returns the first run of consecutive messages in a queue whose invisible time is over. */
   due(queue: PopQueue): { offset: number; count: number } | undefined {
     const open = this.#of(queue);
     if (open === undefined) return undefined;
@@ -120,7 +120,10 @@ export class UnstoredPops {
     return message;
   }
 
-  /** A reset, or the deletion of the topic or group, ends the pops of a queue. */
+  /**
+   * Returns the open pops of a queue. They are forgotten if its offset was reset, or its topic or group deleted, since
+   * they were made.
+   */
   #of(queue: PopQueue | undefined): OpenQueue | undefined {
     const open = queue && this.#open.get(queue);
     if (queue === undefined || open === undefined || open.generation === queue.generation) return open;

@@ -57,7 +57,10 @@ export class DelayOffsets extends ConfigManager {
     if (version !== undefined) this.dataVersion.assign(version);
   }
 
-  /** Takes the offsets of another broker of the group, whose deliveries are durable. @throws on invalid content. */
+  /**
+   * Takes over the offsets of another broker of the group, whose deliveries are durable.
+   * @throws on invalid content.
+   */
   adopt(json: JsonObject, what: Adoption): void {
     const offsets = readIntegerMap(json, 'offsetTable');
     const version = readDataVersion(json);
@@ -68,14 +71,17 @@ export class DelayOffsets extends ConfigManager {
     if (version !== undefined) this.dataVersion.assign(version);
     this.#safe = new Map(this.#offsets);
     this.#pending = undefined;
-    // A slave adopts several times a second.
+    // A slave gets new offsets several times a second, so it saves them only once in each flushDelayOffsetInterval.
     const now = this.deps.clock.monotonic();
     if (!this.changed || now - this.#adoptedSaveMs < this.#config.flushDelayOffsetInterval) return;
     this.#adoptedSaveMs = now;
     this.persistInSlices();
   }
 
-  /** Moves offsets into the range of their queue. Outside it (copied store, cut log) the level would never deliver. */
+  /**
+   * Moves each offset into the range of its queue. An offset can lie outside after a store was copied or its log was
+   * cut, and the level would then never deliver.
+   */
   correct(): void {
     const store = this.#store;
     for (const [level, offset] of this.#offsets) {

@@ -3,18 +3,19 @@
 // Every queue is ordered by due time, so the progress of a level is one offset (delay-offsets.ts).
 //
 // A level sleeps until its next message is due. Twice a second, idle levels are checked for new messages. Due messages
-// are stored in runs. An offset moves only when the deliveries before it are as durable as the flush mode promises.
+// are read and stored in runs of up to 32 (delay-level.ts, delay-delivery.ts). An offset moves only when the deliveries
+// before it are as durable as the flush mode promises.
 //
-// The due time stands in the message's queue unit, computed when the message was stored. Changing `messageDelayLevel`
-// affects waiting messages only if they would otherwise wait longer than the level now says. Messages of a removed
-// level stay where they are; each start logs them.
+// The due time is kept in the message's queue unit, computed when the message was stored. If `messageDelayLevel` is
+// changed, a waiting message keeps its due time, unless that is further away than the level's new delay. Then it is
+// delivered at once. Messages of a removed level stay where they are; each start logs them.
 //
 // About a thousand deliveries of a level may wait for the disk (`scheduleAsyncDeliverMaxPendingLimit` with
 // `enableScheduleAsyncDeliver`). They are completed in order.
 //
 // RocketMQ's ScheduleMessageService differs. It polls each level ten times a second, repeats deliveries whose flush
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
-// Here those are set aside, logged and counted.
+// Here undeliverable messages are set aside, logged and counted.
 
 import { errorText, type GantryError, type Timer, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
@@ -336,7 +337,8 @@ export class ScheduleMessageService implements RetentionFloor {
       const isRecord = readRecord(bytes, view, at, at + size, Verify.STRUCTURE, record) === RecordOutcome.RECORD;
       if (isRecord) {
         const dueMs = this.#dueTime(level, tag, record.storeTimestamp);
-        // The second condition limits the wait to the level's delay if the clock was set back.
+        // A message that is due later than a whole delay from now is delivered at once. Either the clock was set back,
+        // or the level was shortened.
         if (dueMs > now && dueMs <= now + level.delayMs) {
           reached = offset;
           until = dueMs;
@@ -365,13 +367,14 @@ export class ScheduleMessageService implements RetentionFloor {
     const run = level.advance(reached, count, end);
     if (run !== undefined) this.#whenDurable(level, run);
     if (level.offset === reached) this.#goOn(level, until);
-    // The deliveries were lost meanwhile.
+    // The store has lost deliveries meanwhile, and `#lost` has set the level back.
     else this.#rest(level, now + RETRY_MS);
   }
 
   /**
-   * Returns when a message is due, in ms since 1970. If `tag` is NaN, the unit holds an ext address instead, and the
-   * time is computed as RocketMQ does for a lost ext unit.
+   * Returns when a message is due, in ms since 1970. Normally that is `tag`, the tags code of its queue unit. `tag` is
+   * NaN if the unit points to an ext unit instead. The time is then computed from the store time, as RocketMQ does when
+   * an ext unit is lost.
    */
   #dueTime(level: DelayLevel, tag: number | undefined, storeTimestamp: number): number {
     return tag === undefined || Number.isNaN(tag) ? storeTimestamp + level.delayMs : tag;
@@ -413,7 +416,10 @@ export class ScheduleMessageService implements RetentionFloor {
     });
   }
 
-  /** The records are already in the log. Storing them again would deliver them twice. */
+  /**
+   * Waits for deliveries whose flush has timed out. They are already in the log, so storing them again would deliver
+   * them twice.
+   */
   #waitForFlush(level: DelayLevel, run: PendingRun): void {
     this.#configDeps.clock.after(RETRY_MS, () => {
       if (!this.#running || !level.runs.includes(run)) return;
@@ -434,7 +440,7 @@ export class ScheduleMessageService implements RetentionFloor {
     else this.#rest(level, until);
   }
 
-  /** Restarts behind the last durable delivery. */
+  /** The store has lost deliveries, so the level goes back to the first of them. */
   #lost(level: DelayLevel): void {
     level.rewind();
     // The current run continues from there by itself.

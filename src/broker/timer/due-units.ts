@@ -1,4 +1,5 @@
-// The units (entries) of one slot of the timer wheel, oldest first, in typed arrays, because there may be a million.
+// Holds the units of one slot of the timer wheel, oldest first. Each unit points to one waiting message. They are kept
+// in typed arrays, one for each field, because a slot may have a million.
 
 import { type TimerLog, TimerMagic, TimerSlot, TimerUnit, type TimerWheel } from '../../store/index.ts';
 
@@ -6,7 +7,7 @@ const FIRST_CAPACITY = 64;
 
 export class DueUnits {
   count = 0;
-  /** This many units at the front stand for rows in RocksDB. */
+  /** The first `rows` entries come from rows in RocksDB, not from the timer log. */
   rows = 0;
   positions: Float64Array = new Float64Array(FIRST_CAPACITY);
   offsets: Float64Array = new Float64Array(FIRST_CAPACITY);

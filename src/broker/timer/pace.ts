@@ -1,8 +1,8 @@
-// Keeps work to a number of messages a second.
+// Limits a piece of the timer's work to a number of messages a second.
 
 import type { TimerState } from './timer-state.ts';
 
-/** Work may run so far ahead of its rate. */
+/** Work may get this many ms ahead of its rate before it has to pause. */
 const BURST_MS = 100;
 
 export class Pace {

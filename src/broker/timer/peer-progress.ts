@@ -1,4 +1,5 @@
-// The timer's checkpoint as brokers of a group exchange it: the first seven numbers of config/timercheck.
+// Encodes and decodes the timer's progress as the brokers of a group exchange it. The format is that of the first seven
+// numbers of config/timercheck.
 
 import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { TimerState } from './timer-state.ts';
@@ -36,7 +37,7 @@ export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8
   return bytes;
 }
 
-/** Returns the file config/timercheck with which a store that has no timer log goes on from that progress. */
+/** Returns the file config/timercheck with which a store that has no timer log goes on from the given progress. */
 export function checkpointOfProgress(progress: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(FILE_BYTES);
   const view = viewOf(bytes);

@@ -1,5 +1,6 @@
-// Recalled messages: timed messages that a client has deleted before they were due. A recall is known by its handle at
-// once; the stored delete orders in a slot preserve it across restarts.
+// Keeps track of recalls. A client recalls a timed message to delete it before it is due. The recall is noted here in
+// memory, so that it takes effect at once. It is also stored as a "delete order": a message in the timer's topic that
+// names the recalled message and goes into the same slot. The order makes the recall survive a restart.
 
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TimerMagic, TimerUnit } from '../../store/index.ts';
@@ -21,7 +22,7 @@ export class RecallOrders {
     this.#fetch = fetch;
   }
 
-  /** Returns false if the slot is being delivered or already done. */
+  /** Notes a recall. Returns false if the slot is being delivered or already done. */
   cancel(slotMs: number, key: string): boolean {
     if (slotMs < this.#state.openFrom) return false;
     const keys = this.#cancelled.get(slotMs) ?? new Set();

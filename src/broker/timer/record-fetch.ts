@@ -111,7 +111,7 @@ export class RecordFetch {
     }
     const failure = await this.#fetch(due, wanted, fetched, from, this.#bytes, bytes);
     if (failure === undefined) return fetched;
-    // At least one is unreadable, so each is read alone.
+    // At least one record is unreadable. Each is now read alone, so that the others can be delivered.
     for (const i of wanted) {
       const size = due.sizes[i]!;
       const alone = await this.#fetch(due, [i], fetched, from, new Uint8Array(size), size);
@@ -120,7 +120,7 @@ export class RecordFetch {
     return fetched;
   }
 
-  /** Reads the record of unit `k`, which has left the log. */
+  /** Reads the record of unit `k` from the cold tier, because retention has removed it from the local log. */
   async #fetchOlder(offset: number, fetched: Fetched, k: number): Promise<void> {
     try {
       const record = await this.#store.recordAt(offset);

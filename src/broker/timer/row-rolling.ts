@@ -1,5 +1,6 @@
-// Stores messages with a long delay again, so that retention can remove the files that they lay in. The reader of the
-// queue then points each row at the copy. RocketMQ calls this TimelineRollService.
+// A message that waits in RocksDB for a long time would keep retention from removing its file of the CommitLog. So such
+// messages are stored again in the timer's topic from time to time. When TimerQueue reads the copy, it points the
+// message's row at it. RocketMQ calls this TimelineRollService.
 
 import { DueUnits } from './due-units.ts';
 import { Pace } from './pace.ts';
@@ -36,7 +37,10 @@ export class RowRolling {
       });
   }
 
-  /** A slave that acts as master would send the copies to other brokers, and keep its rows. */
+  /**
+   * Only a real master may do this. A slave that acts as master would send the copies to other brokers while its own
+   * rows stay, so the messages would be delivered twice.
+   */
   get #mayRoll(): boolean {
     const { running, follows, catchingUp, config, store, sink, timeline } = this.#state;
     const isMaster = running && !follows && sink.sink === store;
@@ -57,7 +61,8 @@ export class RowRolling {
 }
 
 /**
- * Returns the readable messages of the rows from a time on, if they lie before `offset`. Each is valid until the next.
+ * Yields the messages whose rows are due from `fromMs` on and whose records lie before `offset` in the log. Unreadable
+ * ones are left out. One object is reused, so each message is valid only until the next is yielded.
  */
 export async function* messagesOfRows(
   state: TimerState,

@@ -1,9 +1,12 @@
-// Knows which slots have rows in RocksDB, and how many. It lets the timer sleep until the next one without asking the
-// database.
+// Knows which slots have rows in RocksDB, and how many. So the timer can sleep until the next such slot without asking
+// the database.
 
 export interface RowSlot {
   count: number;
-  /** The ids of recalled messages. A copy that was made before the recall must not bring them back. */
+  /**
+   * The ids of recalled messages. row-rolling.ts may have stored a copy of such a message before the recall, and that
+   * copy must not get a new row.
+   */
   recalled: Set<string> | undefined;
 }
 

@@ -35,7 +35,7 @@ export class SlotDelivery {
   /** A slot that was interrupted by a stop, and where its rest begins. */
   #partial: { slotMs: number; due: DueUnits; done: number } | undefined;
   readonly #pace: Pace;
-  /** The messages of the rows of a slot that also has units in the wheel. */
+  /** Identifies the messages of the current slot that were delivered from rows in RocksDB. `#isRepeat` uses it. */
   readonly #ofRows = new Set<string>();
 
   constructor(deps: SlotDependencies) {

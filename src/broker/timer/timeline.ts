@@ -1,6 +1,6 @@
-// The timeline is the second place where timed messages wait: rows in RocksDB. Wheel and timeline share the reader of
-// the queue, the time and the delivery. So each message goes to exactly one of them, no matter when the engine is
-// switched.
+// Timed messages can wait in two places: in the timer wheel, or in rows of RocksDB, which are called the timeline. A
+// setting chooses where new messages go. Both places are filled by the same TimerQueue and emptied by the same
+// SlotDelivery, with one clock. So each message goes to exactly one of them, no matter when the setting is changed.
 //
 // By contrast, RocketMQ's TimerMessageRocksDBStore and Timeline are a second timer, which delivers early and also runs
 // on slaves.
@@ -27,10 +27,14 @@ export class Timeline {
   isReading = false;
   readonly #state: TimerState;
   readonly #wheel: TimerSlots;
-  /** Rows before this time are delivered. After a Java broker, it differs from the wheel's time. */
+  /**
+   * Rows before this time are delivered. A Java broker runs two separate timers, so in a store that it has left, this
+   * time can differ from the wheel's.
+   */
   #fromMs: number;
-  /** Messages before this queue offset were read by an earlier run. Those in the wheel have these physical offsets. */
+  /** Messages before this queue offset were already read before the last restart. */
   readonly #knownOffset: number;
+  /** The sorted physical offsets of those messages that went into the wheel. They must not get a row as well. */
   readonly #inWheel: number[] = [];
 
   /** Returns undefined if no message can wait in RocksDB. `isCut` says that the log was cut while the timer ran. */
@@ -44,7 +48,7 @@ export class Timeline {
     return timeline;
   }
 
-  /** Sets the reader of the timer's queue back to the first message that rows or wheel may lack. */
+  /** Also sets `state.queueOffset` back to the first message that may be missing from the rows or the wheel. */
   private constructor(state: TimerState, rows: MessageRows, recovered: RecoveredTimer, isCut: boolean) {
     const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
     this.rows = rows;
@@ -81,7 +85,7 @@ export class Timeline {
     return this.rows.timer.unwritten >= MAX_UNWRITTEN;
   }
 
-  /** Returns the first slot with rows that wait, or Infinity. It may lie before the timer's time. */
+  /** Returns the first slot that has undelivered rows, or Infinity. It may be earlier than `state.readMs`. */
   get nextMs(): number {
     return this.slots.next(this.#state.tick(this.#fromMs));
   }
@@ -119,7 +123,7 @@ export class Timeline {
     return true;
   }
 
-  /** Returns false if the wheel needs the delete order too. */
+  /** Applies a delete order to the rows. Returns false if the wheel needs the order too. */
   #recall(order: TimerRecord, dueMs: number, isKnown: boolean): boolean {
     const state = this.#state;
     const { timerRecallToTimelineEnable, timerRecallToTimeWheelEnable } = state.store.config;
@@ -175,7 +179,10 @@ export class Timeline {
     this.#fromMs = Math.max(this.#fromMs, readMs);
   }
 
-  /** Takes the time of another broker. If that is earlier, the rows in between wait again. */
+  /**
+   * Takes over the progress of another broker of the group. If that broker is less far, the rows between the two times
+   * count as undelivered again.
+   */
   adopt(readMs: number): void {
     if (readMs < this.#fromMs) this.slots.at(this.#state.tick(this.#fromMs - 1));
     this.#fromMs = readMs;

@@ -8,8 +8,9 @@ import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../st
 import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** These results stand in place of the record's end: the message is left out, or it must be tried again. */
+/** `deliver` returns this instead of an offset if the message is left out for good. */
 export const DROPPED = 0;
+/** `deliver` returns this if the message must be tried again. */
 export const RETRY = -1;
 /** A queue id and a time have at most this many digits. */
 const QUEUE_DIGITS = 9;
@@ -128,7 +129,9 @@ export class TimerDelivery {
     request.propertiesEnd = properties.write(this.#text, 0);
   }
 
-  /** After the wheel, the properties REAL_TOPIC and REAL_QID stay, as in RocketMQ. */
+  /**
+   * Adds the properties of a message that has waited in the wheel. As in RocketMQ, it keeps REAL_TOPIC and REAL_QID.
+   */
   #stampTimes(message: TimerRecord, enqueueMs: string, roll: boolean): void {
     const enqueued = this.#enqueued;
     const dequeued = this.#dequeued;
@@ -164,7 +167,7 @@ function drop({ properties }: TimerRecord, name: NameBytes): void {
   if (index >= 0) properties.remove(index);
 }
 
-/** Whether REAL_QID is a valid queue id. As RocketMQ does, it accepts a sign. */
+/** Tells whether REAL_QID is a valid queue id: one to nine digits, without a sign. */
 function hasQueue({ properties }: TimerRecord): boolean {
   const index = properties.find(REAL_QID);
   if (index < 0) return false;

@@ -10,11 +10,11 @@
 //
 // With RocksDB, a message can wait in a row instead of the wheel (timeline.ts).
 //
-// A slot is one tick long and is delivered when its tick is over. So messages are never early, and at most one tick
-// late. The service sleeps until the next slot that has messages.
+// A slot covers one tick (`timerPrecisionMs`, by default a second) and is delivered when its tick is over. So messages
+// are never early, and at most one tick late. The service sleeps until the next slot that has messages.
 //
-// RocketMQ's TimerMessageStore differs. It uses six polling threads. It drops a message after three failed puts,
-// whereas here the message waits. There a damaged message stops all others; here it is set aside, logged and counted.
+// RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
+// message waits. In RocketMQ a damaged message stops all others; here it is set aside, logged and counted.
 
 import { errorText, everyLive, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -119,7 +119,10 @@ export class TimerMessageService implements RetentionFloor {
     return this.#work?.slots.pendingAt(timeMs) ?? 0;
   }
 
-  /** Counts for each of the rising times how many messages are due before it, but not before the previous one. */
+  /**
+   * Divides the waiting messages by their due times. `timesMs` are the ascending ends of the intervals, and the result
+   * has the number of messages in each.
+   */
   dueBefore(timesMs: readonly number[]): number[] {
     if (this.#work === undefined) return [];
     const { state } = this.#work;
@@ -141,8 +144,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Works like `checkpoint`, but waits for no save. A slave may take the result once it has the log up to its present
-   * end.
+   * Works like `checkpoint`, but includes progress that is not saved yet. A slave may use the result only once it has
+   * copied the log up to where it ends now.
    */
   liveProgress(): Uint8Array | undefined {
     return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isHolding);
@@ -270,20 +273,27 @@ export class TimerMessageService implements RetentionFloor {
   start(): void {
     if (this.#work === undefined) return;
     const { state } = this.#work;
-    // What the master had not read goes into the wheel first, so that delete orders find their messages.
+    // A slave that becomes master first reads the rest of the queue, before it delivers anything. That rest may hold
+    // delete orders for messages that are already due.
     if (state.follows) state.catchUpTo = state.store.maxOffsetInQueue(TIMER_TOPIC, 0);
     state.follows = false;
     this.#run(this.#work);
   }
 
-  /** Starts as the timer of a slave, which moves only with `adopt`. */
+  /**
+   * Starts as the timer of a slave. It delivers nothing, and its progress moves only when `adopt` passes on the
+   * master's.
+   */
   follow(): void {
     if (this.#work === undefined) return;
     this.#work.state.follows = true;
     this.#run(this.#work);
   }
 
-  /** Takes the progress of another broker of the group, while following. @throws GantryError RESPONSE. */
+  /**
+   * Takes over the progress of another broker of the group. It is called while this timer follows that broker.
+   * @throws GantryError RESPONSE.
+   */
   adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption): void {
     if (this.#work?.state.running !== true) return;
     const { state, queue } = this.#work;
@@ -326,8 +336,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Is called after `stop`, when another broker goes on. If that broker may lack some deliveries, the timer goes back
-   * to its last save. Otherwise it would skip those messages if it became master again.
+   * Is called after `stop`, when another broker becomes master. If that broker may lack some deliveries, the timer goes
+   * back to its last save. Otherwise it would skip those messages if it became master again.
    * @throws GantryError as `load` does.
    */
   async forget(): Promise<void> {
@@ -455,8 +465,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Tells whether the queue has been read up to its end at the time when the slot was over. It may contain messages and
-   * delete orders for this slot.
+   * Tells whether the next slot may be delivered. First the queue must be read up to where it ended when the slot's
+   * time was over, because it may still contain messages and delete orders for this slot.
    */
   #drained({ state, queue }: Work): boolean {
     if (this.#drainFor !== state.readMs) {
@@ -497,7 +507,7 @@ export class TimerMessageService implements RetentionFloor {
     if (this.#work === undefined) return;
     const { state, queue, saving, rolling } = this.#work;
     if (state.store.maxOffsetInQueue(TIMER_TOPIC, 0, false) > state.queueOffset) queue.noted();
-    // The clock may have been set ahead, which the timer doesn't notice.
+    // The wake-up timer measures a duration, so it doesn't notice if the wall clock is set ahead.
     if (state.slotMs < 0 && (this.#wakeTimer === undefined || state.clock.now() >= this.#wakeMs)) this.#wake();
     saving.begin();
     rolling.rollIfDue();

@@ -11,7 +11,7 @@ interface Metric {
   timeStamp: number;
 }
 
-/** The number of buckets in the Java map whose order the file has. */
+/** RocketMQ writes the topics in the order of a Java hash map with this many buckets. */
 const JAVA_TABLE = 2048;
 
 export class TimerMetrics extends ConfigManager {

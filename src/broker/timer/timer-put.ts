@@ -87,8 +87,8 @@ export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string):
 }
 
 /**
- * Refuses some messages when a slot has more than the limit, and all from twice the limit on. By contrast, the formula
- * of RocketMQ's isReject refuses fewer as the slot fills.
+ * Refuses some messages, chosen at random, when a slot has more than the limit, and all from twice the limit on. The
+ * formula is that of RocketMQ's isReject: between the two bounds, the refused share falls as the slot fills.
  */
 function congested({ config, random }: TimerPutDependencies, pending: number): TimerRefusal | undefined {
   const limit = config.timerCongestNumEachSlot;

@@ -35,14 +35,16 @@ export class TimerQueue {
   readonly #wake: () => void;
   readonly #result = new GetResult();
   /**
-   * Messages before this offset were read before the last restart or by the master, and delivered if their slot is
-   * before `#handledMs`.
+   * Messages before this offset have been read once already, before the last restart or by the master. Those whose slot
+   * is before `#handledMs` were also delivered, and are skipped now.
    */
   #knownOffset: number;
   #handledMs: number;
   /**
-   * After a loss of timer files, this holds the messages that are due beyond the wheel's range, by UNIQ_KEY. They wait
-   * here until it is known whether they were already stored for another round.
+   * This is used while the queue is read again after a start, for example because timer files were lost. A message that
+   * was due beyond the wheel's range may have been stored again since, for another round. That copy comes later in the
+   * queue, and only one of the two may go into the wheel. So such messages wait here, by UNIQ_KEY, until the copy is
+   * found or the queue ends.
    */
   #held: Map<string, Held> | undefined;
   #looking = false;
@@ -73,8 +75,8 @@ export class TimerQueue {
   }
 
   /**
-   * Returns true while the next message waits: for a slot that an earlier round still occupies, or for a store that
-   * accepts nothing.
+   * Tells whether reading is stuck at a message. Either its place in the wheel still holds undelivered messages from
+   * the wheel's previous revolution, or the message could not be stored.
    */
   get blocked(): boolean {
     return this.#blocked;
@@ -296,8 +298,7 @@ export class TimerQueue {
   }
 
   /**
-   * Is used after a loss of timer files. Returns false if the message must be held back until it is known whether it
-   * was already stored for another round.
+   * Returns true if the message can go into the wheel now. Otherwise it is added to `held`; see `#held` for the reason.
    */
   #holds(held: Map<string, Held>, message: TimerRecord, dueMs: number): boolean {
     const { catchUpTo, precisionMs } = this.#state;

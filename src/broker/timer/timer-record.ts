@@ -1,5 +1,5 @@
 // Reads one message of the timer's topic directly from the read buffer. To be fast, it creates no object for the
-// message and decodes only the real topic, which is reused if the next message has the same.
+// message. Only the name of the real topic is decoded, and only if it differs from that of the previous message.
 
 import { copyBytes, javaStringHash, sameBytes, viewOf } from '../../common/index.ts';
 import {

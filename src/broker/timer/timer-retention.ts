@@ -5,7 +5,7 @@ import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../store/index.ts';
 
-/** A count of the same file stays valid for this time. */
+/** The number of waiting messages in a file of the CommitLog is counted anew only after this time. */
 const COUNT_MS = 60_000;
 
 /** The progress of a timer that is running or switched off. */

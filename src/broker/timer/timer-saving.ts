@@ -7,7 +7,7 @@ import type { TimerQueue } from './timer-queue.ts';
 import type { TimerProgress } from './timer-retention.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** The positions of the same moment. They may be saved when the CommitLog is flushed up to `end`. */
+/** The timer's positions at one moment. They may be saved once the CommitLog is flushed up to `end`. */
 interface Mark {
   readonly readMs: number;
   readonly queueOffset: number;
@@ -108,7 +108,10 @@ export class TimerSaving implements TimerProgress {
     this.#saved();
   }
 
-  /** Drops the positions that wait for the log, because the log's end no longer means the same. */
+  /**
+   * Drops the positions that wait for a sync. It is called after a cut or a change of role, when the offset that they
+   * wait for may belong to other records.
+   */
   forgetPending(): void {
     this.#pending = undefined;
     this.#state.changed = true;
@@ -153,7 +156,8 @@ export class TimerSaving implements TimerProgress {
     checkpoint.lastTimerQueueOffset = safe.queueOffset;
     checkpoint.masterTimerQueueOffset = safe.queueOffset;
     await checkpoint.flush();
-    // A start skips the messages before this offset, so the wheel's share of them had to be saved first.
+    // A start doesn't read the messages before `rowsOffset` again. Some of them went into the wheel, so this offset is
+    // saved only after the wheel.
     await timeline?.save(safe.rowsMs, rowsOffset);
   }
 

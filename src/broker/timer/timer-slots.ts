@@ -6,7 +6,7 @@ import type { DueUnits } from './due-units.ts';
 import type { SlotMessage } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
-/** Messages that are later than this share one slot. */
+/** Messages that are overdue by more than this (seven days) all go into one slot. */
 const MAX_LATE_MS = 604_800_000;
 /** An unreadable message is tried again after this many ticks. */
 const POSTPONE_TICKS = 10;
@@ -45,14 +45,14 @@ export class TimerSlots {
     const { writeMs, precisionMs } = this.#state;
     const onTheWay = rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
     this.#rolls = onTheWay >= 0;
-    // A slave drops each slot that its master has passed. So it takes the last slot of the window, which is never
-    // earlier than the intermediate slot that the master has chosen.
+    // A slave skips each slot that its master has passed, but doesn't know which intermediate slot the master has
+    // chosen. So it takes the last slot of the window, which is never earlier than the master's.
     if (this.#rolls && this.#state.follows) return writeMs + this.windowMs;
     // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
     return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MAX_LATE_MS);
   }
 
-  /** Tells whether the slot for a due time still holds undelivered messages of an earlier round. */
+  /** Tells whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
   isOccupied(dueMs: number): boolean {
     const { wheel, readMs, writeMs } = this.#state;
     const slotMs = this.#slotOf(dueMs);

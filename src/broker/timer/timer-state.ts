@@ -40,7 +40,8 @@ export class TimerState {
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
   /**
-   * Messages can be moved to a later slot. For each slot that has got some, this holds the earliest slot that they came
+   * A message is moved to a later slot if it can't be read now, or if it arrives while its own slot is being delivered.
+   * The keys are the slots that have received such messages. Each value is the earliest slot that one of them came
    * from.
    */
   readonly #moves = new Map<number, number>();
@@ -106,7 +107,10 @@ export class TimerState {
     return this.slotMs >= 0 ? this.slotMs + this.precisionMs : this.readMs;
   }
 
-  /** Tells whether the queue is not read. `timerStopEnqueue` concerns only the wheel. */
+  /**
+   * Tells whether reading the queue is switched off. `timerStopEnqueue` does that only while new messages go into the
+   * wheel, not into RocksDB.
+   */
   get takesNothing(): boolean {
     return this.config.timerStopEnqueue && this.timeline?.isChosen !== true;
   }
@@ -132,8 +136,8 @@ export class TimerState {
   }
 
   /**
-   * A slave does not know that a message was moved to a later slot. So the time that it is told must stay before the
-   * original slot of any such message that still waits.
+   * Lowers a time that is reported to slaves as delivered. A slave doesn't know that a message was moved to a later
+   * slot. So while such a message waits, the reported time must not pass its original slot.
    */
   #beforeMoves(readMs: number): number {
     let timeMs = readMs;
@@ -141,7 +145,7 @@ export class TimerState {
     return timeMs;
   }
 
-  /** All messages that were due before this time are delivered, and the deliveries are on disk. */
+  /** Returns a time such that all messages that were due before it are delivered, and the deliveries are on disk. */
   deliveredMs(): number {
     // An idle timer saves nothing, so the saved time may be old, or 0. It is advanced here, or a Java slave would go
     // through every tick since then.
@@ -150,7 +154,7 @@ export class TimerState {
     return this.#beforeMoves(next < 0 ? this.readMs : next);
   }
 
-  /** All messages that were due before this time are delivered, but the log may not be synced that far. */
+  /** Works like `deliveredMs`, but also counts deliveries that are not synced yet. */
   appendedMs(): number {
     this.advance();
     return this.#beforeMoves(this.readMs);

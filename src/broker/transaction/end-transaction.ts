@@ -190,7 +190,7 @@ export class EndTransactionProcessor {
     return value;
   }
 
-  /** Stores the message of the half message that was read last. */
+  /** Commits the half message in `#record`, by storing it in its real topic. Returns false if the store refuses it. */
   #commit(request: Request, bytes: Uint8Array, origin: SendTopic, queueId: number): boolean {
     const { store, transactions, stats } = this.#context;
     const record = this.#record;

@@ -9,11 +9,14 @@ interface Block {
   count: number;
 }
 
-/** A byte has one of these values: the end was read from a stored record, or it has happened since startup. */
+/**
+ * The byte of an offset is 0 while its transaction is open. RECORD means that the end was read from a stored record,
+ * and HERE that the producer has ended it since this broker started.
+ */
 const RECORD = 1;
 const HERE = 2;
 
-/** Each offset is stored with `here`: true if the transaction has ended since startup, false if a record says so. */
+/** For each offset, the set also remembers whether its transaction has ended since the start (`here`). */
 export class EndedOffsets {
   readonly #blocks = new Map<number, Block>();
   #last: Block | undefined;

@@ -1,5 +1,6 @@
-// A producer can send a body that looks like a half message for any topic, and then commit its offset. Only a real
-// half message is listed in the half topic's queue.
+// Checks that the record at a physical offset really is a half message. A producer could send a message whose body
+// looks like the record of a half message for any topic, and then commit the offset of that body. Such a forgery has no
+// unit in the half topic's queue, so the queue is asked.
 
 import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, QueueUnits } from '../../store/index.ts';

@@ -67,8 +67,8 @@ export function checkTimesOf(half: StoredMessage): number {
 }
 
 /**
- * Returns the ms during which a half message must not be checked, or undefined if that is not set. As in RocketMQ, an
- * invalid number counts as the timeout.
+ * A producer can give a half message an "immunity time", during which it must not be checked. Returns that time in ms,
+ * or undefined if there is none. As in RocketMQ, an invalid number counts as `timeOutMs`.
  */
 export function immunityOf(half: StoredMessage, timeOutMs: number): number | undefined {
   const text = half.properties.get(PropertyName.CHECK_IMMUNITY_TIME);
@@ -76,7 +76,7 @@ export function immunityOf(half: StoredMessage, timeOutMs: number): number | und
   return /^\d{1,12}$/.test(text) ? Number(text) * 1000 : timeOutMs;
 }
 
-/** Returns the names a half message in a log line. */
+/** Describes a half message for a log line. */
 export function nameOf(half: StoredMessage): string {
   const group = half.properties.get(PropertyName.PGROUP);
   const topic = half.properties.get(PropertyName.REAL_TOPIC);

@@ -5,8 +5,9 @@
 //   op queue     0 . . . . . opPosition . . . . . opRead
 //   A record of the op queue is needed while it names a half message from `position` on.
 //
-// The op queue contains records of ended transactions (op-batches.ts). Each half message before `scanned` has ended, is
-// parked, was renewed (a newer copy follows) or is kept.
+// The op queue contains the records of ended transactions (op-batches.ts). Each half message before `scanned` is in one
+// of four states: it has ended, it was given up ("parked"), a newer copy stands for it ("renewed"), or its check is
+// postponed ("kept").
 
 import { EndedOffsets } from './ended-offsets.ts';
 
@@ -21,7 +22,8 @@ export interface Kept {
 }
 
 /**
- * This many ended messages with several copies are remembered, so that a second commit doesn't store the message twice.
+ * A transaction that was checked has several copies of its half message, and a late commit may name any of them. So
+ * after it has ended, the offsets of its copies are remembered in `#settled`, up to this many in all.
  */
 const MAX_SETTLED = 20_000;
 

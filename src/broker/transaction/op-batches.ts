@@ -3,7 +3,8 @@
 //
 //   topic RMQ_SYS_TRANS_OP_HALF_TOPIC, same queue id as the half queue, TAGS d, WAIT true, body "12,14,13,"
 //
-// RocketMQ calls this TransactionalOpBatchService. Unlike this class, its thread never waits again after the first end.
+// RocketMQ calls this TransactionalOpBatchService. Its thread runs in a busy loop after the first end, whereas this
+// class uses a timer.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';
 import { PropertyName, propertiesTextInJavaOrder } from '../../message/index.ts';

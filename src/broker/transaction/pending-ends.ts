@@ -66,7 +66,7 @@ export class PendingEnds {
     this.#end = logEnd;
   }
 
-  /** Works like `add`, but the commit waits by itself. */
+  /** Works like `add`, but the commit waits for the log at once and alone, instead of with the others of this turn. */
   addAlone(queueId: number, queueOffset: number, topic: string, logEnd: number): void {
     const group = new Group((...settled) => this.#settled(...settled));
     group.places.push(queueId, queueOffset, this.#deps.transactions.ending(queueId, queueOffset));
@@ -98,7 +98,10 @@ export class PendingEnds {
     if (this.#stored.push(group) === 1) this.#deps.clock.soon(() => this.note());
   }
 
-  /** Records the transactions whose messages are written. Otherwise this happens one turn later. */
+  /**
+   * Records the ends of all commits whose messages are written. It runs by itself one turn after the write; a caller
+   * that can't wait may call it earlier.
+   */
   note(): void {
     const { transactions } = this.#deps;
     for (let group = this.#stored.pop(); group !== undefined; group = this.#stored.pop()) {

@@ -33,7 +33,10 @@ export class RowTransactions {
   readonly #seldom: SeldomWarning;
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
   #since = 0;
-  /** Early rounds skip the half messages up to this physical offset, which were old enough in an earlier round. */
+  /**
+   * The half messages up to this physical offset have already reached transactionTimeOut in some round. Early rounds
+   * exist only for first checks (transaction-check.ts), so they skip these.
+   */
   #seenUpTo = -1;
 
   constructor(deps: OpDependencies, rows: TransRows, check: TransactionCheck) {

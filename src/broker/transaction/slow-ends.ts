@@ -36,7 +36,10 @@ export interface End {
 
 export class SlowEnds {
   readonly #context: Context;
-  /** Commits that the index may not contain yet, by `identityOf`. */
+  /**
+   * The recent commits that could be repeated (see `#isDoubtful`), by `identityOf`. The index may not contain their
+   * messages yet.
+   */
   readonly #known = new Set<string>();
 
   constructor(context: Context) {
@@ -128,14 +131,15 @@ export class SlowEnds {
   #settle(responder: Responder, half: StoredMessage, end: End, doubtful: boolean, isInIndex: boolean): void {
     const { transactions } = this.#context;
     const rows = this.#rowsOf(half);
-    // The message is stored only once. This is unlike RocketMQ, which stores it for every commit, for example for the
-    // producer's late one and for its answer to a check.
+    // A transaction that has already ended is not stored again. RocketMQ stores the message for every commit, for
+    // example once for the producer's late commit and once for its answer to a check.
     if (rows?.hasEnded(half.physicalOffset) ?? transactions.queue(half.queueId).hasEnded(half.queueOffset)) {
       responder.respond(ResponseCode.SUCCESS, end.commit ? null : NO_REMARK_SET);
       return;
     }
     if (isInIndex || (doubtful && this.#known.has(identityOf(half)))) {
-      // Prevents checks of this copy.
+      // An earlier commit has stored the message. This half message is only marked as ended, so that it is not checked
+      // again.
       if (rows !== undefined) rows.end(half);
       else transactions.passOver(half.queueId, half.queueOffset);
       responder.respond(ResponseCode.SUCCESS);
@@ -210,7 +214,7 @@ function isCommitted({ sysFlag }: StoredMessage): boolean {
   return (sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_COMMIT;
 }
 
-/** RocketMQ calls this checkPrepareMessage. */
+/** Returns why the request doesn't match the half message, or undefined. RocketMQ calls this checkPrepareMessage. */
 function faultOf(half: StoredMessage, end: End): string | undefined {
   if (half.properties.get(PropertyName.PGROUP) !== end.group) return 'The producer group wrong';
   if (half.queueOffset !== end.queueOffset) return 'The transaction state table offset wrong';

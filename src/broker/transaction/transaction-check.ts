@@ -2,20 +2,21 @@
 //
 // A round first reads all new records of ended transactions. Then it goes through the half messages in order:
 // - ended: skip it
-// - unreadable or without an owner: log, count and set it aside
-// - too old, or checked too often: park it in TRANS_CHECK_MAX_TIME_TOPIC
+// - unreadable: log it, count it and go on
+// - too old, checked too often, without a producer group, or too long to be copied: park it, which means that it is
+//   moved to TRANS_CHECK_MAX_TIME_TOPIC and never checked again
 // - too young: end the round
 // - otherwise: store a copy with a higher count at the end of the queue, then ask a connected producer of the group
 //
-// If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). It is
-// copied to the end only when the scan is far ahead, so that the positions can move on.
+// If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). The
+// saved position can't pass a kept message. So once the scan is far ahead of it, it is copied to the end of the queue.
 //
 // Rounds come every transactionCheckInterval. Between them, early rounds ask about the half messages that have just
 // reached transactionTimeOut. An early round skips messages that were asked about before, and the next regular round
 // skips those that an early round has asked about. So only a first check comes earlier than in RocketMQ.
 //
-// Even a round that ends early moves the positions. They are committed when everything before them is on disk. RocketMQ
-// calls this TransactionalMessageServiceImpl#check.
+// The saved positions move even if a round does not reach the end of the queue. They are committed when everything
+// before them is on disk. RocketMQ calls this TransactionalMessageServiceImpl#check.
 
 import { assert, errorText } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -56,13 +57,13 @@ export interface CheckCounts {
   checks: number;
   renewed: number;
   parked: number;
-  /** Half messages that were unreadable or had no owner. */
+  /** Records that were unreadable, named no producer group, or were too long to be parked. */
   setAside: number;
 }
 
 /**
- * What to do with an open half message. `wait` means that it is too young, and `keep` that it is immune or that no
- * producer is there.
+ * What to do with an open half message. `wait` means that it is too young. `keep` means that its check is postponed:
+ * its immunity time is not over, no producer is connected, or it was asked about a moment ago.
  */
 export type Verdict =
   | { action: 'park'; why: string }
@@ -200,7 +201,10 @@ export class TransactionCheck {
     return true;
   }
 
-  /** Decides about an open half message and acts on it. Returns false if it is too young; so are all that follow. */
+  /**
+   * Decides about an open half message and acts on it. Returns false if it is too young, in which case all later ones
+   * are too. `away` says that the scan is more than KEPT_SPAN messages ahead of it.
+   */
   #decide(queue: HalfQueue, half: StoredMessage, away: boolean): boolean {
     if (this.#endedBefore(queue, half)) return true;
     const offset = half.queueOffset;
@@ -250,7 +254,10 @@ export class TransactionCheck {
     return { action: 'keep', group, immune, dueMs: immune ? since + immunity + 1 : now, endMs };
   }
 
-  /** Tells whether the transaction was already ended, under the offset by which the producer knows it. */
+  /**
+   * Handles a half message that is a copy of one with an immunity time. Its producer knows only the offset of the
+   * original. If the original has ended, this ends the copy too and returns true.
+   */
   #endedBefore(queue: HalfQueue, half: StoredMessage): boolean {
     const text = half.properties.get(PropertyName.TRAN_PREPARED_QUEUE_OFFSET) ?? '';
     const prepared = /^\d{1,15}$/.test(text) ? Number(text) : half.queueOffset;
@@ -381,7 +388,7 @@ export class TransactionCheck {
 }
 
 /**
- * Returns the queue offset by which the producer knows a half message. RocketMQ calls this
+ * Returns the property that holds the queue offset by which the producer knows a half message. RocketMQ calls this
  * renewImmunityHalfMessageInner.
  */
 function preparedOffset(half: StoredMessage): Record<string, string> {

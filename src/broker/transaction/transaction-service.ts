@@ -2,8 +2,9 @@
 // transaction it commits or rolls back. If it does neither, the broker asks it ("check"). This service knows the open
 // transactions, starts the checks, saves their progress, and tells retention what to keep.
 //
-// Without open transactions there is no timer: a half message or an end starts one, and after the last round none is
-// left. RocketMQ calls this TransactionalMessageServiceImpl and TransactionalMessageCheckService.
+// While no transaction is open, no timer runs. A half message or an end starts the timer for a round of checks, and a
+// round sets it again only if work is left. RocketMQ calls this TransactionalMessageServiceImpl and
+// TransactionalMessageCheckService.
 
 import { errorText, type Timer } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
@@ -35,7 +36,9 @@ import { TransactionMetrics } from './transaction-metrics.ts';
 const SAVE_LOOK_MS = 500;
 /** A round waits at most this many event-loop turns for its records to be dispatched. */
 const MAX_TURNS = 1000;
-/** Early rounds lie at least this far apart, so that a stream of half messages does not cause one for each. */
+/**
+ * Early rounds lie at least this far apart, so that a stream of half messages does not cause a round for each message.
+ */
 const MIN_EARLY_GAP_MS = 1000;
 
 export interface TransactionDependencies {

@@ -4,8 +4,9 @@
 //   ConsumeQueue unit ─► record in the CommitLog ─► has a key? ─► files here     `taken`: copied or skipped
 //                                                                   └─ sync      `durable`: also on disk
 //
-// Sends and dispatch do no work for it. A pull copies new records that are still in memory; a background task copies
-// the others. RocketMQ calls this CompactionLog, and feeds it from CommitLogDispatcherCompaction.
+// Sends and dispatch never write to the compaction log. A pull copies new records that are still in memory; a
+// background task copies the others. RocketMQ calls this CompactionLog, and feeds it from
+// CommitLogDispatcherCompaction.
 
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
 import { RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -130,7 +131,7 @@ export class CompactionLog {
     return bounds === undefined ? 0 : Math.max(0, bounds.maxOffset - this.taken);
   }
 
-  /** Works as `MessageStore.select`. `result` must be empty. */
+  /** Works like `MessageStore.select`. `result` must be empty. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     const upToDate = this.takeFromMemory();
     if (!upToDate && request.offset >= this.reads.maxOffset) {
@@ -187,7 +188,8 @@ export class CompactionLog {
   }
 
   /**
-   * Works as `takeLater`, but waits at most FLUSH_WAIT_MS: building a log from scratch must not hold up other flushes.
+   * Works like `takeLater`, but waits at most FLUSH_WAIT_MS: building a log from scratch must not hold up other
+   * flushes.
    */
   async #takeSoon(): Promise<void> {
     let timer: { cancel(): void } | undefined;

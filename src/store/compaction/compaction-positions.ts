@@ -72,7 +72,7 @@ export class CompactionPositions {
   }
 
   /**
-   * Works as `save`, but synchronous. This is needed before files that a position describes are removed.
+   * Works like `save`, but synchronously. This is needed before files that a position describes are removed.
    * @throws GantryError IO, DISK_FULL.
    */
   saveNow(): void {

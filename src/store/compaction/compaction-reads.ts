@@ -38,7 +38,7 @@ export class CompactionReads implements RecordsElsewhere {
     this.#options = options;
   }
 
-  /** Works as `MessageStore.select`. `result` must be empty. */
+  /** Works like `MessageStore.select`. `result` must be empty. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     const { list } = this.#options;
     const { offset } = request;
@@ -150,7 +150,7 @@ export class CompactionReads implements RecordsElsewhere {
     return answer(result, status, next);
   }
 
-  /** Works as `MessageStore.copyRecords`, but checks the CRC of each body, since this may be the only copy. */
+  /** Works like `MessageStore.copyRecords`, but checks the CRC of each body, since this may be the only copy. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     const { cache, list, onDamage } = this.#options;
     const { positions, sizes } = result;

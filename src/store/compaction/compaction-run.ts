@@ -2,7 +2,8 @@
 //
 //   all files but the last ─► newest offset of each key ─► records to keep ─► compacting/ ─► replacement.ts
 //
-//   Kept are records after the last one whose key was read, and of the others, the newest of each key if it has a body.
+// The first pass notes the newest offset of each key, as far as the map has room. The second pass keeps a record if it
+// is the newest of its key and has a body. It also keeps all records that the first pass did not reach.
 //
 // A record without a body deletes its key, and is removed with the older records. RocketMQ does this in
 // CompactionLog#compactAndReplace and #shouldRetainMsg.
@@ -266,8 +267,8 @@ export class CompactionRun {
         host.cache.forget(pair.queue);
         pair.close();
       }
-      // The position is saved before the old files go, because a start recognizes by their names that the plan still
-      // applies.
+      // The position is saved before the old files are removed. After a crash, a start carries out the plan, and sets
+      // the position, only if it still finds `.delete` files or the `compacting` folder.
       host.positions.set(log.name, plan.position);
       await host.positions.save();
       await removeOld(fs, logFolder);

@@ -250,7 +250,10 @@ export class CompactionStore implements RetentionFloor {
     return log;
   }
 
-  /** Also true if the folder can't be read: opening the log will then report why. */
+  /**
+   * Tells whether a folder has files. It also returns true if the folder can't be read, so that opening the log reports
+   * why.
+   */
   #mayHaveFiles(folder: string): boolean {
     try {
       return this.#options.fs.list(folder).length > 0;
@@ -261,8 +264,8 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /**
-   * Opens existing files: the topic was no compaction topic at the start, or a deleted topic of the same name left
-   * them.
+   * Opens a log whose files already exist, while the store is running. That happens if the topic was not a compaction
+   * topic at the start, or if a deleted topic of the same name has left its files.
    */
   #adopt(topic: string, queueId: number): void {
     const name = `${topic}_${queueId}`;
@@ -316,8 +319,8 @@ export class CompactionStore implements RetentionFloor {
     syncFailed: (log) => {
       const run = this.#runOf(log);
       if (run === undefined) return;
-      // The cut spares messages that the CommitLog no longer has: retention removed them only after they were durable
-      // here.
+      // Everything that was not durable is cut and copied again. The cut never goes below the queue's first message:
+      // older ones can't be copied again, and retention removed them only after they were durable here.
       const min = this.#options.source.bounds(log.topic, log.queueId)?.minOffset ?? 0;
       log.cuts++;
       this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
@@ -338,7 +341,7 @@ export class CompactionStore implements RetentionFloor {
     entry.timer = clock.every(period, () => void this.#compact(entry));
   }
 
-  /** Works as `MessageStore.select`, for a topic for which `has` is true. */
+  /** Works like `MessageStore.select`, for a topic for which `has` is true. */
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
     emptyResult(result);
     const { topic, queueId } = request;

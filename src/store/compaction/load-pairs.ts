@@ -78,7 +78,8 @@ export function checkCompactionFiles(fs: FileSystem, config: MessageStoreConfig)
         (base) => [`${folder}/${segmentName(base)}`, fs.stat(`${folder}/${segmentName(base)}`)!.size] as const,
       ),
     );
-    // If another file has the right size, a power cut may have shortened this one: `wholeLength` repairs it.
+    // If any file has the right size, the settings are right. A file of another size was then shortened by a power cut,
+    // and `wholeLength` repairs it.
     if (kinds.some(([, size], i) => lengths[i]!.some(([, length]) => length === size))) continue;
     for (const [i, [, size, setting]] of kinds.entries()) {
       for (const [path, length] of lengths[i]!) {
@@ -318,7 +319,7 @@ function readBounds(pair: FilePair): void {
   pair.logWritten = pair.logEnd;
 }
 
-/** Works as `readBounds`, but by binary search. This is only safe after a clean stop. */
+/** Works like `readBounds`, but by binary search. This is only safe after a clean stop. */
 function findBounds(pair: FilePair): void {
   const unit = new CompactionUnit();
   let low = 0;

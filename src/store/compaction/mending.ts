@@ -114,7 +114,8 @@ export function mendUnits(log: CompactionLog, pair: FilePair): number {
       return true;
     });
     if (next >= pair.unitsWritten && (before < 0 || at === pair.logWritten)) break;
-    // Perhaps the unit before this one is wrong, because its size doesn't match its record.
+    // The unit at `next` doesn't point to where the previous record should end. Either that unit is damaged, or the
+    // size in the previous unit is. The previous record's own size decides which.
     const prior = before < 0 ? undefined : recordBytesAt(pair, before);
     const isPrior = prior !== undefined && prior.length !== at - before;
     if (isPrior) at = before;

@@ -101,8 +101,8 @@ export class PairList {
 
   /**
    * Appends the record at `bytes[start, start + size)` in memory. Returns false if it is too long for any file.
-   * @throws GantryError IO, DISK_FULL if it needs a new file and that, or writing the old one, fails. It may be
-   * repeated.
+   * @throws GantryError IO, DISK_FULL if the last file is full, and closing it or creating the next one fails. The call
+   * may be repeated.
    */
   append(
     bytes: Uint8Array,

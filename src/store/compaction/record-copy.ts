@@ -53,7 +53,9 @@ function isBlankText(text: string): boolean {
   return true;
 }
 
-/** Returns whether a character is a Unicode separator other than a non-breaking space. */
+/**
+ * Works like Java's Character#isWhitespace: true for tabs, line breaks and Unicode spaces, except non-breaking ones.
+ */
 function isSpace(code: number): boolean {
   if (code < 0x80) return (code >= 0x09 && code <= 0x0d) || (code >= 0x1c && code <= 0x20);
   if (code === 0x2007) return false;

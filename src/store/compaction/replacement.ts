@@ -3,9 +3,9 @@
 //   new files synced in compacting/ ─► plan file saved ─► old renamed to .delete ─► new moved here ─► old deleted
 //                                          └ from here on, a start completes the replacement
 //
-// While .delete files exist, a Java broker refuses to start and so can't read a mixture. Its own interrupted
-// replacement has the same effect. Unlike this, RocketMQ's CompactionLog#replaceFiles has no plan file and can't start
-// after a crash in the middle.
+// A Java broker refuses to start while .delete files exist, so it never reads a mixture of old and new files.
+// RocketMQ's CompactionLog#replaceFiles has no plan file, so it can't start after a crash in its own replacement
+// either.
 
 import { type FileSystem, readWhole } from '../../io/index.ts';
 import { segmentName } from '../segment/index.ts';

@@ -11,7 +11,10 @@ import type { FilePair } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 import { faultOf } from './record-walk.ts';
 
-/** After a power cut, this many bytes at the end are checked: twice what may stay unsynced for longer than a second. */
+/**
+ * After an unclean stop, this many bytes at the end of the log are checked. A log is synced within a second once it has
+ * UNSYNCED_BYTES, and twice that leaves a margin.
+ */
 const DOUBT_BYTES = 2 * UNSYNCED_BYTES;
 
 /** Deletes all files of a log, so that it is copied from the CommitLog again. @throws GantryError IO. */
@@ -63,7 +66,10 @@ export function cut(log: CompactionLog, keepBelow: number, reason: string): void
   );
 }
 
-/** Cuts records that differ from the CommitLog. It compares from the newest on, until one is equal. */
+/**
+ * Cuts the records at the end that differ from those in the CommitLog. It compares backwards from the newest record,
+ * and stops at the first that is equal.
+ */
 async function cutForeignRecords(log: CompactionLog): Promise<void> {
   const { list, host } = log;
   const unit = new CompactionUnit();

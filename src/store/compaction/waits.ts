@@ -31,7 +31,7 @@ export function nextTurn(clock: Clock): Promise<void> {
 }
 
 /**
- * Works as `saveDurably`, but asynchronous: writes and syncs a new file, which then replaces the old one. With
+ * Works like `saveDurably`, but asynchronously: writes and syncs a new file, which then replaces the old one. With
  * `keepsOld`, the old file stays as `.bak`.
  */
 export async function saveLater(fs: FileSystem, path: string, text: string, keepsOld: boolean): Promise<void> {

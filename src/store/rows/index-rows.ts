@@ -1,5 +1,6 @@
-// This is the index of keys in the family `default` (docs/formats/index-file.md). RocketMQ calls this
-// IndexRocksDBStore.
+// Keeps the index of message keys in RocksDB, in the family `default` (docs/formats/index-file.md). A message gets a
+// row for each of its keys, one for its tag and one for its unique key. A row's key begins with the hour of the store
+// time, so old rows can be removed as one range. RocketMQ calls this IndexRocksDBStore.
 
 import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
 import { copy, decodeMessages, type RecordView, SysFlag } from '../../message/index.ts';
@@ -26,7 +27,7 @@ export interface KeyQuery {
   readonly type: IndexType;
   readonly begin: number;
   readonly end: number;
-  /** The last row of the page before: `hour@topic@type@key@uniqKey@offset`. */
+  /** For a search in pages, this is the last row of the previous page: `hour@topic@type@key@uniqKey@offset`. */
   readonly lastKey: string | undefined;
 }
 
@@ -155,7 +156,7 @@ export class IndexRows implements RowMaker {
     this.follower.position = offset;
   }
 
-  /** Removes the hours that retention has taken from the log. */
+  /** Removes the rows of those hours whose records retention has removed from the log. */
   async clean(): Promise<void> {
     const { db, log } = this.#deps;
     const { minimum } = log;
@@ -174,8 +175,8 @@ export class IndexRows implements RowMaker {
   }
 
   /**
-   * Returns a key below the rows of all records from the log file at `base` on, even if the clock was set back by an
-   * hour.
+   * Returns a key that sorts before the rows of all records from the log file at `base` on. It lies an hour before that
+   * file's first record, in case the clock was set back later.
    */
   async #firstRowOf(base: number): Promise<Buffer> {
     return keyOf(Math.max(0, hourOf(await timeOfFile(this.#deps, base)) - HOUR_MS));

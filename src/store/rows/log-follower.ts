@@ -1,5 +1,6 @@
-// Turns the records of the log into rows, behind dispatch. It takes only records that are synced. So a power cut leaves
-// no row without its record, and lost rows are made again, from the log position that is saved with each batch.
+// Reads the log in the background and passes each dispatched record to a RowMaker, which turns it into rows of RocksDB.
+// Only synced records are read, so a power cut never leaves a row without its record. Each batch of rows also saves how
+// far the log was read. If a power cut loses rows, they are made again from that position.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';
@@ -8,7 +9,7 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { LogWindow, type Records } from '../dispatch/log-window.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';
 
-/** What index and transactions need of the store. */
+/** The parts of the store that the rows of index, timer and transactions need. */
 export interface RowDependencies {
   readonly db: Database;
   readonly clock: Clock;
@@ -19,20 +20,20 @@ export interface RowDependencies {
 }
 
 export interface RowMaker {
-  /** No dispatched record behind this offset makes a row. */
+  /** The dispatched records from this offset on need no rows, so the follower can skip them unread. */
   readonly lastEnd: number;
   take(bytes: Uint8Array, record: RecordView, batch: WriteBatch): void;
-  /** Adds the positions to a batch that has rows. */
+  /** Adds the maker's progress to a batch of rows, so that both are written together. */
   seal(batch: WriteBatch): void;
 }
 
 export class LogFollower {
-  /** All records before this offset are taken. */
+  /** All records before this offset have been passed to the maker. */
   position = 0;
   readonly #deps: RowDependencies;
   readonly #maker: RowMaker;
   readonly #walk: LogWalk;
-  /** Keeps its rows until they are written. */
+  /** The rows that are not written yet. After a failed write they stay here for the next try. */
   readonly #batch = new WriteBatch();
   #step: Promise<void> | undefined;
   #isPaused = false;
@@ -61,7 +62,7 @@ export class LogFollower {
 
   async pause(): Promise<void> {
     this.#isPaused = true;
-    // Those who asked for the step get its error.
+    // An error is ignored here, because the callers of `catchUp` get it.
     await this.#step?.catch(() => {});
   }
 
@@ -89,7 +90,7 @@ export class LogFollower {
     );
     if (this.#batch.count > 0) this.#maker.seal(this.#batch);
     await this.write();
-    // A replica's sync can end inside a record.
+    // On a replica, the synced part of the log can end inside a record. Then nothing was read, and more must be synced.
     if (this.position === from) await syncLog(log, end);
   }
 }

@@ -97,8 +97,8 @@ export class MessageRows {
   }
 
   /**
-   * Unlike RocketMQ, this does not sort a page by offset. After such a sort, the last message of a page is not its last
-   * row, so the next page repeats some messages.
+   * Returns the messages in the order of their rows, because the client asks for the next page by naming the last
+   * message. RocketMQ sorts each page by offset, so its next page can repeat messages.
    */
   async #find(query: KeyQuery, maxCount: number): Promise<Uint8Array[]> {
     const records: Uint8Array[] = [];
@@ -130,7 +130,11 @@ export class MessageRows {
     this.#seldom.warn(advice, `${this.#deps.db.path} does not work (${errorText(error)}); ${advice}`);
   }
 
-  /** Removes what came from the log behind `offset`. No new rows are made until `cut`. @throws GantryError */
+  /**
+   * Removes the rows of all records from `offset` on, before the log is cut there. No new rows are made until `cut` is
+   * called.
+   * @throws GantryError
+   */
   async beforeCut(offset: number): Promise<void> {
     for (const rows of [this.index, this.trans]) {
       await rows.follower.pause();

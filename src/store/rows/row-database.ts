@@ -1,5 +1,6 @@
-// This is the database `rocksdbstore/`, and what its three families share. The key of a row begins with a time or an
-// offset. The key of a saved position is a word, so positions sort behind all rows.
+// Opens the database `rocksdbstore/`, and has what its three families share. Besides its rows, each family holds saved
+// positions, which say how far it has come. The key of a row begins with a time or an offset, whose first byte is 0.
+// The key of a position is a word, so positions sort after all rows.
 
 import { type Clock, GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -13,7 +14,10 @@ export const LAST_OFFSET: Uint8Array = Buffer.from('lastOffsetPy');
 
 const BOOKKEEPING = /^(CURRENT|IDENTITY|LOCK|LOG|MANIFEST|OPTIONS)/;
 
-/** Needs no library. A Java broker creates the database even if no setting asks for it, and leaves it empty. */
+/**
+ * Tells whether the database has any data. It only looks at the files, so it works without the RocksDB library. The
+ * folder alone proves nothing: a Java broker creates an empty database even if no setting asks for it.
+ */
 export function holdsRows(fs: FileSystem, root: string): boolean {
   const folder = `${root}/${ROWS_FOLDER}`;
   return fs.list(folder).some((name) => !BOOKKEEPING.test(name) && (fs.stat(`${folder}/${name}`)?.size ?? 0) > 0);

@@ -13,7 +13,7 @@ const DONE_MS = Buffer.from('timeline_checkpoint');
 const VALUE_BYTES = 12;
 /** As in RocketMQ, delivered rows are kept this long, because a new master may set a slave's timer back. */
 const KEPT_MS = 1_800_000;
-/** A file that was found to be needed is not counted again for this long. */
+/** If waiting rows point into a file of the CommitLog, they are not counted again for this long. */
 const COUNT_MS = 60_000;
 
 export interface RecordPlace {
@@ -35,11 +35,11 @@ export class TimerRows implements RetentionFloor {
   readonly name = 'timer messages';
   /** The saved offset in the timer's queue. The messages before it are in the rows or in the wheel. */
   queueOffset: number | undefined;
-  /** How far the last run has read the queue, even if it must be read again. */
+  /** How far the queue was read before the last stop. It keeps its value when `load` sets `queueOffset` back to 0. */
   knownOffset = 0;
   /** The saved time before which all rows are delivered. */
   doneMs: number | undefined;
-  /** Holds the number of rows that waited for each time when they were loaded. */
+  /** The number of undelivered rows for each due time, as `load` has found them. */
   counts: Map<number, number> = new Map();
   readonly #deps: RowDependencies;
   readonly #family: Family;
@@ -64,7 +64,10 @@ export class TimerRows implements RetentionFloor {
     return this.#changes.size;
   }
 
-  /** Removes the rows of records that the log has lost. They may have replaced others, so the queue is read again. */
+  /**
+   * Reads the saved progress and counts the waiting rows. Rows whose records the log has lost are removed. Such a row
+   * may have replaced that of an older copy of its message, so in this case the whole queue is read again.
+   */
   async load(logEnd: number, queueMax: number): Promise<void> {
     const { db } = this.#deps;
     this.queueOffset = readPosition(db, this.#family, QUEUE_OFFSET);
@@ -136,7 +139,7 @@ export class TimerRows implements RetentionFloor {
     });
   }
 
-  /** Makes all changes durable, and both positions with them. */
+  /** Makes all changes durable, together with the offset in the queue and the time up to which rows are delivered. */
   async save(queueOffset: number, doneMs: number): Promise<void> {
     await this.write();
     if (queueOffset === this.queueOffset && doneMs === this.doneMs) return;

@@ -15,14 +15,14 @@ const REAL_TOPIC = nameBytes(PropertyName.REAL_TOPIC);
 const TRANSACTION_ID = nameBytes(PropertyName.TRANSACTION_ID);
 const TRANS_OFFSET = nameBytes(PropertyName.TRANS_OFFSET);
 /**
- * These keys name the last record that was taken. They lie in the family `default`, since Java reads all of `trans` as
- * rows.
+ * These keys hold the offset and the store time of the last record that was applied to the rows. They are kept in the
+ * family `default`, because a Java broker would mistake unknown keys in `trans` for transactions.
  */
 const TAKEN_OFFSET = Buffer.from('gantryTransOffset');
 const TAKEN_TIME = Buffer.from('gantryTransTimestamp');
 
 export interface TransRow {
-  /** The key behind the offset. */
+  /** The part of the row's key that follows the offset: `@topic@transactionId`. */
   readonly name: string;
   readonly size: number;
   checks: number;
@@ -33,7 +33,7 @@ export class TransRows implements RowMaker, RetentionFloor {
   readonly follower: LogFollower;
   /** The key is the physical offset of the half message. The oldest comes first. */
   readonly open: Map<number, TransRow> = new Map();
-  /** Called with the offset of a half message when the record of its end is taken. */
+  /** Called with the offset of a half message when its row is removed. */
   onEnd: (offset: number) => void = () => {};
   readonly #deps: RowDependencies;
   readonly #endOf: (topic: string) => number;
@@ -74,7 +74,9 @@ export class TransRows implements RowMaker, RetentionFloor {
     });
   }
 
-  /** Returns undefined if the log has lost the last record that was taken. */
+  /**
+   * Returns the offset at which reading the log goes on, or undefined if the rows can't be trusted to match the log.
+   */
   async #savedPosition(wasClean: boolean): Promise<number | undefined> {
     const { db, log, recordAt } = this.#deps;
     const taken = readPosition(db, this.#own, TAKEN_OFFSET) ?? -1;

@@ -16,7 +16,7 @@ const NETWORK_BYTES = 56;
 export class TimerCheckpoint {
   /** The slots before this time, in ms, are done. */
   lastReadTimeMs = 0;
-  /** The other fields rely on the timer log up to this position. */
+  /** The timer log is synced up to this position. The other fields are valid only if the log still reaches that far. */
   lastTimerLogFlushPos = 0;
   /** The next message of the timer's topic. */
   lastTimerQueueOffset = 0;

@@ -23,7 +23,7 @@ export class TimerUnit {
   magic = 0;
   /** This was the wheel's time, in ms, when the unit was written. */
   writeTime = 0;
-  /** The unit's slot lies this many ms behind `writeTime`. */
+  /** The unit's slot lies this many ms after `writeTime`. */
   delay = 0;
   /** The physical offset and bytes of the record in the timer's topic. */
   offset = 0;

@@ -20,7 +20,7 @@ const FIRST_TAIL_BYTES = 64 * 1024;
 export class TimerLog {
   readonly folder: string;
   readonly fileSize: number;
-  /** The position of the next unit, fillers aside. */
+  /** The end of the log. The next unit goes here, or into the next file if this one has no room for it. */
   end = 0;
   readonly #fs: FileSystem;
   /** The start of the oldest file. */
@@ -176,7 +176,7 @@ export class TimerLog {
     }
   }
 
-  /** Works as `scan`, from exactly where an earlier one has stopped. @throws GantryError IO. */
+  /** Works like `scan`, but goes on from exactly where an earlier one has stopped. @throws GantryError IO. */
   scanOn(from: number, visit: (position: number, unit: TimerUnit) => boolean, unit: TimerUnit): number {
     return this.#scanFrom(Math.max(from, this.#first), visit, unit);
   }
@@ -324,7 +324,8 @@ export class TimerLog {
   }
 
   /**
-   * Ends a chain at this unit, because the earlier ones are done. Takes effect at once; durable by the next flush.
+   * Ends a chain at this unit, because the earlier ones are done. The change is durable after the next flush at the
+   * latest.
    * @throws GantryError IO, DISK_FULL.
    */
   endChain(position: number): void {

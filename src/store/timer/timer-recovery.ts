@@ -3,11 +3,11 @@
 //
 //   log      It ends where the checkpoint says. It ends earlier at a unit that is damaged, or whose record the
 //            CommitLog lacks.
-//   wheel    Slots that name units behind that end go back along their chains. A snapshot gets the units that came
-//            after it. Without a usable wheel, one is built from the timer log.
+//   wheel    A slot that points beyond that end is set back along its chain, to its last unit before the end. If the
+//            wheel is a snapshot, the newer units are added. Without a usable wheel, one is built from the timer log.
 //   queue    Reading goes on behind the message of the last unit, or where the checkpoint says if that is earlier.
 //
-// Unlike this, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
+// By contrast, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
 // days at most.
 
 import { GantryError, type Logger } from '../../common/index.ts';
@@ -147,7 +147,8 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   queueOffset = Math.min(Math.max(queueOffset, truth.queueMin), Math.max(truth.queueMin, truth.queueMax));
   let checkpointWaits = false;
   if (known && (checkpoint.lastTimerLogFlushPos !== end || saved > truth.queueMax)) {
-    // New units must not be mistaken for those that the checkpoint covers.
+    // The log now ends before the position in the checkpoint. That position is lowered first, or a later start would
+    // take new, unsynced units there for synced ones.
     checkpoint.lastTimerLogFlushPos = end;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
@@ -206,7 +207,10 @@ function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; 
   return { end: stop, lastPos };
 }
 
-/** Removes units from `end` on from their slots. Returns false if wheel and log lack the data for that. */
+/**
+ * Removes the units at or beyond `end` from their slots. Returns false if wheel and log don't match, so that the wheel
+ * must be built anew.
+ */
 function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: number): boolean {
   const slot = new TimerSlot();
   const unit = new TimerUnit();
@@ -236,7 +240,10 @@ function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: num
   return count === 0 || slotsFit(wheel, log, readMs, count, oldest);
 }
 
-/** Returns whether each slot's newest unit belongs to that slot. Units whose file was removed are no longer due. */
+/**
+ * Returns whether each slot's newest unit belongs to that slot. A slot whose newest unit lies in a removed file is not
+ * checked.
+ */
 function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: number, oldest: number): boolean {
   const slot = new TimerSlot();
   const unit = new TimerUnit();

@@ -1,11 +1,12 @@
-// This is the timer wheel: for each tick of 14 days one slot that names the first and the newest unit of the timer log
-// due then (docs/formats/timer.md). The slot of a time t is (t / precision) mod slots; it counts only if its own time
-// is t / precision.
+// The timer wheel is a ring of slots, one for each tick of `precisionMs`. With ticks of a second it spans 14 days. A
+// slot points to the first and the newest unit of the timer log that are due in its tick (docs/formats/timer.md). The
+// slot for a time t has the index (t / precision) mod SLOTS. Slots are never cleared, so each also stores its tick. If
+// that is not t / precision, the slot is left over from an earlier revolution and counts as empty.
 //
 //   slot    0 time / precision i64 | 8 firstPos i64 | 16 lastPos i64 | 24 num i32 | 28 magic i32
 //
-// With timerWheelSnapshotFlush, each flush writes a new file timerwheel.POSITION. It covers the timer log up to that
-// position. The two newest are kept.
+// With timerWheelSnapshotFlush, the wheel is saved from time to time as a new file timerwheel.POSITION instead. Such a
+// snapshot covers the timer log up to that position. The two newest are kept.
 //
 // Memory is allocated in pages of 4096 bytes on first use, and `flush` writes the changed ones. RocketMQ calls this
 // TimerWheel.

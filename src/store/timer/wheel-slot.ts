@@ -3,7 +3,8 @@
 import { BLANK_SLOTS, WHEEL_SLOTS_TOTAL } from './timer-wheel.ts';
 
 /**
- * A message due more than this many ms ahead is rolled: stored again later. RocketMQ calls this timerRollWindowSlots.
+ * Returns how many ms ahead a message may be due and still go straight into its own slot. A later message is "rolled":
+ * it waits in an intermediate slot, and is stored again from there. RocketMQ calls this timerRollWindowSlots.
  */
 export function rollWindow(timerRollWindowSlot: number, precisionMs: number): number {
   const maxSlots = WHEEL_SLOTS_TOTAL - BLANK_SLOTS;

@@ -22,7 +22,10 @@ import { type PopOrigin, RevivePut } from '../revive-put.ts';
 import { keysOf, rowOf } from './pop-row.ts';
 import { PopRows } from './pop-rows.ts';
 
-/** As a value of `logEnd`, this says that the answer waits only for rows. No record can end at this offset. */
+/**
+ * `logEnd` has this value if an answer waits only for kvStore and not for the log. It can't be mistaken for a real
+ * offset, since no record ends at byte 1.
+ */
 const ONLY_ROWS = 1;
 /** This limits the length of a group and of an attempt id. Clients choose them, and each row repeats them. */
 const MAX_TEXT_LENGTH = 1024;
@@ -42,7 +45,7 @@ export function openKvStore(deps: PopStateDependencies): KvPut | undefined {
   return undefined;
 }
 
-/** Lets answers wait for the rows as well. */
+/** Makes an answer wait until both the log and the changes to kvStore are durable. */
 class LogAndRows extends OwnLog {
   readonly #rows: PopRows;
 
@@ -122,8 +125,9 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * The old and the new pop may lie one in the log and one in kvStore. These are synced separately, so both are synced
-   * before the old pop is ended. If that fails, the old pop stays, and its message comes back early.
+   * A change of the invisible time replaces an old pop by a new one. One of the two may be in the log and the other in
+   * kvStore, which are synced separately. So both are synced before the old pop is ended. If that fails, the old pop
+   * stays, and its message comes back at the old time.
    */
   override replace(old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     const mayLieElsewhere = this.#usesRows
@@ -170,7 +174,10 @@ export class KvPut extends RevivePut {
     return this.#ack(ack, ack.ackOffsets, dueMs, () => super.bufferedAck(ack, reviveQueueId, dueMs));
   }
 
-  /** Returns the revive queue for the check point that replaces a row. */
+  /**
+   * Returns the revive queue for the check point that replaces a row in an export. It follows from the message's
+   * offset, so that a later acknowledgement can find the same queue.
+   */
   exportQueueOf(offset: number): number {
     return offset % this.#deps.config.reviveQueueNum;
   }
@@ -195,8 +202,9 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * Takes the result of an acknowledgement in the log. If the timer refuses the deadline as too far away, the pop can
-   * only be in kvStore.
+   * Notes the result of storing an acknowledgement in the log, and returns whether the request has succeeded. It also
+   * succeeds if the timer refuses the deadline as too far away: the log can't hold such a pop, so deleting its row was
+   * enough.
    */
   #noted(isStored: boolean): boolean {
     if (isStored) this.#recordEnd = this.recordEnd;

@@ -1,6 +1,6 @@
-// Moves rows of kvStore into the log: as a copy of the message when its time is up, or as a check point on request. A
-// row is deleted only when that record is synced. This is unlike RocketMQ's PopConsumerService, which doesn't wait for
-// the sync.
+// Revives the popped messages that are noted in kvStore: when the time of a row is up, its message is copied to the
+// retry topic. An operator can also export all rows, which turns each into a check point in the log. In both cases the
+// row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that sync.
 
 import { errorText, type Timer } from '../../../common/index.ts';
 import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
@@ -11,11 +11,11 @@ import type { KvPut } from './kv-put.ts';
 import { checkPointOf, dueOf, type PopRow, timeKey, timeOfKey } from './pop-row.ts';
 import type { FoundRow } from './pop-rows.ts';
 
-/**
- * The pause between two rounds, how late a row must be, and the waits after failed tries are the same as in RocketMQ.
- */
+/** The pause between two rounds. This and the next two values are RocketMQ's. */
 const ROUND_MS = 500;
+/** A row is revived only when its deadline is this long past. */
 const GRACE_MS = 50;
+/** The seconds to wait after the first, second and each further failed try. */
 const BACK_OFF_S = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
 /** After this many rows, other work of the event loop gets a turn. */
 const TURN_ROWS = 128;
@@ -28,7 +28,7 @@ export class KvRevive {
   /** These rows are deleted once the log is synced up to `end`. */
   #moved: Array<{ key: Buffer; end: number }> = [];
   #timer: Timer | undefined;
-  /** Rounds and exports take turns. */
+  /** The end of the current round or export. The next one waits for it, so that they never run at the same time. */
   #work: Promise<unknown> = Promise.resolve();
 
   constructor(state: ReviveState, retries: RetryPut, put: KvPut) {
@@ -102,7 +102,7 @@ export class KvRevive {
     const { clock } = this.#state.deps;
     const [fromMs, toMs] = [rows.earliestMs, clock.now() - GRACE_MS];
     let [leftFromMs, pauseMs] = [fromMs, ROUND_MS];
-    // Pops during the round may lower it again.
+    // `earliestMs` is raised before the scan and not after it, because a pop during the round may have to lower it.
     rows.earliestMs = toMs;
     try {
       const found = await rows.findDue(fromMs, toMs, this.#rowsPerRead);
@@ -117,7 +117,10 @@ export class KvRevive {
     this.#sleep(pauseMs);
   }
 
-  /** `replace` returns the end of its record, GONE if it needs none, or LATER. Returns whether all rows are deleted. */
+  /**
+   * Calls `replace` for each row, syncs the log, and then deletes the replaced rows. `replace` returns where the new
+   * record ends in the log, GONE if the row needs no record, or LATER to stop. Returns whether all rows were deleted.
+   */
   async #move(found: readonly FoundRow[], replace: (row: PopRow) => number | Promise<number>): Promise<boolean> {
     const { clock } = this.#state.deps;
     this.#moved = [];

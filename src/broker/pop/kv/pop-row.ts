@@ -19,7 +19,10 @@ export interface PopRow {
   suspend: boolean;
 }
 
-/** Returns the smallest key with this deadline. A negative one would sort last, and never be due. */
+/**
+ * Returns the smallest key with this deadline. A negative deadline counts as 0, because its key would sort last, so the
+ * row would never be due.
+ */
 export function timeKey(dueMs: number): Buffer {
   const key = Buffer.allocUnsafe(8);
   writeI64(viewOf(key), 0, Math.min(Math.max(0, dueMs), Number.MAX_SAFE_INTEGER));
@@ -30,7 +33,10 @@ export function timeOfKey(key: Buffer): number {
   return key.length < 8 ? 0 : Number(key.readBigUInt64BE());
 }
 
-/** Makes the keys of one pop from one queue. Each is valid until the next call. */
+/**
+ * Returns a function that gives the key for each offset of one pop. It reuses one buffer, so a key is valid only until
+ * the next call.
+ */
 export function keysOf(dueMs: number, group: string, topic: string, queueId: number): (offset: number) => Buffer {
   const key = Buffer.concat([timeKey(dueMs), Buffer.from(`${group}@${topic}@qqqq@oooooooo`)]);
   const view = viewOf(key);

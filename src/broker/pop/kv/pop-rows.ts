@@ -1,5 +1,5 @@
-// Reads and writes the database kvStore. Changes are collected, and written with one sync for all. This is unlike
-// RocketMQ's PopConsumerRocksdbStore, which syncs for each request.
+// Reads and writes the database kvStore. Changes are collected, and written with one sync for all of them. This is
+// unlike RocketMQ's PopConsumerRocksdbStore, which syncs for each request.
 
 import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
@@ -31,9 +31,12 @@ class Changes {
 }
 
 export class PopRows {
-  /** No row is due earlier, apart from those that are being revived. Starting a scan here skips the deleted rows. */
+  /**
+   * No row is due before this time, apart from those that are being revived. A scan begins here, so that RocksDB need
+   * not step over all the rows that were deleted before.
+   */
   earliestMs = 0;
-  /** No row is due later. */
+  /** No row is due after this time. */
   latestMs: number = Number.NEGATIVE_INFINITY;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -65,7 +68,7 @@ export class PopRows {
     return this.#failure;
   }
 
-  /** Stores a row like `row` for each of the offsets. */
+  /** Stores one row for each of the offsets. All other fields come from `row`. */
   put(row: PopRow, offsets: readonly number[]): void {
     const dueMs = dueOf(row);
     const keyOf = keysOf(dueMs, row.groupId, row.topicId, row.queueId);
@@ -187,7 +190,10 @@ export class PopRows {
     for (const done of changes.onTried) done(undefined);
   }
 
-  /** The changes are kept: their pops were refused, and only their rows bring these messages back before a restart. */
+  /**
+   * Keeps the changes of a failed write and tries them again. Their pops get an error, but the next pop begins after
+   * their messages. So until a restart, only these rows can bring those messages back.
+   */
   #failed(changes: Changes, failure: string): void {
     this.#failure = failure;
     this.#seldom.warn('write', `pops are refused until kvStore can be written: ${failure}`);

@@ -31,8 +31,8 @@ export class EarlierCopies {
   }
 
   /**
-   * Tells whether a copy with `tries` deliveries was stored between `reviveMs` (the acknowledgement deadline) and
-   * startup.
+   * Tells whether a copy whose `reconsumeTimes` is `tries` was stored between `reviveMs` (the acknowledgement deadline)
+   * and startup.
    * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {

@@ -8,8 +8,9 @@ import { remoteMessage } from './remote-message.ts';
 import { LATER, NEVER, type RetryPut } from './retry-put.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/** These results stand in place of the record's end: the message no longer exists, or it was already stored. */
+/** `revive` returns this instead of an offset if the message no longer exists. */
 export const GONE = 0;
+/** `revive` returns this if the copy was already stored before the last restart. */
 export const DONE = -3;
 
 export class MessageReviver {
@@ -67,7 +68,8 @@ export class MessageReviver {
   }
 
   /**
-   * With configManagerVersion=v2, RocketMQ doesn't save a group that a client has created. Only its offsets tell of it.
+   * Tells whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client has
+   * created. So for a pop from before this start, an offset of the group is taken as proof too.
    */
   #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
     const { config, groups, offsets } = this.#state.deps;
@@ -76,8 +78,8 @@ export class MessageReviver {
   }
 
   /**
-   * Without enableSlaveActingMaster, no other broker sends check points here. So a different broker name can only be an
-   * earlier name of this broker.
+   * Tells whether the popped messages lie on another broker. Without enableSlaveActingMaster, no other broker sends
+   * check points here. So a different broker name can only be an earlier name of this broker.
    */
   #isForeign(ck: PopCheckPoint): boolean {
     const { config } = this.#state.deps;

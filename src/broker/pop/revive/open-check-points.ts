@@ -31,7 +31,7 @@ export interface OpenEntry {
   readonly points: OpenPoint[];
   /** Acknowledged offsets that wait for their check point. */
   early: number[] | undefined;
-  /** The wall-clock time in ms at which such an acknowledgement was due. */
+  /** The wall-clock time in ms at which the latest of the `early` acknowledgements was due. */
   earlyMs: number;
 }
 

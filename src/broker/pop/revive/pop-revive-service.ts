@@ -10,8 +10,8 @@
 // before it, and every message stored for it, is on disk. After a crash, messages revived since the last save of
 // consumerOffset.json may come twice.
 //
-// RocketMQ's PopReviveService differs. It has one thread for each queue, its position moves only with check points, it
-// reads everything behind that again every second, and a record that can't be parsed or read stops all that follow.
+// RocketMQ's PopReviveService has one thread for each queue. Its position moves only with check points, and it reads
+// all later records again every second. There, a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../common/index.ts';
 import { reviveTopic } from '../../../message/index.ts';
@@ -86,7 +86,7 @@ export class PopReviveService implements RetentionFloor {
     this.#state.earlier = new EarlierCopies(deps);
   }
 
-  /** This includes queues that were filled under an earlier setting. */
+  /** Returns the number of revive queues. It includes those that were filled while `reviveQueueNum` was higher. */
   get #queueCount(): number {
     const { deps, topic } = this.#state;
     let count = Math.max(deps.config.reviveQueueNum, 1);
@@ -108,8 +108,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * If the saved position lies beyond the queue's end, those records are lost. The records that take their offsets must
-   * be read.
+   * Returns the saved position, but at most the queue's last record. The queue is shorter than the position if records
+   * were lost. New records then get the same offsets, and must not be skipped.
    */
   #savedPosition(queueId: number): number {
     const { deps, topic } = this.#state;

@@ -1,5 +1,6 @@
 // A slave that acts as master sends the check points of its pops to other brokers. The messages stay where they are, so
-// those brokers fetch them from there. RocketMQ calls this EscapeBridge#getMessageFromRemoteAsync.
+// a broker that has to revive such a message pulls it from that slave's broker group. RocketMQ calls this
+// EscapeBridge#getMessageFromRemoteAsync.
 
 import { GantryError } from '../../../common/index.ts';
 import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';

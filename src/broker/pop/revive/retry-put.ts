@@ -25,11 +25,9 @@ import { copyOf, type InternalMessage, toPutRequest } from '../../internal-put.t
 import { TopicConfig } from '../../topic/topic-config.ts';
 import type { ReviveState } from './revive-state.ts';
 
-/**
- * These results stand in place of the record's end: the store accepts nothing at the moment, or it will never accept
- * this record.
- */
+/** A put returns this instead of an offset if the store accepts nothing at the moment. */
 export const LATER = -1;
+/** A put returns this if the store will never accept this record. */
 export const NEVER = -2;
 /** The waits after failed tries. RocketMQ calls them ckRewriteIntervalsInSeconds. */
 const INTERVALS_S = [10, 20, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
@@ -60,8 +58,8 @@ export class RetryPut {
   }
 
   /**
-   * The members of a batch are stored one by one. This is unlike RocketMQ, which stores the whole batch record, which a
-   * retry topic refuses.
+   * Splits a batch record into its messages, which are then stored one by one. RocketMQ tries to store the whole batch
+   * record, and the retry topic refuses it.
    */
   #membersOf(message: StoredMessage): StoredMessage[] {
     if (!isInnerBatch(message) || (message.sysFlag & SysFlag.COMPRESSED) !== 0) return [message];
@@ -82,8 +80,8 @@ export class RetryPut {
     copy.bornHost = storeHost;
     copy.preparedTransactionOffset = 0;
     if (!ck.suspend) copy.reconsumeTimes++;
-    // Properties that are too long are stored without those that this pop adds. RocketMQ can never store such a
-    // message.
+    // If 1ST_POP_TIME and ORIGIN_GROUP would make the properties too long, the copy is stored without them. RocketMQ
+    // fails to store such a message.
     const text =
       this.#markedProperties(ck, message) ?? propertiesTextInJavaOrder(inJavaOrder(copy.properties), MAP_CAPACITY);
     return this.#put(copy, text);
@@ -125,8 +123,9 @@ export class RetryPut {
   }
 
   /**
-   * As in RocketMQ, a message from a retry topic stays in that topic. A copy that has no room for its group's name goes
-   * to the V2 topic, because several groups may share the V1 topic.
+   * As in RocketMQ, a message from a retry topic stays in that topic. Several groups may share a V1 retry topic, where
+   * only the property ORIGIN_GROUP tells their messages apart. So a copy that has no room for this property goes to the
+   * V2 topic.
    */
   retryTopicOf(ck: PopCheckPoint, message?: StoredMessage): string {
     if (isRetryTopic(ck.topic)) return ck.topic;
@@ -200,7 +199,8 @@ export class RetryPut {
   }
 
   /**
-   * Creates or changes the retry topic accordingly, and gives the group offsets in it. Returns false if that fails now.
+   * Creates the retry topic or corrects its number of queues, and gives the group offsets in it. Returns false if that
+   * fails now.
    */
   async makeReady(topic: string, group: string): Promise<boolean> {
     const { offsets, topics } = this.#state.deps;
@@ -232,8 +232,8 @@ export class RetryPut {
 }
 
 /**
- * Returns the order of properties in RocketMQ's map before it writes them: the tag first, then the order of a decoded
- * message.
+ * Returns the properties in the order in which RocketMQ inserts them into its map: the tag, then the others as a
+ * decoded message has them, then the two that reviving adds. The order of insertion affects the stored bytes.
  */
 function inJavaOrder(properties: ReadonlyMap<string, string>): Map<string, string> {
   const ordered = new Map<string, string>();

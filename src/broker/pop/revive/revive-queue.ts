@@ -32,7 +32,10 @@ import type { ReviveState } from './revive-state.ts';
 /** These two limit one read. */
 const READ_RECORDS = 256;
 const READ_BYTES = 1024 * 1024;
-/** Check points arrive one second early. One that is due later than this goes back into the timer. */
+/**
+ * A check point normally arrives one second before its time is up. If it has more than this many ms left, it goes back
+ * into the timer.
+ */
 const FAR_MS = 5000;
 /** The body of a check point or acknowledgement has at most this many bytes. RocketMQ's have at most a few hundred. */
 const MAX_BODY_BYTES = 64 * 1024;
@@ -56,7 +59,7 @@ export class ReviveQueue {
   readonly #reviver: MessageReviver;
   /** All acknowledgements that were due by this time, in ms since 1970, are read. */
   #knownMs = 0;
-  /** The value that `#knownMs` gets when `end` is reached. */
+  /** When the queue has been read up to `end`, `#knownMs` becomes `timeMs`. */
   #target: { readonly timeMs: number; readonly end: number } | undefined;
   readonly #result = new GetResult();
   /** This buffer is reused for every read. */
@@ -224,8 +227,8 @@ export class ReviveQueue {
   // --- Revive
 
   /**
-   * Works in the order of the queue and stops at the first unfinished pop. So everything behind the position is done
-   * only once, even after a restart.
+   * Revives the expired pops in the order of the queue, and stops at the first pop that can't be finished yet. So the
+   * saved position can pass every finished pop, and a restart doesn't handle it again.
    */
   async #revive(): Promise<void> {
     const puts: Put[] = [];
@@ -287,8 +290,8 @@ export class ReviveQueue {
   }
 
   /**
-   * Unlike in RocketMQ, messages that are given up stop counting as in flight. There they count for ever, until the
-   * limit blocks their queue.
+   * Stops counting messages as in flight when they are given up. RocketMQ goes on counting them, until
+   * popInflightMessageThreshold blocks their queue.
    */
   #landed(ck: PopCheckPoint, count: number): void {
     for (let i = 0; i < count; i++) this.#state.landed(ck);
