@@ -3,8 +3,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { deflateSync } from 'node:zlib';
+import { until } from '../common/until.test.support.ts';
 import { SysFlag } from '../message/index.ts';
-import { hostBytes, MQ_VERSION, RequestCode } from '../remoting/index.ts';
+import { hostBytes, MQ_VERSION, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
 import { ClientType, Code, Encoding } from './protocol/codes.ts';
 import type { ChangeInvisibleDurationResponse, PullMessageResponse } from './protocol/types.ts';
@@ -96,9 +97,20 @@ test('a ZSTD body arrives decoded, and a damaged one becomes a dead letter and i
   const findings = world.broker.context.logger.findings!.list();
   assert.match(findings.find(({ id }) => id === 'body-not-decoded')!.text, /cannot be decompressed.*dead letter/);
   // The dead letter is stored while the answer is on its way.
-  for (let n = 0; (await client.route(`%DLQ%${GROUP}`)).status.code !== Code.OK; n++) assert.ok(n < 1000);
+  await until(async () => (await client.route(`%DLQ%${GROUP}`)).status.code === Code.OK);
   const dead = await client.receive(`%DLQ%${GROUP}`, { group: 'care' });
   assert.deepEqual([dead.status.message, dead.messages], ['no match message', []]);
+});
+
+test('a broker that finds the pops of the proxy too late is named as a finding', async (t) => {
+  const { client, world } = await open(t);
+  world.broker.server.setGate((request, handle) => {
+    if (request.code !== RequestCode.POP_MESSAGE) return handle(request);
+    request.defer().respond(ResponseCode.POLLING_TIMEOUT, 'the broker[127.0.0.1] pop message is timeout too much');
+  });
+  assert.equal((await client.receive(topic)).status.code, Code.MESSAGE_NOT_FOUND);
+  const subjects = world.broker.context.logger.findings!.list().map(({ id, subject }) => `${id} ${subject}`);
+  assert.ok(subjects.includes('pops-too-late broker-a'), subjects.join());
 });
 
 test('a namespace is named as a finding, also to the brokers behind a proxy of its own', async (t) => {

@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { Producer, PushConsumer } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
+import { until } from '../common/until.test.support.ts';
 import type { NameServer } from '../namesrv/index.ts';
 import { RemotingClient, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
@@ -134,8 +135,9 @@ for (const where of ['beside a broker', 'alone']) {
     assert.deepEqual(await ends(), [0, 0]);
 
     const next = await masterOf(t, nameServer, 'broker-a');
-    // Like real clients, this one tries again. It does not ask for the route, and no poll of the proxy is due.
-    for (let n = 0; (await client.put(topic, 'second')).code !== Code.OK; n++) assert.ok(n < 5000);
+    // Like real clients, this one tries again. It does not ask for the route, and the wait ends before the proxy's
+    // next poll is due.
+    await until(async () => (await client.put(topic, 'second')).code === Code.OK, { limitMs: 15_000 });
     assert.equal(stored(next), 1);
   });
 }

@@ -307,3 +307,11 @@ export type SerializeType = (typeof SerializeType)[keyof typeof SerializeType];
 
 /** A frame may have this many bytes, its four length bytes included. That is RocketMQ's default too. */
 export const FRAME_LIMIT = 16_777_216;
+
+/**
+ * Tells whether a broker has answered a pop without looking at its queues, because by its own clock the pop's wait
+ * ended over half a second ago. Only the remark tells that from an empty queue.
+ */
+export function isPopTooLate({ code, remark }: { code: number; remark?: string | undefined }): boolean {
+  return code === ResponseCode.POLLING_TIMEOUT && remark?.includes('timeout too much') === true;
+}

@@ -17,6 +17,7 @@ export {
   FLAG_ONEWAY,
   FLAG_RESPONSE,
   FRAME_LIMIT,
+  isPopTooLate,
   LANGUAGE_NAMES,
   LanguageCode,
   MQ_VERSION,

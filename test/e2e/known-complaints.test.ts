@@ -195,6 +195,8 @@ test('the offsets of a group that is offline are reset, and the group starts the
     await untilLater(() => first.length === 3);
     await before.close();
     assert.equal(await admin.consumerConnection('G'), undefined);
+    const [preview] = await admin.resetOffset('G', 'O', 0, true, true);
+    assert.deepEqual([preview![1], (await admin.consumerProgress('G', 'O')).diffTotal], [0, 0]);
     assert.deepEqual(
       (await admin.resetOffset('G', 'O', 0)).map(([, offset]) => offset),
       [0],

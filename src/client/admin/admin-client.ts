@@ -330,8 +330,8 @@ export class AdminClient extends Closable {
 
   /**
    * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end. With
-   * `dryRun` a Gantry broker changes nothing, but a Java broker ignores that argument and moves the group.
-   * @throws as `topicQueues`
+   * `dryRun` nothing is changed. Only Gantry's brokers can do that, so a dry run is refused if the topic lies on another.
+   * @throws as `topicQueues`, and GantryError CONFIG_UNSUPPORTED
    */
   async resetOffset(
     group: string,
@@ -348,10 +348,10 @@ export class AdminClient extends Closable {
       isForce: checkArgument('force', force, is.required(is.boolean), this.client.warn),
       queueId: -1,
     };
-    const header = checkArgument('dryRun', dryRun, is.required(is.boolean), this.client.warn)
-      ? { ...fields, gantryDryRun: true }
-      : fields;
+    const isDryRun = checkArgument('dryRun', dryRun, is.required(is.boolean), this.client.warn);
+    const header = isDryRun ? { ...fields, gantryDryRun: true } : fields;
     for (const address of await this.#masters(topic)) {
+      if (isDryRun) await this.#checkKnowsDryRun(address);
       const what = `the reset of ${group}`;
       const response = await this.#broker(what, address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
       if (response.body.length === 0) continue;
@@ -430,6 +430,21 @@ export class AdminClient extends Closable {
     const table = jsonField(json(response), 'table') ?? {};
     const entries = table instanceof Map ? [...table] : Object.entries(table as Record<string, JsonValue>);
     return Object.fromEntries(entries.map(([key, value]) => [String(key), String(value)]));
+  }
+
+  /**
+   * A Java broker ignores the field that asks for a dry run, and would move the group. Only the runtime figures tell the
+   * two kinds of broker apart. A user who may not read them gets a warning, and the request is sent.
+   */
+  async #checkKnowsDryRun(address: string): Promise<void> {
+    const figures = await this.brokerRuntimeInfo(address).catch((error: unknown) => {
+      if (!isResponse(error, ResponseCode.NO_PERMISSION)) throw error;
+      this.client.warn(
+        `${address} does not tell this user whether it is Gantry; a Java broker takes a dry run for real`,
+      );
+    });
+    if (figures === undefined || Object.keys(figures).some((name) => name.startsWith('gantry'))) return;
+    throw new GantryError('CONFIG_UNSUPPORTED', `${address} is no Gantry broker, and would take a dry run for real`);
   }
 
   #check<T extends object>(what: string, given: T, rules: Rules<T>): T {

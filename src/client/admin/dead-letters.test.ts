@@ -94,6 +94,7 @@ test('after a replay has failed, the next one repeats nothing and leaves nothing
   await assert.rejects(replayDeadLetters({ ...options, onSent: refuseAfterTwo }), { code: 'RESPONSE' });
   await assert.rejects(replayDeadLetters(options), /3 dead letters of GID_dead could not be read/);
   server.faults.busy = false;
-  assert.equal(await replayDeadLetters(options), 3);
+  await assert.rejects(replayDeadLetters({ ...options, onSent: () => assert.fail('broken') }), /broken/);
+  assert.equal(await replayDeadLetters(options), 2);
   assert.deepEqual((await server.messages('Again')).map((message) => message.text()).sort(), bodies);
 });

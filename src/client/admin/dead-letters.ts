@@ -110,7 +110,12 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
         throw error;
       }
       sent++;
-      options.onSent?.(message, result);
+      try {
+        options.onSent?.(message, result);
+      } catch (error) {
+        await consumer.commit();
+        throw error;
+      }
       if (sent % 100 === 0) await consumer.commit();
     }
     await consumer.commit();

@@ -21,7 +21,13 @@ import {
   type StoredMessage,
 } from '../../message/index.ts';
 import { ANY_QUEUE } from '../../protocol/index.ts';
-import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import {
+  type ExtFields,
+  isPopTooLate,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+} from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
 import type { Answered, ClientInstance } from '../connection/client-instance.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
@@ -33,11 +39,6 @@ import { unwrap } from './pull-kernel.ts';
 const FIRST_POP_TIME = '1ST_POP_TIME';
 /** The answer may take this long after the broker has stopped waiting for messages. */
 const ANSWER_MS = 10_000;
-/**
- * A broker answers with this text, without looking at its queues, if by its own clock the pop's wait ended over half a
- * second ago.
- */
-const TOO_LATE = 'timeout too much';
 /**
  * For a pop that doesn't wait for messages, `bornTime` has no other effect. With a time this far in the future, no
  * broker refuses the pop as too old.
@@ -103,7 +104,7 @@ export class PopKernel {
     const address = await this.#client.masterAddress(queue);
     const now = this.#client.clock.now();
     let response = await this.#ask(address, request, now);
-    if (response.code === ResponseCode.POLLING_TIMEOUT && response.remark?.includes(TOO_LATE)) {
+    if (isPopTooLate(response)) {
       // This answer must not count as an empty queue. That would hide the broker's messages for as long as the broker
       // is slow or its clock is ahead.
       this.#client.warn(`${address} finds pops too old to look at: it is overloaded, or its clock is ahead of ours`);

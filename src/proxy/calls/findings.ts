@@ -5,6 +5,7 @@ import type { StoredRecord } from '../messages/stored-records.ts';
 
 /** Clients send a heartbeat every ten seconds, and each one renews the finding. */
 const NAMESPACE_MS = 120_000;
+const LATE_POPS_MS = 60_000;
 const UNREADABLE_MS = 600_000;
 /** Clients choose a namespace freely. */
 const MAX_NAMESPACE_LENGTH = 128;
@@ -23,6 +24,17 @@ export function reportNamespace(brokers: Brokers, namespace: string): void {
     advice:
       'Leave the namespace empty, and put it into the names of topics and groups instead, as in NAMESPACE%orders.',
     forMs: NAMESPACE_MS,
+  });
+}
+
+export function reportLatePops(brokers: Brokers, brokerName: string): void {
+  brokers.report({
+    id: 'pops-too-late',
+    subject: brokerName,
+    severity: 'warning',
+    text: `gRPC consumers get no messages from ${brokerName}, which finds that their waits were over before they arrived.`,
+    advice: "Check whether that broker is overloaded, or whether its clock is ahead of the proxy's.",
+    forMs: LATE_POPS_MS,
   });
 }
 

@@ -5,7 +5,7 @@ import { errorText, GantryError } from '../../common/index.ts';
 import { buildSubscription, type SubscriptionData } from '../../filter/index.ts';
 import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { ANY_QUEUE, isDeadLetterTopic } from '../../protocol/index.ts';
-import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { isPopTooLate, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerRequest, GroupInfo } from '../brokers/brokers.ts';
 import { brokerToRead } from '../brokers/queue-choice.ts';
 import { UNKNOWN_GROUP } from '../clients/client-settings.ts';
@@ -17,11 +17,11 @@ import { MessageWriter, writeTime } from '../messages/received-message.ts';
 import { Slot } from '../messages/stored-records.ts';
 import { msOf } from '../messages/times.ts';
 import { Code, FilterType } from '../protocol/codes.ts';
-import { OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-error.ts';
+import { expectSuccess, OK, ProxyError, refusalOf, status, statusOf } from '../protocol/proxy-error.ts';
 import type { FilterExpression, ReceiveMessageRequest, Status } from '../protocol/types.ts';
 import type { WireWriter } from '../protocol/wire-writer.ts';
 import { beginWithStatus, endAnswer } from './answers.ts';
-import { reportUnreadable } from './findings.ts';
+import { reportLatePops, reportUnreadable } from './findings.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
 import { topicOf } from './routes.ts';
 
@@ -147,6 +147,7 @@ async function receive(
   if (asked.isLite) checkHeldLites(deps, caller, asked.group);
   if (call.isBackedUp) return TAKES_NOTHING;
   const response = await session.link.ask(popOf(deps, caller, request, asked));
+  if (isPopTooLate(response)) reportLatePops(deps.brokers, asked.brokerName);
   const nothing = nothingIn(response);
   if (nothing !== undefined) return nothing;
   const read = asked.isLite ? poppedLiteMessages : poppedMessages;
@@ -248,7 +249,7 @@ function isWanted(deps: ProxyDependencies, caller: Caller, popped: PoppedMessage
     reportUnreadable(deps.brokers, asked.topic, message, outcome);
   }
   const done = (isForwarded ? forwardToDeadLetters : ackMessage)(deps, caller.session, held);
-  done.catch((error: unknown) => {
+  done.then(expectSuccess).catch((error: unknown) => {
     deps.logger.warn(`message ${held.messageId} of ${held.group} comes again: ${errorText(error)}`);
   });
   return false;
