@@ -3,8 +3,11 @@
 import { errorText, GantryError } from '../index.ts';
 import type { PropertyEntry } from './properties.ts';
 
-/** Matches a string, or non-JSON syntax between strings. */
-const TOKENS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\/|,(?=\s*[}\]])/g;
+/** Each pattern matches strings too, so that what only looks like a comment or a comma inside one is left alone. */
+const COMMENTS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;
+const TRAILING_COMMAS = /"(?:\\.|[^"\\])*"|,(?=\s*[}\]])/g;
+
+const blankUnlessString = (token: string): string => (token[0] === '"' ? token : token.replace(/[^\n]/g, ' '));
 
 /**
  * Whether a file is read as JSON. A name that ends in .json counts too. Otherwise JSON with stray text before it would
@@ -22,7 +25,8 @@ export function parseJsonSettings(text: string, name: string): PropertyEntry[] {
   // Removed text is replaced with blanks, so positions don't change.
   const plain = text
     .replace(/^\uFEFF/, ' ')
-    .replace(TOKENS, (token) => (token[0] === '"' ? token : token.replace(/[^\n]/g, ' ')));
+    .replace(COMMENTS, blankUnlessString)
+    .replace(TRAILING_COMMAS, blankUnlessString);
   let object: unknown;
   try {
     object = JSON.parse(plain);

@@ -83,7 +83,7 @@ function onCluster(run: Run): Promise<number> {
       await create(run, peers, own);
       exitCode = await measure(run, peers, 0);
     } finally {
-      const nameServers = isBrokerAlone ? undefined : (clientAddress(namesrvAddr).match(/[^;\s]+/g) ?? []);
+      const nameServers = isBrokerAlone ? undefined : await cluster.nameServers();
       for (const line of await own.remove(nameServers)) {
         exitCode = reportFailure(new CommandFailure(`topics or a group named ${run.name}* may be left: ${line}`));
       }
