@@ -18,6 +18,10 @@ test('a former master whose confirmed log ends with a filler that the new master
   assert.ok((await runClusterHistory(100)).cuts > 0);
 });
 
+test('after an election that follows the last trouble, the route names the new master', async () => {
+  assert.equal((await runClusterHistory(34_062)).elections, 3);
+});
+
 test('a seed gives the same history each time', async () => {
   const traces: string[][] = [[], []];
   for (const lines of traces) await runClusterHistory(3, (line) => lines.push(line));

@@ -327,6 +327,9 @@ class History {
         if (marks === undefined || marks.dispatched !== master?.store?.watermarks.wrote) return false;
         return this.#lies(machine) || machine.log().records.at(-1)?.body.equals(body) === true;
       };
+      // Heartbeats that were lost earlier can still depose the master during this wait. The next try then begins with
+      // its successor.
+      if (master !== this.#master) continue;
       if (this.#machines.every(hasIt) && (this.#elections?.set.syncStateSet ?? IDS).length === IDS.length)
         return master!;
     }
