@@ -44,13 +44,16 @@ export class LogComparer {
     return true;
   }
 
-  /** Bytes behind the end of the log read as zeros. */
+  /**
+   * Bytes behind the end of the log read as zeros. Bytes that fail their checksum are compared as they are, or else
+   * damage near the end of this log would keep the slave from following a master that cannot mend it.
+   */
   async #read(start: number, end: number): Promise<Buffer> {
     const bytes = Buffer.alloc(end - start);
     for (let at = 0, got = -1; got !== 0; at += got) {
       got = await new Promise<number>((resolve, reject) => {
         const copied = this.#store.readRaw(start + at, bytes.subarray(at), (error, length) =>
-          error === undefined ? resolve(length) : reject(error),
+          error === undefined || error.code === 'STORE_DAMAGED' ? resolve(length) : reject(error),
         );
         if (copied >= 0) resolve(copied);
       });

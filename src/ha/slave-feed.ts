@@ -60,7 +60,10 @@ export class SlaveFeed implements HAReceiver {
   #readAt: number;
   #wroteAt = Number.NEGATIVE_INFINITY;
   #sentConfirmOffset = 0;
-  /** Bytes that may be read without the rate limit of old messages. It grows with the log, so a slave catches up. */
+  /**
+   * This many bytes may be read without the rate limit for old messages. It grows by as much as the log does, so that a
+   * slave catches up however fast messages arrive.
+   */
   #credit = 0;
   #creditedTo: number;
 
@@ -136,12 +139,13 @@ export class SlaveFeed implements HAReceiver {
       return this.#refuse(offset, `it is too far behind: it asks for ${offset}, and this log begins at ${minimum}`);
     }
     const lastFile = committed - (committed % config.mappedFileSizeCommitLog);
-    // A slave sends its log only to a master that copies it back, and such a master needs the whole log.
+    // An empty slave normally gets only the last file. But if this broker is a slave itself, the peer is a master that
+    // copies its log back, and it gets the whole log.
     const first = (this.hello?.syncFromLastFile ?? config.brokerRole !== 'SLAVE') ? lastFile : minimum;
     this.next = offset === 0 ? first : offset;
     this.reported = offset;
-    // A Java slave that has everything would not report again before its next heartbeat. Its epochs show that its log
-    // is this master's.
+    // With elections, a first report at the end of the log counts as an acknowledgement, because the slave has compared
+    // its epochs with ours. Otherwise sends would wait for a Java slave until its next heartbeat.
     if (this.#elected && offset === committed) this.acked = offset;
     const maxBytes = Math.min(WRITE_BYTES, WRITE_FRAMES * config.haTransferBatchSize);
     this.#buffer = new Uint8Array(this.#headroom + maxBytes);
@@ -184,7 +188,10 @@ export class SlaveFeed implements HAReceiver {
   }
 
   readonly #read = (error: GantryError | undefined, length: number): void => {
-    if (error !== undefined) this.closed(error.message, true);
+    // Damaged bytes are not passed on. A slave would build its queues from them, so one wrong queue offset could spoil
+    // a whole queue on a replica that may be elected.
+    if (error?.code === 'STORE_DAMAGED') this.closed(`${error.message}, and it gets nothing from there on`, true);
+    else if (error !== undefined) this.closed(error.message, true);
     else if (!this.#isClosed) this.#writeFrames(length);
   };
 

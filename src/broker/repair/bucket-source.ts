@@ -10,7 +10,7 @@ export function bucketSource(open: () => Promise<BucketLog | undefined>): LogSou
     async read(offset, length) {
       const log = await open();
       if (log === undefined) return new Uint8Array(0);
-      // A slave learns of new uploads only when it looks.
+      // A slave does not upload, so its manifest is out of date until it is fetched again.
       if (offset + length > log.manifest.end) await log.refresh();
       const end = Math.min(offset + length, log.manifest.end);
       return end > offset && log.has(offset, end) ? await log.read(offset, end) : new Uint8Array(0);

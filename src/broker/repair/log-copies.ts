@@ -25,7 +25,7 @@ export interface LogCopiesDependencies {
   /** Takes the place of the bucket that the settings name. */
   readonly bucket?: Bucket | undefined;
   readonly hasReplicas: boolean;
-  /** The name servers as the broker was given them, and the one in its process. */
+  /** The configured name servers, and the name server in the broker's own process. */
   readonly namesrvAddrs?: string | undefined;
   readonly ownNamesrvAddr?: string | undefined;
 }
@@ -40,7 +40,7 @@ const TIMEOUT_MS = 2000;
 export class LogCopies {
   readonly #deps: LogCopiesDependencies;
   #running: RunningBroker | undefined;
-  /** The start has a connection to the bucket of its own, from its first need on. */
+  /** A connection to the bucket for repairs while the store opens. It is made at the first such repair. */
   #early: Promise<{ bucket: Bucket; log: Promise<BucketLog | undefined> }> | undefined;
   #isStoreOpen = false;
   /** The members that were found last. They are asked if no name server answers. */

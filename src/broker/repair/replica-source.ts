@@ -9,7 +9,7 @@ import { type Invoke, refused } from '../name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
 export const GET_LOG_RANGE = 32_202;
-/** One answer holds at most this many bytes, and so many are read at the same time. */
+/** One answer holds at most MAX_RANGE_BYTES, and at most MAX_READS answers are prepared at the same time. */
 export const MAX_RANGE_BYTES: number = 1024 * 1024;
 const MAX_READS = 8;
 const TIMEOUT_MS = 3000;

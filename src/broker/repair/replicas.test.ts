@@ -8,7 +8,7 @@ import { Controller } from '../../controller/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { RemotingClient, RemotingServer, ResponseCode } from '../../remoting/index.ts';
-import { flipMany, logBytes } from '../../store/repair/rot.test.support.ts';
+import { flip, flipMany, logBytes } from '../../store/repair/rot.test.support.ts';
 import type { Broker } from '../broker.ts';
 import { Group, stored } from '../role/group.test.support.ts';
 import { GET_LOG_RANGE, replicaSource } from './replica-source.ts';
@@ -149,6 +149,27 @@ test('a broker without replicas mends its log from its bucket, while it runs and
   const second = await start(first);
   await group.until(() => logBytes(fs, '/store/commitlog', end).equals(sound));
   assert.equal(stored(second), 60);
+});
+
+test('damage without a sound copy stops a new slave and is named, until self-repair is turned off', async (t) => {
+  const group = new Group(t);
+  const first = await group.start({}, STORE);
+  for (let n = 0; n < 3; n++) await group.send(first);
+  await first.stop();
+  const { fs } = first.context;
+  const master = await group.start({}, STORE, first);
+  const end = master.context.store.watermarks.wrote;
+  flip(fs, `/store/commitlog/${'0'.repeat(20)}`, logBytes(fs, '/store/commitlog', end).indexOf('body'));
+  const slave = await group.start({ brokerId: 1 }, { ...STORE, brokerRole: 'SLAVE' });
+  await group.until(() =>
+    /the slave \S+ is refused: the log is damaged from 0 /.test(group.logger.texts('warn').join()),
+  );
+  assert.equal(slave.context.store.watermarks.wrote, 0);
+
+  await master.stop();
+  const passing = await group.start({}, { gantrySelfRepair: false, checkCRCOnRecover: false }, master);
+  await group.copied(passing, slave);
+  assert.equal(stored(slave), 3);
 });
 
 test('under ACL only a signed request gets bytes of the log, and wrong fields are refused', async (t) => {

@@ -5,14 +5,18 @@ import type { FileSystem } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, Verify } from '../../message/index.ts';
 import { bytesAt, type DamagedRun, frameAt } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import { hasWholeHead } from './history.ts';
 import type { Mender } from './mender.ts';
 import { BLOCK_BYTES, fitsSum, type SumTable, sumsFolder } from './sum-table.ts';
 
 const STEP_BYTES = 64 * BLOCK_BYTES;
-/** If the newest sums fail, this many blocks are tried one by one, and older ones in growing steps. */
+/** `trustedEnd` tries this many of the newest blocks one by one. Further back, it doubles its step each time. */
 const NEAR_BLOCKS = 64;
 
-/** Sums that nobody keeps in step with the log would be wrong after its next cut. @throws GantryError IO. */
+/**
+ * Removes all sums, for a store that runs without self-repair. They would be wrong after the next cut of its log.
+ * @throws GantryError IO.
+ */
 export function removeSums(fs: FileSystem, root: string): void {
   if (fs.stat(sumsFolder(root)) === undefined) return;
   fs.removeTree(sumsFolder(root));
@@ -20,8 +24,14 @@ export function removeSums(fs: FileSystem, root: string): void {
 }
 
 /**
- * Returns the offset below which the sums still count after a Java broker has run. It may have cut the log anywhere,
- * and written other records. But if one block still has its sum, no cut has reached the bytes before it.
+ * Returns the offset below which the sums are still valid after a program has run that does not keep them, such as a
+ * Java broker. That program may have cut the log anywhere, and written other records behind the cut.
+ *
+ * A cut removes all later files. So if a block still fits its sum, no cut has reached the files before the block's own.
+ * Two cases need care:
+ * - The block proves nothing about its own file. Java does not erase what it cuts, so old blocks may follow new ones.
+ * - The block must hold the head of a record. A block in the middle of a long body can be equal in two different logs.
+ *
  * @throws GantryError IO.
  */
 export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): number {
@@ -31,8 +41,9 @@ export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): numbe
     const block = sums.blockOf(end - 1);
     const sum = sums.get(block);
     if (sum !== undefined && sum.used > 0) {
-      const bytes = bytesAt(segmentAt(files, block)!, block, sum.used);
-      if (bytes !== undefined && fitsSum(sum, bytes)) return block + sum.used;
+      const file = segmentAt(files, block)!;
+      const bytes = bytesAt(file, block, sum.used);
+      if (bytes !== undefined && fitsSum(sum, bytes) && hasWholeHead(bytes, block)) return file.base;
     }
     end = block - (tried < NEAR_BLOCKS ? 0 : 2 ** (tried - NEAR_BLOCKS) * BLOCK_BYTES);
   }
@@ -40,8 +51,9 @@ export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): numbe
 }
 
 /**
- * Compares [from, to) of the log with its sums, and mends what differs, as far as a source has it. No byte from
- * `durableTo` on is put back: a cut lowers that mark first, so an interrupted one may have left the sums of cut bytes.
+ * Compares [from, to) of the log with its sums, and mends what differs if a source has the bytes. Nothing from
+ * `durableTo` on is mended. A cut lowers that mark first and removes the sums last, so after an interrupted cut the
+ * sums behind the mark may describe bytes that were cut.
  */
 export async function mendBlocks(
   mender: Mender,
@@ -63,11 +75,15 @@ export async function mendBlocks(
   }
 }
 
-/** Mends damaged records, the newest first: each is then a witness for those before it. Returns whether any was. */
+/**
+ * Mends damaged records, and returns whether any were mended. The newest come first, because a repair needs sound
+ * records behind the damage to prove that the source has the same history.
+ */
 export async function mendRuns(mender: Mender, runs: readonly DamagedRun[]): Promise<boolean> {
   const before = mender.book.mended.log;
   for (const { file, start, end, reason } of runs.toReversed()) {
-    // A run ends at a record, and so includes the head of its DLedger entry.
+    // A damaged run ends where the next sound record begins. In a DLedger log, the sound head of that record's entry
+    // lies before it, and is left out of the repair.
     const entry = end - ENTRY_HEAD_BYTES;
     const isEntry = entry > start && (frameAt(file, entry, Verify.STRUCTURE)?.record.headBytes ?? 0) > 0;
     if (end > start) await mender.mend({ kind: 'records', start, end: isEntry ? entry : end, reason });

@@ -7,12 +7,12 @@ import { bytesText, type Clock, clearFinding, countOf, type Logger, raiseFinding
 const MENDED_FINDING_MS = 24 * 3_600_000;
 /** Beyond this many places the oldest are forgotten. The next pass finds them again. */
 const MAX_PLACES = 2000;
-/** After this many lines about single repairs within a minute, only the finding and the metrics count on. */
+/** At most this many repairs a minute get a log line. Further ones are only counted, in the finding and the metrics. */
 const MAX_LINES = 100;
 
 /** A damaged range of one file of the log, in physical offsets. */
 export interface Place {
-  /** A block has a sum that says what it should hold. Records are known to be damaged by their own CRC or fields. */
+  /** With `block`, a block fails its sum. With `records`, records fail their own CRC or have impossible fields. */
   readonly kind: 'block' | 'records';
   readonly start: number;
   readonly end: number;
@@ -24,9 +24,9 @@ export function keyOf({ kind, start }: Pick<Place, 'kind' | 'start'>): string {
 }
 
 export interface RepairFigures {
-  /** Count the repairs since the start: ranges of the log, units of queues, and keys of the index. */
+  /** The number of repairs since the start: ranges of the log, units of queues, and keys of the index. */
   readonly mended: Readonly<Record<Part, number>>;
-  /** Count what is known to be damaged now. */
+  /** The number of places that are known to be damaged now. */
   readonly unmended: Readonly<Record<Part, number>>;
   /** The bytes of the log that the background pass has read since the start, and how often it has reached the end. */
   readonly checkedBytes: number;
@@ -108,8 +108,8 @@ export class DamageBook {
       severity: 'error',
       text: `The log is damaged in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
       advice:
-        'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then no replica gets ' +
-        'them from here. To give them up, stop the broker, run "gantry store repair DIRECTORY --write", and remove gantry/sums.',
+        'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then, a replica that lacks them ' +
+        'copies nothing from there on. If no copy exists, see "If no copy has the bytes" in docs/self-repair.md.',
     });
   }
 }

@@ -18,8 +18,14 @@ import {
   SYS_FLAG_AT,
   Verify,
 } from '../../message/index.ts';
-import { Found, LogReader, recordStarts } from '../scan/log-reader.ts';
+import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
+import { isFiller } from '../scan/resync.ts';
+import type { SegmentFile } from '../segment/index.ts';
 
+/** Records up to this size are found by `soundRecordsIn`, which searches backwards in steps of SEARCH_BYTES. */
+const MAX_COMPARED_BYTES = 64 * 1024 * 1024;
+const SEARCH_BYTES = 64 * 1024;
+const BODY_CRC_AT = 8;
 const BORN_TIME_AT = 40;
 const BORN_HOST_AT = 48;
 /** These bytes from the start of a frame include the identity of its record. */
@@ -35,36 +41,63 @@ export function isSameRecord(ours: Uint8Array, theirs: Uint8Array, offset: numbe
   return ours.length >= to && sameBytes(ours, from, theirs, from, to - from);
 }
 
-/**
- * Tells whether our bytes hold a record that theirs don't: theirs have none at its place, or one with two other times.
- * Damage makes no such record. Both begin at `offset`.
- */
-export function contradicts(ours: Uint8Array, theirs: Uint8Array, offset: number): boolean {
-  const theirStarts = new Set(recordStarts(theirs, offset));
-  const [ourView, theirView] = [viewOf(ours), viewOf(theirs)];
-  const [reader, record] = [new LogReader(), new RecordView()];
-  for (const start of recordStarts(ours.subarray(0, theirs.length), offset)) {
-    const at = start - offset;
-    reader.setWindow(ours.subarray(at, theirs.length), start, theirs.length - at, Number.POSITIVE_INFINITY);
-    if (reader.next(Verify.BODY_CRC, record) !== Found.RECORD) continue;
-    if (!theirStarts.has(start)) return true;
-    const differs = (field: number): boolean => ourView.getBigInt64(field) !== theirView.getBigInt64(field);
-    // Times of one history and another differ in their low bytes only, whereas garbage changes the high ones too.
-    const isNear = (field: number): boolean => Math.abs(ourView.getInt32(field) - theirView.getInt32(field)) <= 8;
-    const isOtherMessage = ourView.getInt32(at + 8) !== theirView.getInt32(at + 8);
-    const times = [at + BORN_TIME_AT, storeTimeAt(ourView, at)];
-    if (
-      isOtherMessage ||
-      times.every((field) => differs(field) && isNear(field) && !isOneBit(ourView, theirView, field))
-    )
-      return true;
-  }
-  return false;
+/** Tells whether `bytes`, which begin at `offset`, include the identity of at least one record. */
+export function hasWholeHead(bytes: Uint8Array, offset: number): boolean {
+  const [first] = recordStarts(bytes, offset);
+  return first !== undefined && first + MIN_RECORD_BYTES <= offset + bytes.length;
 }
 
 /**
- * Returns the starts of the frames with which `bytes` fill [start, end) without a gap, and how many of the bytes count:
- * behind the head of a filler none do. Returns a reason instead if they hold anything but sound records.
+ * Tells whether another log contradicts one of our records whose body passes its CRC. It does so if it has no record at
+ * that offset, one with another body, or one with another time of birth and another store time. Damage does not produce
+ * such differences. Both arrays hold at least MIN_RECORD_BYTES from `offset` on.
+ */
+export function contradicts(ours: Uint8Array, theirs: Uint8Array, offset: number): boolean {
+  const [theirStart] = recordStarts(theirs, offset);
+  if (theirStart !== offset) return true;
+  const [ourView, theirView] = [viewOf(ours), viewOf(theirs)];
+  if (ourView.getInt32(BODY_CRC_AT) !== theirView.getInt32(BODY_CRC_AT)) return true;
+  // The times of two histories differ in several of their low bits. Damage flips one bit, or changes the high bits too.
+  const isOtherTime = (field: number): boolean =>
+    Math.abs(ourView.getInt32(field) - theirView.getInt32(field)) <= 8 &&
+    differInSeveralBits(ourView, theirView, field);
+  return isOtherTime(BORN_TIME_AT) && isOtherTime(storeTimeAt(ourView, 0));
+}
+
+/**
+ * Returns the records that have a byte in [start, end) and whose bodies pass their CRC, by their offsets. The first and
+ * the last may reach far beyond that range. `read` returns bytes of `file`.
+ */
+export async function soundRecordsIn(
+  file: SegmentFile,
+  start: number,
+  end: number,
+  read: (from: number, to: number) => Promise<Uint8Array>,
+): Promise<Map<number, Uint8Array>> {
+  const [reader, view] = [new LogReader(), new RecordView()];
+  const records = new Map<number, Uint8Array>();
+  // The search goes backwards, until it has met a record that begins at or before `start`.
+  let [from, to] = [start, end];
+  for (let isDone = false; !isDone; [from, to] = [Math.max(file.base, from - SEARCH_BYTES), from]) {
+    const bytes = await read(from, Math.min(file.end, to + RECORD_HEAD_BYTES));
+    isDone = from === file.base || start - from >= MAX_COMPARED_BYTES;
+    for (const at of recordStarts(bytes, from)) {
+      isDone ||= at <= start;
+      const size = viewOf(bytes).getInt32(at - from);
+      const isPossible = size >= MIN_RECORD_BYTES && size <= Math.min(MAX_COMPARED_BYTES, file.end - at);
+      if (!isPossible || at >= to || at + size <= start) continue;
+      const isInWindow = at + size <= from + bytes.length;
+      const record = isInWindow ? bytes.subarray(at - from, at - from + size) : await read(at, at + size);
+      reader.setWindow(record, at, size, Number.POSITIVE_INFINITY);
+      if (reader.next(Verify.BODY_CRC, view) === Found.RECORD) records.set(at, record);
+    }
+  }
+  return records;
+}
+
+/**
+ * Checks that `bytes` fill [start, end) with sound frames, without a gap. Returns the starts of these frames, and in
+ * `used` the number of bytes up to `end` or to the end of a filler's head. Otherwise it returns what is wrong.
  */
 export function framesOf(
   bytes: Uint8Array,
@@ -87,9 +120,24 @@ export function framesOf(
   return { frames, used: end - start };
 }
 
-function isOneBit(a: DataView, b: DataView, at: number): boolean {
+/** Returns the start of the file's filler, if it lies in `bytes`. Its size field is the distance to the file's end. */
+export function fillerIn(bytes: Uint8Array, start: number, file: SegmentFile): number | undefined {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  // The plain filler has its magic behind the size, and DLedger's has it in front.
+  for (const [magic, before] of [['cbd43194', 4] as const, ['ffffffff', 0] as const]) {
+    const needle = Buffer.from(magic, 'hex');
+    for (let at = buffer.indexOf(needle, before); at >= 0; at = buffer.indexOf(needle, at + 1)) {
+      const [filler, sizeAt] = [start + at - before, before > 0 ? at - 4 : at + 4];
+      if (sizeAt + 4 <= buffer.length && buffer.readInt32BE(sizeAt) === file.end - filler && isFiller(file, filler))
+        return filler;
+    }
+  }
+  return undefined;
+}
+
+function differInSeveralBits(a: DataView, b: DataView, at: number): boolean {
   const bits = a.getBigUint64(at) ^ b.getBigUint64(at);
-  return (bits & (bits - 1n)) === 0n;
+  return (bits & (bits - 1n)) !== 0n;
 }
 
 function storeTimeAt(view: DataView, record: number): number {

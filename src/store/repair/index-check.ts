@@ -10,7 +10,7 @@ import type { DamageBook } from './damage-book.ts';
 const SPACE = 0x20;
 
 export class IndexCheck {
-  /** Counts the lost keys for which the memory had no room, in the present or the last pass. */
+  /** The number of lost keys that did not fit into memory, in the present or the last pass. */
   unmended = 0;
   readonly #index: IndexService;
   readonly #logger: Logger;

@@ -7,16 +7,17 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import { topicSeeds } from '../index-file/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
-import { frameAt, isFiller } from '../scan/resync.ts';
+import { frameAt } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { Place } from './damage-book.ts';
+import { fillerIn } from './history.ts';
 import type { IndexCheck } from './index-check.ts';
 import type { Mender } from './mender.ts';
 import type { QueueCheck } from './queue-check.ts';
 import { BLOCK_BYTES, isZeros, Rest } from './sum-table.ts';
 
 export const STEP_BYTES: number = 16 * BLOCK_BYTES;
-/** A size above this is taken for damage, and the search for the next record decides. */
+/** A record that claims a larger size counts as damaged. The damage then reaches to the next sound record. */
 const MAX_RECORD_BYTES = 256 * 1024 * 1024;
 
 export interface LogCheckDependencies {
@@ -70,7 +71,7 @@ export class LogCheck {
     const reached = this.#reader.position;
     const { wantedBytes, reason } = this.#reader;
     const soundEnd = found === Found.FILE_END ? this.#fillerAt + BLANK_BYTES : reached;
-    // A sum that has failed stays as it is, and one that is continued over sound bytes fails just the same.
+    // This cannot hide damage: the sum of a damaged block is only continued, never made anew, so it still fails.
     sums.extend(from, bytes.subarray(from - start, soundEnd - start));
     if (found === Found.FILE_END) await this.#checkFileEnd(file, soundEnd, holds);
     await queues.compare(holds);
@@ -154,19 +155,4 @@ export class LogCheck {
     }
     if (holds()) sums.endFile(from, isEmpty ? Rest.ZEROS : Rest.ANY);
   }
-}
-
-/** Returns the start of the file's filler, if it lies in `bytes`. Its size field is the distance to the file's end. */
-function fillerIn(bytes: Uint8Array, start: number, file: SegmentFile): number | undefined {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  // The plain filler has its magic behind the size, and DLedger's has it in front.
-  for (const [magic, before] of [['cbd43194', 4] as const, ['ffffffff', 0] as const]) {
-    const needle = Buffer.from(magic, 'hex');
-    for (let at = buffer.indexOf(needle, before); at >= 0; at = buffer.indexOf(needle, at + 1)) {
-      const [filler, sizeAt] = [start + at - before, before > 0 ? at - 4 : at + 4];
-      if (sizeAt + 4 <= buffer.length && buffer.readInt32BE(sizeAt) === file.end - filler && isFiller(file, filler))
-        return filler;
-    }
-  }
-  return undefined;
 }

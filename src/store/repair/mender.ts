@@ -1,19 +1,21 @@
-// Puts damaged bytes of the log right, with bytes from another copy. A start and the running store both use it.
+// Replaces damaged bytes of the log with bytes from another copy, which is called a source. Both a start and the
+// running store use it.
 //
 //   what is damaged       the fetched bytes count if                             after a power cut in the middle
 //   a block with a sum    they have that sum                                     the sum still fails
 //   records without one   they are sound, and provably of our history (history.ts)   the records are still invalid
 //
-// So a repair needs no journal: whatever was interrupted is found and done again. Repairs run one at a time. The log
-// may be cut or lose files while one waits for a source, so it looks again just before each write.
+// So a repair needs no journal: an interrupted one leaves damage that is found and mended again. Repairs run one at a
+// time. The log may be cut or lose files while a repair waits for a source. So each write is preceded by `lookAgain`,
+// which returns the file, or throws OVERTAKEN if the log has changed.
 
-import { type Clock, errorText, GantryError, type Logger, viewOf } from '../../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger, sameBytes, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { BLANK_BYTES, headBytesAt, Verify } from '../../message/index.ts';
+import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
 import { frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { DamageBook, keyOf, type Place } from './damage-book.ts';
-import { contradicts, framesOf, isSameRecord, WITNESS_BYTES } from './history.ts';
+import { contradicts, fillerIn, framesOf, isSameRecord, soundRecordsIn, WITNESS_BYTES } from './history.ts';
 import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
 import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable } from './sum-table.ts';
@@ -24,7 +26,10 @@ export const RETRY_MS = 10_000;
 const SOURCES_MS = 2000;
 /** A failure that took this long was a wait for a source that is away. */
 const SLOW_FAILURE_MS = 1000;
-/** So many records behind the damage are asked for as witnesses, since one of ours may be damaged unnoticed. */
+/**
+ * A witness is a record behind the damage that both logs have, which proves that they share their history (history.ts).
+ * Up to this many records are tried, since one of ours may have damage that has not been noticed.
+ */
 const MAX_WITNESSES = 4;
 const MAGIC_AT = 4;
 
@@ -40,13 +45,16 @@ export interface MenderDependencies {
   readonly sources: FindSources | undefined;
 }
 
-/** What the running log has to do with a repair. */
+/** The part of the running log that a repair depends on, or must notify. */
 export interface MendedLog {
   /** Changes with each cut. */
   readonly cuts: number;
   /** Called when bytes of a file have changed. */
   changed(file: SegmentFile, place: Place): void;
-  /** The system reports a failed sync only once, and the log's own bytes may be among those that it has dropped. */
+  /**
+   * Called when the sync of a repair has failed. The operating system reports such a failure only once, and it may have
+   * dropped newly appended bytes too. So the log must treat the failure as its own.
+   */
   syncFailed(error: GantryError): void;
 }
 
@@ -91,7 +99,10 @@ export class Mender {
     await this.#last;
   }
 
-  /** Returns the blocks that fail their sums. `bytes` begin with a block. A sum that reaches behind them is passed. */
+  /**
+   * Returns the blocks that fail their sums. `bytes` must begin at the start of a block. A block is not checked if its
+   * sum covers more than `bytes` hold of it.
+   */
   badBlocks(start: number, bytes: Uint8Array): Place[] {
     const { sums } = this;
     const bad: Place[] = [];
@@ -165,7 +176,7 @@ export class Mender {
   /** Returns why the block stays damaged, or undefined if it is sound now. */
   async #mendBlock(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
-    // The sum comes first: the last block may grow while it is read.
+    // The sum is taken before the bytes, because the last block may grow during the read.
     const sum = this.sums.get(start);
     const ours = await this.read(lookAgain(), start, end);
     if (sum === undefined || isIntact(sum, ours)) return undefined;
@@ -186,17 +197,44 @@ export class Mender {
       const theirs = await this.#fetch(source, start, sum.used);
       if (theirs.length < sum.used) return 'lacks them';
       if (!fitsSum(sum, theirs)) return 'has other bytes there';
-      if (!contradicts(ours, theirs, start))
+      if (!(await this.#isOtherHistory(source, start, ours, theirs, lookAgain)))
         return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
-      // Another program has replaced this part of the log, and the sum is that of the bytes that it has given up.
-      lookAgain();
-      this.sums.drop(start, end);
+      // Another program has cut the log here and written other records. So this sum and the later ones of the file
+      // describe bytes that were cut. The next pass makes new ones.
+      this.sums.drop(start, Math.max(end, Math.min(lookAgain().end, this.sums.savedEnd())));
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
       return undefined;
     });
   }
 
-  /** Tells whether the filler that the sums name is really there. Without it, the rest of a block may hold records. */
+  /**
+   * Tells whether `theirs`, the source's bytes of a block, would overwrite a sound record or filler that the source's
+   * log does not have. The block is not damaged then, but its sum is out of date.
+   */
+  async #isOtherHistory(
+    source: LogSource,
+    start: number,
+    ours: Uint8Array,
+    theirs: Uint8Array,
+    lookAgain: () => SegmentFile,
+  ): Promise<boolean> {
+    const end = start + theirs.length;
+    const filler = fillerIn(ours.subarray(0, theirs.length), start, lookAgain());
+    if (filler !== undefined && !sameBytes(ours, filler - start, theirs, filler - start, BLANK_BYTES)) return true;
+    const records = await soundRecordsIn(lookAgain(), start, end, (from, to) => this.read(lookAgain(), from, to));
+    for (const [at, record] of records) {
+      const isInBlock = at >= start && at + MIN_RECORD_BYTES <= end;
+      const head = isInBlock ? theirs.subarray(at - start) : await this.#fetch(source, at, MIN_RECORD_BYTES);
+      if (head.length < MIN_RECORD_BYTES) throw new SourceFailure(`it lacks the record at ${at}`);
+      if (contradicts(record, head, at)) return true;
+    }
+    return false;
+  }
+
+  /**
+   * Tells whether the log really has a filler where the sums say that the file's records end. If it has none, the sums
+   * are out of date, and what should be zeros may be records.
+   */
   #followsFiller(file: SegmentFile, block: number): boolean {
     for (let at = block; at >= file.base; at -= BLOCK_BYTES) {
       const sum = this.sums.get(at);
@@ -228,8 +266,9 @@ export class Mender {
       }
       await this.#dropBlindSums(place, lookAgain);
       const kept = this.#keep(lookAgain(), start, ours);
-      // A record's CRC would not show that only its body has reached the disk. So each record is without its magic
-      // until all its other bytes are durable.
+      // A record's CRC covers only its body, so a half-written record could pass as sound after a power cut. Therefore
+      // the write has three synced steps: spoil the magic of each record, write all other bytes, and restore the
+      // magics.
       const bytes = theirs.slice(0, found.used);
       const view = viewOf(bytes);
       const magics = found.frames.map((frame) => frame - start + headBytesAt(view, frame - start) + MAGIC_AT);
@@ -261,7 +300,10 @@ export class Mender {
     return false;
   }
 
-  /** A slave may have got the damage from a Java master, and made its sums of it. Such sums would fail afterwards. */
+  /**
+   * Drops the sums that fit the damaged bytes, since they would fail after the repair. A slave has such sums if a Java
+   * master sent it bytes that were already damaged.
+   */
   async #dropBlindSums({ start, end }: Place, lookAgain: () => SegmentFile): Promise<void> {
     const { sums } = this;
     for (let block = sums.blockOf(start); block < end; block = sums.blockEnd(block)) {
@@ -325,7 +367,10 @@ export class Mender {
     });
   }
 
-  /** Returns the end of a sentence. A full disk must not prevent a repair, which needs no new space. */
+  /**
+   * Saves the old bytes, and returns a clause for the log line that says where they are. A failure is only reported,
+   * because a repair needs no new space and must work on a full disk.
+   */
   #keep(file: SegmentFile, start: number, bytes: Uint8Array): string {
     try {
       return `the old bytes are kept in ${this.#kept.keep(start, bytes)}`;

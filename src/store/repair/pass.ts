@@ -10,9 +10,12 @@ import type { Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
 import { sumsFolder } from './sum-table.ts';
 
-/** While the log grows, each step is followed by a rest this many times as long. So steps take at most 1 % of the time. */
+/**
+ * While the log grows, each step is followed by a pause this many times as long, which limits the pass to 1 % of the
+ * time.
+ */
 const REST_FACTOR = 99;
-/** A step that was held up by a slow disk or a pause of the process earns no longer rest than this. */
+/** The longest pause. It matters after a step that a slow disk or a stall of the process has held up. */
 const MAX_REST_MS = 10_000;
 /** The position is saved this often, so that a broker which restarts daily still reaches the end of a long log. */
 const SAVE_MS = 60_000;
@@ -63,7 +66,7 @@ export class Pass {
     return isOff ? Number.POSITIVE_INFINITY : this.#dueAt - this.#deps.clock.monotonic();
   }
 
-  /** Has what was derived from a mended place checked before anything else. */
+  /** Makes the next step check the queue units and index keys of a place that has been mended. */
   revisit(place: Place): void {
     if (this.#revisits.size < MAX_REVISITS) this.#revisits.set(place.start, place);
   }
@@ -93,7 +96,7 @@ export class Pass {
     if (now - this.#savedAt >= SAVE_MS) this.save();
   }
 
-  /** The note is a hint, and needs no sync. */
+  /** Saves the position of the pass. The file needs no sync, since its loss only makes the pass begin again. */
   save(): void {
     const { fs, clock } = this.#deps;
     this.#savedAt = clock.monotonic();

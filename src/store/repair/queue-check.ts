@@ -63,7 +63,8 @@ export class QueueCheck {
         : undefined;
     if (queue === undefined || queueOffset < queue.minOffset || physicalOffset < this.#deps.deletedBelow(topic)) return;
     if (queueOffset >= queue.maxOffset) {
-      // Dispatch has passed over this record when it was damaged, and no later one has made room for its unit.
+      // Dispatch skipped this record while it was damaged, and the queue has not grown since. So there is no unit that
+      // could be rewritten.
       if (physicalOffset >= queue.maxPhysicalEnd && queue.maxPhysicalEnd >= 0) this.#cannotMend(queue, physicalOffset);
       return;
     }
@@ -112,8 +113,9 @@ export class QueueCheck {
       const hasTag = queue.topic !== SCHEDULE_TOPIC && !isExtAddress(view, at);
       if (isPlaced(i) && unitSize(view, at) === size && (!hasTag || unitTag(view, at) === tag)) continue;
       if (!isPlaced(i)) {
-        // RocketMQ shifts units after a gap, and gives offsets twice if a topic is made anew. Such a unit names another
-        // record of its queue, and stays. A shift moves its neighbours too.
+        // A unit that names another record of its own queue need not be damaged. RocketMQ uses offsets again when a
+        // topic is created anew, and then the named record has this very offset. It also shifts units after a gap, and
+        // then the neighbouring units are out of place too. In both cases the unit stays.
         const named = await this.#queueOffsetAt(queue, first + i, unitOffset(view, at), unitSize(view, at));
         if (named !== undefined && (named === first + i || !(isPlaced(i - 1) || isPlaced(i + 1)))) continue;
       }
@@ -141,7 +143,7 @@ export class QueueCheck {
     readRecord(bytes, viewOf(bytes), 0, size, Verify.STRUCTURE, record);
     const properties = new RecordProperties();
     properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
-    // A record may name further queues for itself, in which it has other offsets.
+    // A record may also belong to light queues, in which it has other offsets. So its unit is taken to be right.
     if (properties.multiDispatchEnd > 0) return unit;
     const topic = Buffer.from(bytes.subarray(record.topicStart, record.topicEnd)).toString();
     return topic === queue.topic && record.queueId === queue.queueId ? record.queueOffset : undefined;

@@ -131,7 +131,7 @@ export class RepairingGuard implements ReadGuard {
     throw new GantryError('STORE_DAMAGED', `its own log is damaged from ${bad[0]!.start} to ${bad[0]!.end}`);
   }
 
-  /** Returns the first record in `bytes` that is not sound, unless all of them have sums. */
+  /** Returns the first record in `bytes` that is not sound. It checks nothing if sums cover all of the bytes. */
   async #badRecords(start: number, bytes: Uint8Array): Promise<Place[]> {
     const { sums } = this.#mender;
     const file = segmentAt(this.#log.files, start);
@@ -171,9 +171,10 @@ export class RepairingGuard implements ReadGuard {
     if (log.isClosed || !log.files.includes(file)) return false;
     const reader = new LogReader();
     reader.setWindow(bytes.subarray(frame - start), frame, offset + size - frame, file.end);
-    // The reader may have had its bytes before another repair ended.
+    // The record is sound. Another repair may have mended it after the reader got its bytes, so a second read can help.
     if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) return mender.book.mended.log > 0;
-    // A damaged unit may point into the middle of a sound record. A record that is there shows by its size or offset.
+    // The fault may lie in the queue's unit, which can point into the middle of a sound record. So the log is mended
+    // only if a record does begin here, which shows by its size or its physical offset.
     const view = viewOf(bytes);
     const isThere = view.getInt32(offset - start) === size || [...recordStarts(bytes, start)].includes(offset);
     if (isThere) await mender.mend(await this.#check.damagedFrom(file, frame, reader.reason || 'its size is wrong'));

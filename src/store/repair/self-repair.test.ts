@@ -10,11 +10,13 @@ import { PutResult } from '../put/index.ts';
 import { putRequest } from '../put/put-request.test.support.ts';
 import { GetResult } from '../read/get.ts';
 import { settled } from '../read/select-rules.ts';
-import { segmentName } from '../segment/index.ts';
+import { loadSegments, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { trustedEnd } from './at-start.ts';
 import { KeptBytes, MAX_KEPT_FILES } from './kept-bytes.ts';
 import type { LogSource } from './log-source.ts';
 import { alter, flip, flipMany, logBytes } from './rot.test.support.ts';
+import { SumTable } from './sum-table.ts';
 
 /** The last block of a file is shorter than the others. */
 const FILE = 200_000;
@@ -326,6 +328,53 @@ function sumsOf({ fs }: World): () => void {
     fs.makeDirectory(folder);
     for (const [path, bytes] of files) writeWhole(fs, path, bytes);
   };
+}
+
+/** Cuts the log at a message and lets `write` go on there, as a program does that leaves the sums as they were. */
+async function rewrite(world: World, message: number, write: () => unknown): Promise<void> {
+  const putBack = sumsOf(world);
+  await world.open(NO_PASS);
+  assert.ok(await world.store.truncateTo(world.places[message]!));
+  world.clock.advance(5000);
+  await write();
+  await world.store.close();
+  putBack();
+}
+
+test('old blocks that Java leaves behind its cut do not make the sums before them count', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await rewrite(world, 400, () => world.put(5, 'n'));
+  // Java does not erase what it cuts. So the old bytes of the file's second block are still there.
+  const from = 2 * FILE + 65_536;
+  const rest = world.copy!.subarray(from);
+  alter(world.fs, `${LOG}/${segmentName(2 * FILE)}`, 65_536, rest.length, (bytes) => bytes.set(rest));
+  const files = loadSegments({
+    fs: world.fs,
+    paths: [LOG],
+    size: FILE,
+    setting: '',
+    derived: false,
+    logger: world.lines,
+  });
+  const end = trustedEnd(new SumTable(world.fs, '/s', FILE), files);
+  assert.ok(end > 0 && end <= world.places[400]!, `the sums count up to ${end}`);
+});
+
+for (const [what, bytes] of [
+  ['a record that is longer than a block', 150_000],
+  ['a filler', 190_000],
+] as const) {
+  test(`sums that are out of date do not overwrite ${what} with the bytes that were cut`, async (t) => {
+    const world = new World(t);
+    await world.fill();
+    await rewrite(world, 20, () => world.store.put(putRequest('Long', 'x'.repeat(bytes)), new PutResult()));
+    const before = world.log();
+    await world.open();
+    await world.pass();
+    assert.ok(world.log().equals(before));
+    assert.deepEqual([world.store.maxOffsetInQueue('T', 0), world.store.maxOffsetInQueue('Long', 0)], [20, 1]);
+  });
 }
 
 test('the sums of a cut that a kill has interrupted do not bring its bytes back', async (t) => {

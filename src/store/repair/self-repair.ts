@@ -129,13 +129,13 @@ export class SelfRepair {
     if (committed - this.#summed >= BLOCK_BYTES) this.#withSums(() => this.#sum(this.#mender.sums.blockOf(committed)));
   }
 
-  /** Sums up all that is written, and saves the sums of what is durable. */
+  /** Adds the durable bytes to the sums, saves these, and forgets what has expired. */
   save(): void {
     const { sums, book } = this.#mender;
     const { committed, flushed, minimum, isHalted } = this.#log;
     if (isHalted) return;
     this.#withSums(() => {
-      // The sum of the last block is saved before it grows beyond what is durable again.
+      // Only the durable bytes are summed here. A sum that also covered later bytes could not be saved yet.
       this.#sum(flushed);
       sums.save(flushed);
       if (minimum === this.#minimum) return;
@@ -175,7 +175,10 @@ export class SelfRepair {
     }
   }
 
-  /** Sums are worth no failed send: on a full or failing disk, the blocks stay without them until the next pass. */
+  /**
+   * Runs `work`, and only warns if the disk is full or fails, so that no send fails because of the sums. The blocks
+   * then have no sums until the next pass.
+   */
   #withSums(work: () => void): void {
     try {
       work();

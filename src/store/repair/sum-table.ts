@@ -88,7 +88,7 @@ export class SumTable {
     return sum.rest >= Rest.OPEN && page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
   }
 
-  /** Takes sound bytes of the log into the sums. Those of a block count only if they continue what it has so far. */
+  /** Adds sound bytes of the log to the sums. A block's sum grows only if the bytes continue it without a gap. */
   extend(offset: number, bytes: Uint8Array): void {
     const end = offset + bytes.length;
     for (let at = offset; at < end; at = this.blockEnd(at)) {
