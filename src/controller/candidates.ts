@@ -69,8 +69,8 @@ export class Candidates {
   }
 
   /**
-   * Tells whether an operator may name this master. Without a master, that is how the wait for absent replicas is
-   * ended.
+   * Tells whether an operator may make this replica the master. While the group has no master, a replica that has
+   * restarted is allowed too, which ends the wait for absent replicas.
    */
   allows(id: number, hasMaster: boolean): boolean {
     const pool = this.#set.isRelearned ? this.#alive : this.#inSync;

@@ -297,7 +297,10 @@ export class ControllerCore {
     return set !== undefined && set.replicas.length < MAX_REPLICAS && replicaOf(set, brokerId) === undefined;
   }
 
-  /** While brokers know more than the controller, it decides nothing about them. */
+  /**
+   * Tells whether a broker reports newer state than the controller has. The controller then decides nothing about that
+   * group until it has adopted the state.
+   */
   #isBehind(brokerName: string): boolean {
     const set = this.#sets.get(brokerName);
     return this.#heardOf(brokerName).some(({ heartbeat }) => isAhead(set, heartbeat));

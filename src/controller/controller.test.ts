@@ -35,6 +35,17 @@ test('a silent master is replaced when its heartbeat expires, and priority decid
   assert.equal(await world.master(controller), '3@2');
 });
 
+test('a group without a master gets a warning only when that has lasted', async (t) => {
+  const { world, controller, first } = await setUp(t, [1]);
+  const warnings = (): string[] => world.logger.texts('warn').filter((line) => line.includes('b has no master'));
+  await first.client.close();
+  await world.until(async () => (await world.master(controller)) === 'none@2');
+  world.clock.advance(4_000);
+  assert.equal(warnings().length, 0);
+  world.clock.advance(4_000);
+  assert.equal(warnings().length, 1);
+});
+
 test('a replica that is out of sync is elected only after unclean elections are turned on', async (t) => {
   const { world, controller, first } = await setUp(t, [1]);
   await first.client.close();

@@ -13,6 +13,7 @@ import {
   toJsonBytes,
   withFailStop,
 } from '../common/index.ts';
+import { PASSING_TROUBLE_MS } from '../ha/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { NamesrvSettings } from '../namesrv/index.ts';
 import type { Envelope, Saved } from '../raft/index.ts';
@@ -76,6 +77,8 @@ export class Controller {
   readonly #queue: DecisionQueue;
   /** The connection on which each peer has sent last. */
   readonly #peerChannels = new Map<string, Channel>();
+  /** The times at which groups have lost their master, by broker name, until the loss is logged or over. */
+  readonly #masterlessSince = new Map<string, number>();
   readonly #timer: Timer;
   #stopped: Promise<void> | undefined;
 
@@ -214,7 +217,19 @@ export class Controller {
       this.#core.liveness.forgetDead();
       this.#member.tick();
       this.#queue.decideOverdue();
+      this.#warnOfMasterless();
     });
+  }
+
+  #warnOfMasterless(): void {
+    const { clock, logger } = this.#options.deps;
+    for (const [brokerName, since] of this.#masterlessSince) {
+      if (clock.monotonic() - since < PASSING_TROUBLE_MS) continue;
+      this.#masterlessSince.delete(brokerName);
+      const set = this.#core.sets.get(brokerName);
+      if (set !== undefined && set.masterBrokerId === undefined)
+        logger.warn(`${brokerName} has no master: ${this.#core.whyNoMaster(set)}`);
+    }
   }
 
   #serveBrokersAndPeers(): void {
@@ -331,7 +346,7 @@ export class Controller {
       .catch((error) => this.#options.deps.logger.debug(`controller ${to}: ${errorText(error)}`));
   }
 
-  /** The settings come first, so that a member can move to another address. */
+  /** An address in the settings overrides the one in the Raft log, so that a member can move to another address. */
   #addressOf(id: string): string | undefined {
     const { peers } = this.#plan;
     const known = Object.hasOwn(peers, id) ? peers : this.#member.members;
@@ -349,7 +364,8 @@ export class Controller {
       );
     }
     if (masterBrokerId === undefined) {
-      logger.warn(`${brokerName} has no master: ${this.#core.whyNoMaster(set)}`);
+      logger.info(`${brokerName} waits for a master in epoch ${masterEpoch}`);
+      this.#masterlessSince.set(brokerName, this.#options.deps.clock.monotonic());
       return;
     }
     const header = masterHeaderOf(set);

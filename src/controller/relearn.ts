@@ -7,7 +7,10 @@ import { emptySet, MAX_REPLICAS, type ReplicaSet, replicaOf, withReplica } from 
 
 /** Replicas that are down may hold ids above the highest that was heard, so new ones get ids further up. */
 const ID_GAP = 10;
-/** Brokers ignore epochs that are not above those they know, and they may know higher ones than their logs have. */
+/**
+ * The first election after the loss skips this many epochs. A broker ignores an election unless its epoch is above all
+ * that it has heard of, and absent brokers may have heard of higher epochs than the others report.
+ */
 const EPOCH_GAP = 1000;
 
 /**

@@ -32,7 +32,10 @@ function withPort(ips: readonly string[], port: number): string[] {
   return usable.map((ip) => addressText(ip, port)).sort();
 }
 
-/** As in RocketMQ, only the first line counts. An error never quotes the answer, which may be any server's secret. */
+/**
+ * As in RocketMQ, only the first line counts. An error never quotes the answer, because a wrong URL could make it
+ * confidential data of another server.
+ */
 function addressesIn(body: string): string[] {
   const text = body.trim();
   if (text.startsWith('<')) throw new GantryError('BODY', 'it answers with HTML instead of host:port;host:port');

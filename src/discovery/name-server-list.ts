@@ -45,7 +45,10 @@ interface Entry {
   /** The last good answer. It is empty until there has been one. */
   addresses: readonly string[];
   error?: string | undefined;
-  /** The question in progress. The system's resolver can't be interrupted, so a slow one is not asked twice. */
+  /**
+   * The look-up in progress. The system's resolver can't be interrupted, so no second look-up begins while a slow one
+   * runs.
+   */
   asking?: Promise<string[]> | undefined;
 }
 

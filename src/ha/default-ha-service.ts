@@ -17,7 +17,10 @@ export interface DefaultHAOptions extends HAOptions {
   enableSlaveActingMaster?: boolean | undefined;
   /** Asks the master for the `gantryForks` of its `runtimeInfo`. Rejects with a GantryError if it doesn't answer. */
   masterForks?: () => Promise<readonly number[]>;
-  /** The owner calls `beginToLead` for a master, because that may first have to copy its log back from a slave. */
+  /**
+   * If true, the constructor does not call `beginToLead`. The owner does, after the master has had the chance to copy
+   * its log back from a slave.
+   */
   leadsLater?: boolean;
 }
 

@@ -22,7 +22,8 @@ export function commonEnd(ours: readonly EpochEntry[], theirs: readonly EpochEnt
   const own = ours.findLast(({ epoch }) => byEpoch.has(epoch));
   if (own === undefined) return undefined;
   const other = byEpoch.get(own.epoch)!;
-  // A Java broker ignores an epoch that follows an empty one, and counts its bytes for the empty one.
+  // A Java broker ignores an epoch that follows an empty one, and counts its bytes for the empty one. If one of our
+  // later epochs may be hidden in the other list in this way, the epochs prove nothing.
   const isHidden = (later: Epoch): boolean =>
     later.epoch > own.epoch &&
     theirs.some(({ epoch, startOffset }) => epoch < later.epoch && startOffset === later.startOffset);

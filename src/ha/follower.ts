@@ -12,6 +12,7 @@ import { commonEnd, type Epoch, type EpochFile, follows, withEnds } from './epoc
 import { LogComparer } from './log-comparer.ts';
 import { MasterLink, type Piece } from './master-link.ts';
 import type { HANetwork } from './network.ts';
+import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 
 /** Pauses between connections double from the first value up to the second. */
 const FIRST_PAUSE_MS = 25;
@@ -52,7 +53,10 @@ export class Follower {
   readonly #seldom: SeldomWarning;
   readonly #ended: Promise<void>;
   #isStopped = false;
-  #isAppending = false;
+  /** The time at which the present connection began to append. It is undefined before that. */
+  #appendsSince: number | undefined;
+  /** The time of the first try to connect, or else the end of the last connection that appended for a while. */
+  #troubleSince: number;
   #pauseMs = FIRST_PAUSE_MS;
   #endPause: () => void = () => {};
   #masterEpochs: Epoch[] = [];
@@ -69,11 +73,12 @@ export class Follower {
     this.#store = options.store;
     this.#seldom = new SeldomWarning(options.clock, options.logger);
     this.address = address;
+    this.#troubleSince = options.clock.monotonic();
     this.#ended = ready.then(() => this.#run());
   }
 
   get isAppending(): boolean {
-    return this.#isAppending;
+    return this.#appendsSince !== undefined;
   }
 
   /** Resolves when this follower changes the store no more. */
@@ -86,7 +91,7 @@ export class Follower {
 
   /** Reports to the master how far this log is safe, and stops reading from the master while the store lags. */
   progressed(): void {
-    if (!this.#isAppending) return;
+    if (!this.isAppending) return;
     const { flushed, committed } = this.#store.watermarks;
     // Unlike in RocketMQ, a slave with SYNC_FLUSH reports only bytes that are synced.
     const safe = this.#store.config.flushDiskType === 'SYNC_FLUSH' ? flushed : committed;
@@ -114,7 +119,10 @@ export class Follower {
 
   #complain(kind: string, text: string): void {
     this.problem = text;
-    this.#seldom.warn(kind, text);
+    const { clock, logger } = this.#options;
+    const mayPass = kind === 'REMOTING_CLOSED' && clock.monotonic() - this.#troubleSince < PASSING_TROUBLE_MS;
+    if (mayPass) logger.debug(text);
+    else this.#seldom.warn(kind, text);
   }
 
   async #pause(): Promise<void> {
@@ -138,7 +146,9 @@ export class Follower {
       const { minimum, wrote } = this.#store.watermarks;
       return await (wrote === minimum ? this.#beginEmpty(link) : this.#locate(link, search));
     } finally {
-      this.#isAppending = false;
+      const now = clock.monotonic();
+      if (now - (this.#appendsSince ?? now) >= PASSING_TROUBLE_MS) this.#troubleSince = now;
+      this.#appendsSince = undefined;
       link.closed('this slave connects again');
     }
   }
@@ -183,8 +193,8 @@ export class Follower {
 
   async #beginEmpty(link: MasterLink): Promise<never> {
     const piece = await this.#askForAnyFile(link);
-    // This is needed even if the log stays at the same offset. After a cut, the queues may still end at the offsets
-    // where they began in the old log.
+    // `beginAt` is needed even if the log stays at the same offset. It also empties the queues, which after a cut may
+    // still have the offsets of the old log.
     if (piece.offset > 0 || this.#store.watermarks.wrote > 0) await this.#store.replication.beginAt(piece.offset);
     if (piece.offset > 0) {
       this.#options.logger.warn(
@@ -252,7 +262,7 @@ export class Follower {
 
   #append(link: MasterLink, first: Piece): Promise<never> {
     this.#take(first);
-    this.#isAppending = true;
+    this.#appendsSince = this.#options.clock.monotonic();
     this.problem = undefined;
     this.#store.replication.standing.resume();
     this.#options.logger.info(`following the master ${this.address} from offset ${first.offset}`);

@@ -7,5 +7,6 @@ export {
   type HAReceiver,
   type HASocket,
 } from './network.ts';
+export { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 export type { HARuntimeInfo } from './runtime-info.ts';
 export type { SyncStateSet } from './sync-state.ts';

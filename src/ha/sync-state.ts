@@ -11,9 +11,10 @@
 
 import { type Clock, errorText, type Logger, SeldomWarning } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
+import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 import type { SlaveFeed } from './slave-feed.ts';
 
-/** A slave may join when it is no more than this behind. */
+/** A slave may begin to join the set when it lags by no more than this time. */
 const JOIN_LAG_MS = 250;
 const RETRY_MS = 500;
 
@@ -66,6 +67,8 @@ export class SyncState {
   /** The members in the request that is under way. */
   #proposed: readonly number[] | undefined;
   #retryAt = Number.NEGATIVE_INFINITY;
+  /** The time of the first proposal of those that have failed in a row. */
+  #failingSince: number | undefined;
 
   constructor(options: SyncStateOptions, set: SyncStateSet) {
     this.#options = options;
@@ -104,6 +107,7 @@ export class SyncState {
     }
     if (!isNewer) return;
     this.#set = set;
+    this.#failingSince = undefined;
     logger.info(`the sync state set is now [${set.members.join(', ')}], epoch ${set.epoch}`);
     // A member that is not connected yet gets some time.
     for (const id of set.members) if (id !== brokerId && !this.#replicas.has(id)) this.#add(id).caughtUpAt = now;
@@ -130,6 +134,7 @@ export class SyncState {
       if (slave === undefined && !this.#isWaitedFor(id, replica)) this.#replicas.delete(id);
     }
     const isSame = wanted.length === members.length && wanted.every((id) => members.includes(id));
+    if (isSame) this.#failingSince = undefined;
     if (!isSame && this.#proposed === undefined && now >= this.#retryAt) void this.#propose(wanted);
   }
 
@@ -152,7 +157,8 @@ export class SyncState {
   }
 
   async #propose(members: number[]): Promise<void> {
-    const { clock, alterSyncStateSet, masterEpoch, onAnswer } = this.#options;
+    const { clock, logger, alterSyncStateSet, masterEpoch, onAnswer } = this.#options;
+    const askedAt = clock.monotonic();
     const { epoch } = this.#set;
     let failure = 'the controller refused';
     this.#proposed = members;
@@ -166,7 +172,10 @@ export class SyncState {
       }
     }
     if (this.#set.epoch === epoch) {
-      this.#seldom.warn('alter', `the sync state set cannot become [${members.join(', ')}] (${failure}); tried again`);
+      const text = `the sync state set cannot become [${members.join(', ')}] (${failure}); tried again`;
+      this.#failingSince ??= askedAt;
+      if (clock.monotonic() - this.#failingSince < PASSING_TROUBLE_MS) logger.debug(text);
+      else this.#seldom.warn('alter', text);
       this.#retryAt = clock.monotonic() + RETRY_MS;
     }
     this.#proposed = undefined;

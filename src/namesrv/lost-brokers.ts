@@ -11,7 +11,7 @@ const MAX_LOST_BROKERS = 1000;
 const KEEP_MS = 24 * 3_600_000;
 
 export class LostBrokers {
-  /** They are kept by address, the oldest first. */
+  /** The lost brokers by their addresses, the oldest first. */
   readonly #lost = new Map<string, { broker: LostBroker; at: number }>();
 
   add(broker: LostBroker, now: number): void {

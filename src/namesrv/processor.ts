@@ -29,7 +29,7 @@ import type { BrokerIdentity, ExpiredBroker, Registration, RouteInfo } from './r
 import { filterByZone } from './zone-route.ts';
 
 const FAQ_HINT = '\nSee https://rocketmq.apache.org/docs/bestPractice/06FAQ for further details.';
-/** These limit the bodies of most requests, and of those with a broker's whole table (20,000 topics are 3 MiB). */
+/** BODY_LIMIT applies to most requests. A registration may be larger, since it lists all topics (20,000 are 3 MiB). */
 const BODY_LIMIT = 1024 * 1024;
 const REGISTER_BODY_LIMIT = 8 * BODY_LIMIT;
 

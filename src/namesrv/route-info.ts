@@ -425,7 +425,8 @@ export class RouteInfo {
   #removeLive(live: Live): MinBrokerChange | undefined {
     const members = this.#clusters.get(live.clusterName);
     for (const group of this.#groups.values()) {
-      // Don't compare with the group's own cluster: another one may have registered the name since.
+      // The table of clusters decides here, and not `group.cluster`. A broker of another cluster may have registered
+      // under the same broker name since the group was made.
       if (members?.has(group.brokerName) !== true) continue;
       for (const [brokerId, addr] of group.addrs) {
         if (addr !== live.brokerAddr) continue;

@@ -43,7 +43,8 @@ export class Forwarded {
     if (header.bool('gantryGone', false)) {
       const client = clients.get(id);
       clients.delete(id);
-      // Its last requests go first.
+      // The close waits for a microtask, because the client's last requests are passed on in microtasks too (see
+      // below).
       queueMicrotask(() => client?.close());
       return request.respond(ResponseCode.SUCCESS);
     }

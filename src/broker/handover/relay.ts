@@ -155,7 +155,7 @@ export class Relay {
     return this.#target;
   }
 
-  /** The successor may have handed over in its turn. */
+  /** Returns the present master, since the successor may have handed over to another broker meanwhile. */
   #addressOf(target: Target): string {
     return this.#deps.role.masterAddr ?? target.address;
   }
@@ -210,7 +210,10 @@ export class Relay {
     this.#tellWhenGone(channel, address);
   }
 
-  /** A consumer whose route is old may never have sent a heartbeat to the new master. So its pulls say what it reads. */
+  /**
+   * Returns the fields that add the consumer's subscription to a forwarded pull. The new master may not know the
+   * subscription, because a consumer with an old route has sent it no heartbeat.
+   */
   #subscriptionOf({ header }: Request): ExtFields {
     const sysFlag = header.int('sysFlag');
     if ((sysFlag & SUBSCRIPTION) !== 0) return {};
@@ -249,8 +252,8 @@ export class Relay {
 }
 
 /**
- * One of these codes makes a proxy send the request to another broker. It is used only if the request has certainly not
- * arrived.
+ * Answers a request that could not be forwarded. SERVICE_NOT_AVAILABLE makes a proxy send the request to another
+ * broker, so that code is used only if the request has certainly not reached the master.
  */
 function refuse(responder: Responder, master: string, error: unknown): void {
   const isUnsent = error instanceof GantryError && error.code === 'REMOTING_CONNECT';

@@ -17,7 +17,10 @@ type Dependencies = Pick<BrokerContext, 'locks' | 'peerClock' | 'role' | 'store'
 
 export type TakeOverStep = 'prepare' | 'expect' | 'cancel' | 'confirm';
 
-/** The successor holds requests this long at most while it waits to be elected, and then for its own slaves. */
+/**
+ * The successor holds requests for at most ELECTION_MS until it is elected, and then for at most REPLICAS_MS until
+ * enough slaves follow it.
+ */
 export const ELECTION_MS = 10_000;
 const REPLICAS_MS = 5000;
 /** A name server that is down must not hold up the handover. */

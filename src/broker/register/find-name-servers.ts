@@ -9,8 +9,8 @@ export type FindNameServersDependencies = Pick<BrokerContext, 'config' | 'logger
 const FINDING = 'no-name-server';
 
 /**
- * Returns the list without having looked anything up. `given` counts until a request changes namesrvAddr. `hasOwn` says
- * that the broker also registers with a name server in its process, and so needs no other.
+ * Returns the list without having looked anything up. `given` is used until a request changes namesrvAddr. `hasOwn`
+ * says that the broker also registers with a name server in its own process, and so needs no other.
  */
 export function findNameServers(
   deps: FindNameServersDependencies,

@@ -113,7 +113,10 @@ export class NameServerPeer {
     return this.#workAndWait();
   }
 
-  /** Tells the name server that the broker is alive. Those before version 5.0 take a query of the version as that. */
+  /**
+   * Tells the name server that the broker is alive. Name servers before version 5.0 (`isOld`) know no heartbeat, and
+   * get a query of the data version instead.
+   */
   heartbeat(isOld: boolean): void {
     if (!this.isRegistered || this.#closed) return;
     const { clusterName, brokerName, brokerAddr, brokerId } = this.#options.identity;
@@ -267,9 +270,10 @@ export class NameServerPeer {
   }
 
   /**
-   * A name server with deleteTopicWithBrokerRegistration takes each part for the complete list, and deletes all other
-   * topics. Unlike RocketMQ, we ask for that setting first. If the name server does not tell, we go by
-   * enableSingleTopicRegister, since such a name server needs that setting.
+   * Tells whether the topics may be sent in parts. A name server with deleteTopicWithBrokerRegistration takes each part
+   * for the complete list, and deletes all other topics. Unlike RocketMQ, we ask for that setting first. If the name
+   * server does not tell, we assume that it has the setting if this broker has enableSingleTopicRegister, since the two
+   * are used together.
    */
   async #takesParts(channel: Channel): Promise<boolean> {
     const { logger, requestTimeoutMs, singleTopics } = this.#options;

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock, systemClock, withFindings } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, GantryError, systemClock, withFindings } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
@@ -10,6 +10,7 @@ import { defaultBrokerConfig } from '../broker-config.ts';
 import { CopyStatus } from './copy-status.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 import { GET_PROGRESS_CHANGES, PeerBroker, TOPICS } from './peer-broker.ts';
+import { Rounds } from './rounds.ts';
 
 /** The names so long that the offsets of these groups take more than the 16 MiB of a frame. */
 const MANY = Array.from({ length: 2200 }, (_, i) => `${'g'.repeat(8000)}${i}`);
@@ -207,4 +208,21 @@ test('a copy that stays behind is a finding until it is current again', () => {
   assert.notEqual(after(20), '');
   status.stop();
   assert.equal(after(20), '');
+});
+
+test('a master or controller that is away gets a warning only when that has lasted', async () => {
+  const [clock, logger] = [new FakeClock(), new CollectingLogger()];
+  const away = new GantryError('REMOTING_CONNECT', 'nobody listens');
+  const deps = { config: { gantrySlaveSyncInterval: 3000 }, logger, peerClock: clock };
+  const status = new CopyStatus(deps as unknown as ConstructorParameters<typeof CopyStatus>[0], 'm:1');
+  const work = () => Promise.reject(away);
+  const rounds = new Rounds({ clock, logger, failure: 'no role', quietMs: 5000, work, pauseMs: () => HOUR_MS });
+  const counts: number[] = [];
+  for (let i = 0; i < 4; i++) {
+    status.failed(['topics'], away);
+    await rounds.run();
+    counts.push(logger.texts('warn').length);
+    clock.advance(3000);
+  }
+  assert.deepEqual(counts, [0, 0, 2, 2]);
 });

@@ -138,8 +138,8 @@ export class CopyBack {
   }
 
   /**
-   * Tells how many slaves this master still waits for. It waits only on a copied store, since only that shows that a
-   * group existed before.
+   * Tells how many slaves this master still waits for. It waits only if its store is a copy. An empty store may belong
+   * to a new group, whose slaves have never run.
    */
   #absent(slaves: readonly Slave[]): number {
     const { config, store } = this.#deps;

@@ -1,8 +1,9 @@
 // Knows for each table that a slave copies when the copy last equalled the master's. A copy that stays behind becomes a
 // finding of `gantry doctor`, because nothing else shows it before a failover.
 
-import { clearFinding, errorText, raiseFinding, type Timer } from '../../common/index.ts';
+import { clearFinding, errorText, GantryError, raiseFinding, type Timer } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { NO_MASTER } from './peer-broker.ts';
 
 type Dependencies = Pick<BrokerContext, 'config' | 'logger' | 'peerClock'>;
 
@@ -14,11 +15,21 @@ const FINDING = 'table-not-copied';
 /** A copy may be this much older than gantrySlaveSyncInterval. */
 const MAX_LATE_MS = 15_000;
 const CHECK_MS = 1000;
+/** A master is away for a moment in every start, stop and election. That gets a warning only after this time. */
+const QUIET_MS = 5000;
+
+interface TableState {
+  currentAtMs: number;
+  /** Why the last try has failed, and since when tries have failed. */
+  failure?: { readonly text: string; readonly sinceMs: number };
+  /** The reason that was logged last. */
+  logged?: string;
+}
 
 export class CopyStatus {
   readonly #deps: Dependencies;
   readonly #masterAddr: string;
-  readonly #tables: ReadonlyMap<CopiedTable, { currentAtMs: number; failure: string | undefined }>;
+  readonly #tables: Map<CopiedTable, TableState>;
   readonly #timer: Timer;
   /** Until a table is copied, its time is this one. */
   readonly #beganMs: number;
@@ -29,13 +40,13 @@ export class CopyStatus {
     this.#deps = deps;
     this.#beganMs = currentAtMs;
     this.#masterAddr = masterAddr;
-    this.#tables = new Map(TABLES.map((table) => [table, { currentAtMs, failure: undefined }]));
+    this.#tables = new Map(TABLES.map((table) => [table, { currentAtMs }]));
     this.#timer = deps.peerClock.every(CHECK_MS, () => this.#check());
   }
 
   /** Notes that the copy equals the master's table as it was at the given time, by the monotonic clock. */
   copied(table: CopiedTable, atMs: number): void {
-    Object.assign(this.#tables.get(table)!, { currentAtMs: atMs, failure: undefined });
+    this.#tables.set(table, { currentAtMs: atMs });
   }
 
   /** Tells whether all copies are at least as new as the given time, by the monotonic clock. */
@@ -46,8 +57,15 @@ export class CopyStatus {
   /** Notes why tables were not copied. A lasting reason is logged once. */
   failed(tables: readonly CopiedTable[], error: unknown): void {
     const failure = errorText(error);
-    const news = tables.filter((table) => this.#tables.get(table)!.failure !== failure);
-    for (const table of news) this.#tables.get(table)!.failure = failure;
+    const now = this.#deps.peerClock.monotonic();
+    const news: CopiedTable[] = [];
+    for (const table of tables) {
+      const state = this.#tables.get(table)!;
+      state.failure = { text: failure, sinceMs: state.failure?.sinceMs ?? now };
+      if (state.logged === failure || (isAway(error) && now - state.failure.sinceMs < QUIET_MS)) continue;
+      state.logged = failure;
+      news.push(table);
+    }
     if (news.length === 0 || this.#stopped) return;
     this.#deps.logger.warn(
       `cannot copy the ${news.join(', ')} of the master ${this.#masterAddr}: ${failure}; trying again`,
@@ -68,7 +86,9 @@ export class CopyStatus {
     );
     if (late.length === 0) return clearFinding(logger, FINDING);
     const seconds = Math.round((now - Math.min(...late.map(([, { currentAtMs }]) => currentAtMs))) / 1000);
-    const reasons = new Set(late.map(([, { failure }]) => failure ?? "its log has not caught up with the master's"));
+    const reasons = new Set(
+      late.map(([, { failure }]) => failure?.text ?? "its log has not caught up with the master's"),
+    );
     raiseFinding(logger, {
       id: FINDING,
       severity: 'warning',
@@ -78,4 +98,9 @@ export class CopyStatus {
       advice: 'Check that the master runs, and that both have the same innerClientAuthenticationCredentials.',
     });
   }
+}
+
+function isAway(error: unknown): boolean {
+  if (!(error instanceof GantryError)) return false;
+  return error.code === 'REMOTING_CONNECT' || error.code === 'REMOTING_CLOSED' || error.message === NO_MASTER;
 }

@@ -98,7 +98,8 @@ export class Duties {
    */
   logCut(logEnd: number): (() => Promise<void>) | undefined {
     const { offsets, revive, schedule, store, timer, transactions } = this.#deps;
-    // A master's failed write takes only records that nobody has read, and their writers repeat them.
+    // On a master, a cut at or behind the dispatched offset follows a failed write. Nobody has read those records, and
+    // their writers send them again, so no progress needs to change.
     if (this.#set === 'master' && logEnd >= store.watermarks.dispatched) return undefined;
     offsets.clampTo(store);
     schedule.logCut();

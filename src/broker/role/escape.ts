@@ -155,8 +155,8 @@ export class Escape implements MessageSink {
   #dropUntried(failure: string): void {
     this.popRefusal = failure;
     this.#popsPausedUntil = this.#options.clock.monotonic() + POP_PAUSE_MS;
-    // Revived messages may be among the dropped ones, and their service may not be waiting yet. So the position of the
-    // first is noted.
+    // The dropped messages may include retries of popped messages, whose service has not asked for their outcome yet.
+    // Noting the position keeps that service from saving progress beyond them.
     this.#firstDropped = Math.min(this.#firstDropped, this.#tried);
     this.#untried.removeIf(() => true);
     this.#options.pops?.cut(this.#tried);

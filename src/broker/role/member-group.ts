@@ -29,9 +29,7 @@ interface Streams {
 }
 
 const TIMEOUT_MS = 3000;
-/**
- * These say how long to wait at most for the replication between master and slave to connect, and how often to look.
- */
+/** A start waits at most CONNECT_MS for master and slave to connect, and checks every LOOK_MS. */
 const CONNECT_MS = 10_000;
 const LOOK_MS = 50;
 /** A slave waits this long for a master that has said it is back, before it stands in again. */

@@ -61,6 +61,8 @@ export interface Changes extends Pick<Progress, 'delays' | 'timer'> {
   readonly logEnd: number;
 }
 
+export const NO_MASTER = 'it is no master at the moment';
+
 const TIMEOUT_MS = 5000;
 /** A large table takes longer to write and to send. */
 const TABLE_TIMEOUT_MS = 30_000;
@@ -168,7 +170,7 @@ export class PeerBroker {
   async logEnd(): Promise<number> {
     const body = await this.optional(RequestCode.GET_BROKER_HA_STATUS);
     const status = body && (parseJson(body) as JsonObject);
-    if (status?.['master'] === false) throw new GantryError('RESPONSE', 'it is no master at the moment');
+    if (status?.['master'] === false) throw new GantryError('RESPONSE', NO_MASTER);
     const end = status
       ? readInteger(status, 'masterCommitLogMaxOffset')
       : readInteger(

@@ -15,7 +15,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
 import { readIntegerMap, readObject } from '../json-fields.ts';
 import type { CopiedTable, CopyStatus } from './copy-status.ts';
-import type { Changes, PeerBroker } from './peer-broker.ts';
+import { type Changes, NO_MASTER, type PeerBroker } from './peer-broker.ts';
 import { Rounds } from './rounds.ts';
 
 export type ProgressDependencies = Pick<
@@ -100,7 +100,7 @@ export class ProgressCopy {
     this.#rounds.stop();
   }
 
-  /** Drops what waits, and copies everything again. */
+  /** Drops the progress that waits for the log, and copies all progress again. */
   restart(): void {
     this.#waiting = undefined;
     this.#page = 0;
@@ -125,7 +125,8 @@ export class ProgressCopy {
     // A master that comes back may have another log, or be a Java broker in place of a Gantry one, or the reverse.
     if (!this.#isFollowing()) return this.restart();
     try {
-      // Newer progress would wait for a later end of the log, so a slave that always lags would never take any.
+      // Nothing is fetched while earlier progress waits. Newer progress would wait for a later end of the log, so a
+      // slave that always lags would never take any.
       this.#waiting ??= await this.#fetch();
       await this.#take(this.#waiting);
     } catch (error) {
@@ -163,7 +164,7 @@ export class ProgressCopy {
       if (this.#page === page) this.#page = changes && changes.page + 1;
       this.#hasMore = changes?.hasMore ?? false;
       if (changes === undefined) return undefined;
-      if (!changes.isMaster) throw new GantryError('RESPONSE', 'it is no master at the moment');
+      if (!changes.isMaster) throw new GantryError('RESPONSE', NO_MASTER);
       pages.push(changes);
     } while (this.#hasMore && pages.length < MAX_PAGES && !this.#rounds.stopped);
     const last = pages.at(-1)!;

@@ -3,7 +3,7 @@
 // election with a higher number (epoch) changes anything. RocketMQ calls this ReplicasManager.
 
 import { clearFinding, GantryError, type JsonObject, raiseFinding, type Timer } from '../../common/index.ts';
-import { AutoSwitchHAService, type HANetwork, type SyncStateSet } from '../../ha/index.ts';
+import { AutoSwitchHAService, type HANetwork, PASSING_TROUBLE_MS, type SyncStateSet } from '../../ha/index.ts';
 import {
   parseJson,
   type RemotingClient,
@@ -37,7 +37,7 @@ interface Election {
   readonly set: SyncStateSet;
 }
 
-/** The time in ms between two questions while the broker has no role, or a slave no master. */
+/** The time in ms between two requests while the broker has no role, or is a slave that follows no master. */
 const UNSETTLED_MS = 250;
 const MAX_BODY_BYTES = 64 * 1024;
 /**
@@ -91,6 +91,7 @@ export class ReplicasManager implements Elector {
       clock,
       logger,
       failure: `cannot get a role from the controller ${config.controllerAddr}`,
+      quietMs: PASSING_TROUBLE_MS,
       work: () => this.#poll(),
       pauseMs: () => (role.isSlave && !this.ha.isFollowing ? UNSETTLED_MS : config.syncBrokerMetadataPeriod),
     });
@@ -263,7 +264,14 @@ export class ReplicasManager implements Elector {
       await role.synchronized();
       if (!search.stopped) this.ha.setMaster(haAddress);
     };
-    const search = new Rounds({ clock, logger, failure: 'cannot reach the master', work, pauseMs: () => UNSETTLED_MS });
+    const search = new Rounds({
+      clock,
+      logger,
+      failure: 'cannot reach the master',
+      quietMs: PASSING_TROUBLE_MS,
+      work,
+      pauseMs: () => UNSETTLED_MS,
+    });
     this.#search = search;
     void search.run();
   }

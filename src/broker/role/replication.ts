@@ -43,7 +43,7 @@ export class Replication {
   readonly #registration: NameServerRegistration;
   readonly #replicas: ReplicasManager | undefined;
   #group: MemberGroup | undefined;
-  /** It is only shown. 0 means that it is not known. */
+  /** How far the master had synced its log. Only the HA status uses it. 0 means that it is not known. */
   #masterFlushOffset = 0;
   /** Only a master with a fixed role has this. */
   readonly #copyBack: CopyBack | undefined;

@@ -30,7 +30,7 @@ const pull: Rule = (deps) => {
 const pop: Rule = (deps) => {
   const { config, role } = deps;
   if (role.isActing) return undefined;
-  // With this setting, a slave could serve pops while its fixed master is away.
+  // The remark names enableSlaveActingMaster if that setting would let this slave serve pops while its master is away.
   const mayAct =
     role.isOnline && !role.hasMaster && !deps.store.config.enableControllerMode && deps.store.ledger === undefined;
   const hint = mayAct && !config.enableSlaveActingMaster ? ', and enableSlaveActingMaster is false' : '';

@@ -199,7 +199,7 @@ export class Role {
     return done;
   }
 
-  /** No progress may describe what a cut of the log has taken. */
+  /** Moves the progress of consumers and services back, so that none of it lies behind the new end of the log. */
   #logCut(logEnd: number): void {
     const { logger } = this.#deps;
     const reloadTimer = this.#duties.logCut(logEnd);

@@ -7,6 +7,8 @@ export interface RoundsOptions {
   readonly logger: Logger;
   /** The warning about a failed round begins with this text. */
   readonly failure: string;
+  /** The warning comes only when rounds have failed for this many ms without a success. The default is 0. */
+  readonly quietMs?: number;
   readonly work: () => Promise<void>;
   /** The time in ms between the end of a round and the next one. */
   readonly pauseMs: () => number;
@@ -16,7 +18,9 @@ export class Rounds {
   readonly #options: RoundsOptions;
   #timer: Timer | undefined;
   #running: Promise<void> | undefined;
+  /** The reason in the last warning. */
   #error: string | undefined;
+  #failingSince: number | undefined;
   #stopped = false;
 
   constructor(options: RoundsOptions) {
@@ -45,12 +49,16 @@ export class Rounds {
   }
 
   async #round(): Promise<void> {
-    const { failure, logger, work } = this.#options;
+    const { clock, failure, logger, quietMs = 0, work } = this.#options;
+    const beganAt = clock.monotonic();
     try {
       await work();
       this.#error = undefined;
+      this.#failingSince = undefined;
     } catch (error) {
       const text = errorText(error);
+      this.#failingSince ??= beganAt;
+      if (clock.monotonic() - this.#failingSince < quietMs) return logger.debug(`${failure}: ${text}`);
       if (text !== this.#error && !this.#stopped) logger.warn(`${failure}: ${text}; trying again`);
       this.#error = text;
     }

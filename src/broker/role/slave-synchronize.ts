@@ -29,8 +29,8 @@ export class SlaveSynchronize {
   #requestModes = '';
   #copyingGroups: Promise<unknown> = Promise.resolve();
   /**
-   * These topics have messages here, but the master's table has left them out. A value is true until the master was
-   * asked about the topic.
+   * The topics that have messages here but are missing from the master's table. The value is true until the master has
+   * been asked whether it has deleted the topic's queues.
    */
   #unlisted = new Map<string, boolean>();
 

@@ -22,7 +22,7 @@ export class EntryIndex {
   readonly #unsynced = new Set<FileHandle>();
   #buffer = new Uint8Array(BUFFER_UNITS * UNIT_BYTES);
   #view = viewOf(this.#buffer);
-  /** The buffer holds the last so many units. */
+  /** The number of units in the buffer. They are those of the newest entries. */
   #buffered = 0;
 
   constructor(fs: FileSystem, folder: string) {

@@ -68,7 +68,9 @@ export class Ledger {
     this.#offsets = new ReservedOffsets(deps.kinds);
   }
 
-  /** Closes a plain log that lies below, and recovers the index. */
+  /**
+   * Recovers the index. If the entries continue a plain log, the last file of that log is first closed with a filler.
+   */
   async open(): Promise<void> {
     const { fs, clock, logger, folders, report } = this.#deps;
     makeDirectoryDurably(fs, `${this.folder}/index`);

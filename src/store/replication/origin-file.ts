@@ -9,7 +9,10 @@ import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '..
 export interface Origin {
   /** Whether the store last ran as a master. */
   readonly isMaster: boolean;
-  /** The log ended here when a master found this store empty or copied. What lay behind may exist elsewhere. */
+  /**
+   * Where the log ended when a master started on this store and found it empty or a copy. Slaves may have messages
+   * behind this offset.
+   */
   readonly foundAt: number;
   /** At these places this master went on after a crash or a promotion. The oldest comes first. */
   readonly forks: readonly number[];
@@ -51,7 +54,10 @@ export class OriginFile {
     };
   }
 
-  /** Makes a new file each time, so that an older content fits no more if it is copied over it. @throws GantryError */
+  /**
+   * Writes a new file each time, which gets a new identity. So an older content that is copied over it is recognised as
+   * a copy. @throws GantryError
+   */
   write({ isMaster, foundAt, forks }: Origin): void {
     const fs = this.#fs;
     const fresh = `${this.#path}.tmp`;

@@ -97,7 +97,10 @@ export class Replication {
     this.#deps.replicas.onWritten = listener;
   }
 
-  /** Writes and dispatches a master's bytes now. One turn of the event loop can bring many megabytes of them. */
+  /**
+   * Writes and dispatches the bytes from the master now. A slave calls this after each read from the socket, because a
+   * whole turn of the event loop can bring many megabytes.
+   */
   endRead(): void {
     this.#deps.turns.endTurn();
     this.#deps.turns.progress();

@@ -6,7 +6,8 @@
 //   waiting ──► waited    it runs on its own store, and gantryElectionWaitMillis have passed
 //      └──────────┴─────► current    it has caught up with a master, or no other member has more
 //
-// The middle step lets two of three members restart without the third. An empty store or a copy never takes it.
+// The state `waited` lets two of three members restart without the third. An empty store or a copy never reaches that
+// state by waiting.
 
 import { type Clock, clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

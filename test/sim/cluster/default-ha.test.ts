@@ -139,6 +139,15 @@ describe('a slave', () => {
     assert.ok(pair.slave.store!.recovery.scannedFrom >= 27 * FILE);
   });
 
+  it('warns of a master that is away only when that has lasted', async () => {
+    const pair = new Pair();
+    await pair.start(pair.slave);
+    await pair.time.pass(4000);
+    assert.equal(pair.slave.warnings.length, 0);
+    await pair.time.pass(3000);
+    assert.match(pair.slave.warnings.join(), /cannot follow the master/);
+  });
+
   it('shows whole records only and warns of nothing, wherever a frame ends', async () => {
     const pair = new Pair();
     await pair.start(pair.master);
