@@ -27,6 +27,36 @@ const bodies = async (small: SmallStore, topic = 'T'): Promise<string[]> =>
   (await small.drain(topic)).map((record) => record.body.toString());
 
 describe('a log that was cut', () => {
+  for (const end of ['kill', 'stop']) {
+    it(`a cut whose sync has failed leaves a store that starts after a ${end}`, async () => {
+      const small = await SmallStore.create();
+      const results = await small.sendMany(10);
+      await flushDerived(small);
+      const fault = small.fs.fail({ operation: 'sync', path: 'commitlog' });
+      await assert.rejects(small.world.settle(small.store.truncateTo(results[5]!.wroteOffset), 'the cut'), /EIO/);
+      fault.clear();
+      for (let second = 0; second < 70; second++) {
+        await small.world.advance(1000);
+        while (await small.world.complete());
+      }
+      await (end === 'stop' ? small.stop() : small.kill());
+      await small.start();
+      await small.expectQueue(0, 5);
+    });
+  }
+
+  it('a stop ends although the next file of the log cannot be made', async () => {
+    const small = await SmallStore.create();
+    await small.sendMany(3);
+    const fault = small.fs.fail({ operation: 'createSized', path: 'commitlog', times: Number.POSITIVE_INFINITY });
+    for (let n = 0; n < 20; n++) small.put({ body: Buffer.alloc(2000, n), topic: 'Long' });
+    await small.stop();
+    fault.clear();
+    small.powerCut();
+    await small.start();
+    await small.expectQueue(0, 3);
+  });
+
   it('an answer waits for a sync of its own bytes, not for one of those that were cut', async () => {
     const small = await SmallStore.create();
     const results = await small.sendMany(10);

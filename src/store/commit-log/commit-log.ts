@@ -158,9 +158,13 @@ export class CommitLog {
     return this.#closed;
   }
 
-  /** Tells why the last write failed, if it will be repeated (see `onWriteDelayed`). */
+  /**
+   * Tells why appended bytes wait for another attempt: their write has failed and will be repeated (see
+   * `onWriteDelayed`), or their file could not be made.
+   */
   get writeDelayed(): GantryError | undefined {
-    return this.#delayed;
+    const waitsForFile = this.committed < this.wrote && segmentAt(this.files, this.committed)?.ready === false;
+    return this.#delayed ?? (waitsForFile ? this.#newFiles.failure : undefined);
   }
 
   /** Returns the number of files with bytes that are not written yet. */
@@ -438,8 +442,10 @@ export class CommitLog {
         this.#newFiles.dropAtEnd();
         return this.#end(done, undefined);
       }
-      const failure = this.#sync.failure ?? this.#delayed;
-      if (failure !== undefined && !this.#writing) return this.#end(done, failure);
+      const failure = this.#sync.failure ?? this.writeDelayed;
+      // What is written may have been acknowledged, so it is synced even if the rest can't be written.
+      const isSyncOver = this.#sync.failure !== undefined || this.flushed === this.committed;
+      if (failure !== undefined && !this.#writing && isSyncOver) return this.#end(done, failure);
       this.commit();
       this.flush();
       this.#clock.soon(finish);

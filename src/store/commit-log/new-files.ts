@@ -40,6 +40,8 @@ export class NewFiles {
   /** These files were given up while they were being made. */
   readonly #unwanted = new Set<SegmentFile>();
   #closed = false;
+  /** Why the last attempt to make a file has failed, if the log waits for that file. */
+  failure: GantryError | undefined;
 
   /** `onReady` is called whenever a new file can be used. */
   constructor(deps: NewFilesDependencies, onReady: () => void) {
@@ -115,6 +117,7 @@ export class NewFiles {
     const file = this.#creating[0];
     if (file === undefined) return;
     if (this.#unwanted.delete(file)) {
+      this.failure = undefined;
       this.#creating.shift();
       return this.#createNext();
     }
@@ -139,7 +142,10 @@ export class NewFiles {
       return this.#createNext(others);
     }
     logger.error(`${failure}; trying again in 1 s`);
-    if (file !== this.#ahead) onNoFile?.(error);
+    if (file !== this.#ahead) {
+      this.failure = error;
+      onNoFile?.(error);
+    }
     clock.after(RETRY_MS, () => this.#createNext());
   }
 
@@ -160,6 +166,7 @@ export class NewFiles {
   }
 
   #created(file: SegmentFile): void {
+    this.failure = undefined;
     if (this.#unwanted.delete(file)) this.#removeUnwanted(file);
     else {
       if (!this.#closed) this.#deps.folders.add(file);

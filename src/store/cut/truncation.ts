@@ -18,6 +18,7 @@ interface PausableFlush {
   logCutTo(end: number): Promise<void>;
   writeCheckpoint(): Promise<void>;
   saveBounds(): void;
+  giveUp(reason: GantryError): void;
 }
 
 export interface TruncationOptions {
@@ -81,7 +82,10 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     return true;
   } catch (error) {
     // After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it.
-    if (error instanceof GantryError) log.fail(error);
+    if (error instanceof GantryError) {
+      derived.giveUp(error);
+      log.fail(error);
+    }
     throw error;
   } finally {
     checkpoint.mark?.release();

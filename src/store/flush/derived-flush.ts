@@ -96,6 +96,7 @@ export class DerivedFlush {
   #flushing = false;
   readonly #whenIdle: Array<() => void> = [];
   #closed = false;
+  #givenUpFor: GantryError | undefined;
   /** Counts the cuts of the log. A flush that sees it change has noted positions that no longer count. */
   #cuts = 0;
   /** Log and queues are durable below this offset. It is 0 until the first thorough flush after the start. */
@@ -128,6 +129,15 @@ export class DerivedFlush {
   stop(): void {
     this.#closed = true;
     for (const timer of this.#timers) timer.cancel();
+  }
+
+  /**
+   * Saves no position any more, not even at the stop. Call this when a cut has failed halfway. The positions on disk
+   * were lowered for the cut, while those in memory still cover bytes and units that may be gone.
+   */
+  giveUp(reason: GantryError): void {
+    this.#givenUpFor = reason;
+    this.stop();
   }
 
   #look(): void {
@@ -168,6 +178,7 @@ export class DerivedFlush {
    */
   flush(done: (error: GantryError | undefined) => void = () => {}): void {
     if (this.#deps.log.isHalted) return done(this.#deps.log.syncFailure);
+    if (this.#givenUpFor !== undefined) return done(this.#givenUpFor);
     if (this.#flushing) return done(undefined);
     const { fs, root, clock, logger, kinds, index, log, dispatcher } = this.#deps;
     this.#flushing = true;
@@ -321,7 +332,7 @@ export class DerivedFlush {
     kinds.syncLanes = CLOSE_LANES;
     // Flushes must not overlap: each would rely on syncs that the other has only begun.
     if (this.#flushing) await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
-    const failure = await new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
+    const failure = this.#givenUpFor ?? (await new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve)));
     await index?.close();
     if (failure !== undefined) throw failure;
     checkpoint.physicMsgTimestamp = physicMsgTimestamp;

@@ -187,7 +187,8 @@ test('an entry that a Java member could not store is refused', async () => {
 });
 
 test('seeded histories lose no acknowledged message', async () => {
-  for (let seed = 0; seed < 3; seed++) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
+  // In 40290 the sync of a cut fails, and then the power.
+  for (const seed of [0, 1, 2, 40_290]) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
 });
 
 /** Kills a member, and puts zeros where a power cut could have left them in bytes that were not synced. */
