@@ -1,5 +1,5 @@
-// This is the whole check of a store: `verifyStore` compares log and derived files, and this adds the files around
-// them.
+// Checks a whole store. `verifyStore` compares the log with the derived files. This file adds the checks of config
+// files, other databases, and the names and lengths of files.
 
 import { sharingText } from '../store/index.ts';
 import { readConfigFiles } from './config-files.ts';

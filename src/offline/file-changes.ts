@@ -1,4 +1,4 @@
-// These changes to files are durable when they return.
+// Changes, copies and moves files. Each change is durable when its function returns.
 
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';

@@ -66,7 +66,8 @@ export async function importMessages(
   if (!write || result.messages === 0) return result;
 
   const journal = await journaled(store, 'import', async (changes) => {
-    // A broker accepts that the first offsets of a queue have expired only if the log does not begin at 0 either.
+    // A broker accepts a queue that begins above offset 0 only if the log looks as if older files had expired. So a new
+    // log with such a queue begins with its second file.
     const beginsLater = log.files.length === 0 && result.queues.some(({ from }) => from > 0);
     const writer = new LogWriter(store, changes, beginsLater ? log.fileBytes : end);
     const encoder = new Encoder(store, settings);

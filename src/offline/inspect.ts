@@ -1,4 +1,4 @@
-// This is what a store holds, from the ends of its files. The time it takes does not grow with the length of the log.
+// Describes what a store holds. It reads only the ends of files, so a long log takes no longer than a short one.
 
 import { dirname } from 'node:path';
 import type { FileStat } from '../io/index.ts';

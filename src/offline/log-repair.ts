@@ -1,4 +1,4 @@
-// These are the steps of a repair that change the log itself.
+// Plans the steps of a repair that change the log itself.
 
 import { countOf } from '../common/index.ts';
 import { isCounted } from '../message/index.ts';
@@ -39,7 +39,10 @@ export function logObstacle(
   return 'sound records lie behind the damage: restore the file from a copy, or give up the damaged messages with --skip-damaged';
 }
 
-/** A replacement is one message. In place of a batch it would leave a gap, at which Java's readers can get stuck. */
+/**
+ * Tells whether a damaged record belongs to a batch queue. A replacement is a single message, so in place of a batch it
+ * would leave a gap in the queue's offsets, at which Java's readers can get stuck.
+ */
 function hitsBatchQueue(store: StoreDirectory, damage: readonly Damage[]): boolean {
   if (![...store.topics.keys()].some((topic) => store.isBatchTopic(topic))) return false;
   const { records } = planReplacements(

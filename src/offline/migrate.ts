@@ -1,4 +1,5 @@
-// Moves the queues of a stopped store between files and RocksDB, with the tables that storeType moves too.
+// Moves the queues of a stopped store between files and RocksDB. Topics, groups and offsets move too, as far as
+// storeType decides their place.
 //
 // The new queues are built from the log, since files lack the store times that rows need. They are compared with the
 // old ones, and only then swapped for them. All of it goes through the journal.
@@ -139,7 +140,7 @@ function totalsOf({ queues, log }: StoreDirectory): Pick<Migration, 'queues' | '
   return { queues: queues.length, units: queues.reduce((sum, one) => sum + one.end - one.firstFrom(log.start), 0) };
 }
 
-/** Below this physical offset, no crash has taken or torn a unit of the old queues. */
+/** Returns the physical offset below which the old queues are known to be complete, even after a crash. */
 function wholeBelow(store: StoreDirectory): number {
   const { savedQueues, marks } = store;
   const kinds = settingsOf(store).enableMultiDispatch ? savedQueues.kinds : [];

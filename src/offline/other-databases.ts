@@ -1,5 +1,5 @@
-// These are the RocksDB databases beside queues and tables: `rocksdbstore` (index, timer, transactions) and `kvStore`
-// (pops under way).
+// Checks and copies the RocksDB databases that hold neither queues nor tables: `rocksdbstore` (index, timer and
+// transactions) and `kvStore` (pops under way).
 
 import { errorText, GantryError, peekI64, viewOf, writeI64 } from '../common/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC } from '../protocol/index.ts';
@@ -44,7 +44,11 @@ async function reading(store: StoreDirectory, path: string, read: (database: Dat
   }
 }
 
-/** The record of a transaction's end names its half message by the physical offset. @throws GantryError */
+/**
+ * Refuses a log that has transactions of transRocksDBEnable. The record that ends such a transaction names its half
+ * message by the physical offset, which a conversion changes.
+ * @throws GantryError
+ */
 export function requireNoRowTransactions({ queues, log, root }: StoreDirectory): void {
   if (!queues.some(({ topic, physicalEnd }) => topic === ROCKSDB_TRANS_HALF_TOPIC && physicalEnd > log.start)) return;
   const advice = 'set transWriteOriginTransHalfEnable=true, and wait until their messages have expired';

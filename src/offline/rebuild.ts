@@ -1,4 +1,4 @@
-// Builds parts of a store again from its log: beside the old ones, which are then swapped for them.
+// Builds parts of a store again from its log. The new files are made beside the old ones, and then replace them.
 
 import { basename } from 'node:path';
 import { countOf, GantryError } from '../common/index.ts';
@@ -15,7 +15,7 @@ export type Part = (typeof PARTS)[number];
 
 export interface RebuildOptions extends OffsetWishes {
   parts: readonly Part[];
-  /** Builds the queues in another kind. See `DerivedChoice` for `wholeBelow`. */
+  /** Set for a migration, which moves the queues between files and RocksDB. `DerivedChoice` explains `wholeBelow`. */
   move?: { to: QueueKind; wholeBelow: number };
   progress?: Progress | undefined;
 }
@@ -134,7 +134,7 @@ export function installPart(store: StoreDirectory, journal: Journal, part: Part)
   else for (const name of pathsOf(store, part)) journal.install(name);
 }
 
-/** After the log has changed, Gantry's own notes about it are wrong. Without them a start checks the files. */
+/** Sets aside the files in `gantry/` that describe the log, which has changed. Without them, a start checks the log. */
 export function dropOwnMarks({ root }: StoreDirectory, journal: Journal): void {
   for (const name of ['durable', 'queue-bounds.json', 'skip.json', 'skip.json.bak'])
     journal.setAside(`${root}/gantry/${name}`);

@@ -8,7 +8,10 @@ import { defaultSettings, indexSizesOf } from './settings.ts';
 import type { StoreDirectory } from './store-directory.ts';
 import { keyCandidates, LogCursor, listIndexFiles, type QueueFiles } from './verify/index.ts';
 
-/** The records that begin in [from, to). A range of one byte names a single record, and may be wrong. */
+/**
+ * Stands for the records that begin in [from, to). A range of one byte comes from a queue or the index, and names a
+ * single record. The reader must check that a record begins there.
+ */
 export type Range = readonly [from: number, to: number];
 
 export class SearchPlan {

@@ -1,5 +1,5 @@
-// These are the settings that a store was written with. Most of them show in its files, so the tools need no
-// configuration.
+// Finds out the settings that a store was written with. Most of them show in its files, so the tools usually need no
+// configuration file.
 
 import { BROKER_SETTINGS, defaultsOf, STORE_SETTINGS } from '../common/config/index.ts';
 import { GantryError } from '../common/index.ts';
@@ -91,7 +91,8 @@ export function knownSettings(store: StoreDirectory): Partial<StoreSettings> {
 }
 
 /**
- * Returns the kinds of queues that a rebuild makes: those that the store has or should have, without a known leftover.
+ * Returns where a rebuild puts the queues: in files, in RocksDB, or in both. That is where the store has them now,
+ * unless settings or tables ask for another place. A copy that the broker no longer writes is not rebuilt.
  */
 export function queueKindsOf({ savedQueues, given, tables }: StoreDirectory): readonly QueueKind[] {
   const kinds = savedQueues.kinds.filter((kind) => !savedQueues.isLeftover(kind));

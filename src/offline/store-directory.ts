@@ -1,5 +1,5 @@
-// This is a store directory as the tools read it. Each part is read once, when it is first needed. A RocksDB with
-// queues stays open for reading until the tool ends. That takes no lock.
+// Gives the tools read access to a store's directory. Each part is read once, when it is first needed. A RocksDB with
+// queues is opened read-only, which takes no lock, and stays open until the tool ends.
 
 import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -28,7 +28,7 @@ export type Progress = (done: number, total: number) => void;
 
 export class StoreDirectory {
   readonly root: string;
-  /** This disk is for reading. It can't write, and it notes what it can't read in `unreadable`. */
+  /** A read-only view of the disk. What it can't read is listed in `unreadable`. */
   readonly fs: FileSystem;
   readonly writableFs: FileSystem;
   readonly clock: Clock;

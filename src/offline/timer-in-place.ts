@@ -1,4 +1,4 @@
-// Gives the timer's files to a store that has only their checkpoint, as one from a backup has.
+// Builds timer log and wheel in a restored store, which has only the timer's checkpoint.
 
 import { PropertyName, type StoredMessage, toMessage } from '../message/index.ts';
 import { TIMER_TOPIC } from '../protocol/index.ts';
@@ -7,7 +7,8 @@ import type { StoreDirectory } from './store-directory.ts';
 import { buildTimer, LogCursor, type QueueFiles } from './verify/index.ts';
 
 /**
- * The queues must be whole. It may be repeated after a kill, since the checkpoint is written last and tells the same.
+ * The queues must be complete. This may be repeated after a kill: the checkpoint is replaced last, and the new one
+ * leads to the same result.
  * @throws GantryError STORE_DAMAGED, IO, DISK_FULL
  */
 export async function buildTimerInPlace(store: StoreDirectory, settings: StoreSettings): Promise<void> {

@@ -61,8 +61,9 @@ export interface DerivedChoice {
   /** Where the queues are built. The default is in files. */
   kinds?: readonly QueueKind[];
   /**
-   * Set this for a move, which must not bring deleted messages back. Below this physical offset the old queues lack
-   * nothing, so a topic begins where they begin. After a crash, a torn end of the log is left to the next start.
+   * Set this for a migration. It is the physical offset below which the old queues are complete. Each topic then begins
+   * where its old queues begin, so that the messages of a deleted topic of the same name don't come back. A torn end of
+   * the log after a crash is left to the next start.
    */
   wholeBelow?: number | undefined;
   index: boolean;
@@ -140,8 +141,8 @@ export function refuseDamage(log: LogFiles, { start, reason }: { start: number; 
 }
 
 /**
- * Returns the physical offset from which records of a topic get units. Java keeps no note of the topics that it has
- * deleted.
+ * Returns the physical offset from which a topic's records get units. Gantry notes where a topic was deleted. Java does
+ * not, so a migration takes the offset from the first units of the old queues.
  */
 function beginningOf(topic: string, { marks, queues, bounds }: Old, logStart: number, wholeBelow = 0): number {
   const deletedAt = marks.deleted.endOf(topic);
@@ -200,7 +201,10 @@ function openIndex({ fs, clock, config, target }: BuildInput, logger: Collecting
   });
 }
 
-/** Collects the records that don't follow the end of their queue, and those that the old queue has there. */
+/**
+ * Returns a list that fills during the build, for `findMisfiled`. It gets each record whose queue offset is not the
+ * next one of its queue, and the record that the old queue has at the expected offset.
+ */
 function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic: string) => QueueFiles[]): number[] {
   const suspects: number[] = [];
   const onRecovered = (queue: AnyQueue, queueOffset: number, start: number): void => {

@@ -88,7 +88,10 @@ export async function buildTimer(
   return waiting;
 }
 
-/** A message that is due beyond the wheel is stored again for each round. `rounds` has the last round of each. */
+/**
+ * Returns the end of the timer's queue, the time up to which the timer has delivered, and the newest store time. A
+ * message that is due beyond the wheel is stored again in each round, and `rounds` has its last round.
+ */
 function survey(timed: Iterable<StoredMessage>): {
   rounds: Map<string, number>;
   queueEnd: number;

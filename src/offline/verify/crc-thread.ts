@@ -1,4 +1,5 @@
-// The CRCs of a log take about as long as all other work on it. On a real disk a thread checks them meanwhile.
+// Checks the CRCs of a log in a worker thread, since that takes about as long as all other work on the log. The thread
+// opens the files itself, so it is used only on a real disk.
 
 import { Worker } from 'node:worker_threads';
 import { type FileSystem, nodeFileSystem } from '../../io/index.ts';

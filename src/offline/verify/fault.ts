@@ -1,4 +1,4 @@
-// These are the faults that a check finds.
+// Describes the faults that a check finds.
 
 /** The check of one queue, or of the timer, names at most this many faults. */
 export const MAX_FAULTS = 100;

@@ -135,7 +135,8 @@ export class LogCursor {
       const behind = this.#log.read(physicalOffset + totalSize, new Uint8Array(4));
       if (behind.every((byte) => byte === 0)) return 'the record ends with zeros: it was written in part';
     }
-    // A copied message may carry the CRC of its original, so the CRC counts only if the previous record's was right.
+    // A copied message may still carry the property CRC of its original. So a wrong one counts as damage only if the
+    // previous record showed that this broker writes property CRCs.
     const isExpected = this.#hadPropertyCrc;
     this.#hadPropertyCrc = false;
     if (end - start < CRC_PROPERTY_BYTES || this.#reader.view.getInt32(end - CRC_PROPERTY_BYTES) !== CRC_NAME)
@@ -161,9 +162,7 @@ export class LogCursor {
     return this.#log.fileBytes - (offset % this.#log.fileBytes);
   }
 
-  /**
-   * Works as `#read` for the present position, but reads fresh bytes, because a running broker may have written since.
-   */
+  /** Like `#read` for the present position, but reads the file again, since a running broker may have written more. */
   #judge(): string | undefined {
     const { position } = this;
     this.#reader.length = 0;

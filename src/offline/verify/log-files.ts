@@ -158,7 +158,10 @@ export class LogFiles {
     return { path, base: Number.isSafeInteger(base) ? base : -1, size, modifiedMs, isUsed: peekI64(first, 0) !== 0 };
   }
 
-  /** Notes a file that is no part of the log. Of two files with one name, only an unused one is known to be wrong. */
+  /**
+   * Notes a file that is no part of the log. If two folders have a file of the same name, an operator must choose
+   * between them, unless this one holds no record.
+   */
   #setApart({ path, base, isUsed }: LogFile, hasItsName: boolean): void {
     this.foreign.push(path);
     const other = hasItsName ? this.#byBase.get(base)?.path : undefined;

@@ -7,7 +7,7 @@ import { LogCursor } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
 import { readBounds, type SavedMarks } from './saved-marks.ts';
 
-/** A part of the log for which no broker has saved the order of times is read, if it has at most this many bytes. */
+/** If no broker has saved the order of store times for a part of the log, that part is scanned, up to this length. */
 const MAX_READ_BYTES = 256 * 1024 * 1024;
 
 export class LogTimes {

@@ -1,5 +1,5 @@
-// No CRC covers a record's topic, queue id and queue offset. If one of them is damaged, only the queue's unit still
-// knows the truth. Building the queues again would then spread the damage.
+// No CRC covers a record's topic, queue id and queue offset. If one of them is damaged, only the queue's unit still has
+// the right value, and a rebuild would lose it. This file finds such records.
 
 import { foldName, type NameRules } from '../../io/index.ts';
 import { isLightQueue } from '../../store/index.ts';

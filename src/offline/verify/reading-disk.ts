@@ -1,5 +1,5 @@
-// This is a read-only disk for tools, on which a bad file never aborts the work. An unreadable file counts as empty,
-// and a folder in place of a file as missing. Both are recorded.
+// A read-only view of a disk, on which a bad file never aborts a tool's work. An unreadable file counts as empty, and a
+// folder in place of a file counts as missing. Both are recorded in `problems`.
 
 import { assert, errorText } from '../../common/index.ts';
 import type { FileHandle, FileStat, FileSystem } from '../../io/index.ts';

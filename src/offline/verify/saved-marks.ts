@@ -1,4 +1,4 @@
-// This is the progress saved in a store's small files.
+// Reads what a store's small files say about its progress: checkpoints, the synced position, and deleted topics.
 
 import { silentLogger, systemClock } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

@@ -1,5 +1,5 @@
-// These are the queues of a store that is not open: in files, in RocksDB, or in both. The directory tells which, so no
-// setting is needed.
+// Reads the queues of a store that is not open. Their "kind" is where they lie: in files or in RocksDB. A store may
+// have both kinds. The directory tells which, so no setting is needed.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -147,7 +147,10 @@ export class SavedQueues {
     await this.#database?.close();
   }
 
-  /** If a Java broker wrote last, the files lead whenever they are written. */
+  /**
+   * Chooses the main kind of a store that has both. Gantry notes it in a file. A Java broker does not, so the files
+   * count then, unless RocksDB has come further.
+   */
   #leader(): QueueKind {
     const { whole = [], inUse = [] } = this.#sides ?? {};
     const side = this.#database === undefined ? whole[0] : inUse[0];

@@ -36,8 +36,8 @@ import { compareWheel } from './wheel-check.ts';
 const RECORDS_BYTES = 256 * 1024;
 const SCAN_BYTES = 4096;
 /**
- * How far the timer may have been ahead of the newest record. A message for a past slot is delivered without a
- * unit.
+ * A message that is due less than this long after the newest record need not have a unit. The timer may have passed its
+ * slot already, and then delivers it without one.
  */
 const LATE_MS = 60_000;
 const INITIAL_BITS = 1 << 16;
@@ -70,8 +70,8 @@ export class TimerCheck {
   readonly #log: TimerLog | undefined;
   readonly #wheel: TimerWheel;
   /**
-   * These come from the checkpoint: the time before which slots are done, the timer log's valid length, and the queue's
-   * next message. Without a checkpoint they are 0 and Infinity.
+   * The next four come from the checkpoint: the time before which slots are done, the timer log's valid length, and the
+   * next queue offset of this broker and of its master. Without a checkpoint the time is 0, and the rest Infinity.
    */
   #readMs = 0;
   #flushPos = Number.POSITIVE_INFINITY;

@@ -1,6 +1,6 @@
-// This is what a record says of its unit in a queue.
+// The values that a record's unit in a queue must have, for the checks that compare the two.
 
-/** One such object is reused for each record. */
+/** One object is reused for all records, so it also carries two counters of the whole check. */
 export class UnitOf {
   offset = 0;
   size = 0;

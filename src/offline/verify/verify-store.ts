@@ -1,5 +1,5 @@
-// Checks each record of the CommitLog, and compares everything that is derived from it. A start checks only the newest
-// part. Nothing is changed.
+// Checks each record of the CommitLog, and compares everything that is derived from it, whereas a broker's start checks
+// only the newest part. Nothing is changed.
 
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
