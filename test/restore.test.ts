@@ -16,8 +16,9 @@ import { RemotingServer, RequestCode } from '../src/remoting/index.ts';
 import { type StartBrokerOptions, startBroker, type TestBroker } from '../src/testing/index.ts';
 import { TestClock } from '../src/testing/test-clock.ts';
 
-const BUCKET = { gantryBucket: 'file:///bucket' };
 const HOUR_MS = 3_600_000;
+/** Rounds run only when a test asks for one, and a restored broker does not wait for an answer of the old one. */
+const BUCKET = { gantryBucket: 'file:///bucket', gantryBucketMaxLagMillis: HOUR_MS };
 const deps = { clock: systemClock, random: systemRandom, logger: silentLogger };
 
 /** Returns a new disk with a store that is restored from the broker's bucket. */

@@ -108,7 +108,7 @@ function troubleOf({ state, problem, behindMs = 0, maxLagMs = 0 }: StatusRow): s
 
 async function withBucket(options: BucketOptions, act: (bucket: Bucket) => Promise<void>): Promise<void> {
   const bucket = bucketOf(options);
-  // The clock's timers let a process end, so a pause before a request is repeated would.
+  // The clock's timers don't keep a process alive, so without this it would end in a pause between two attempts.
   const stayAlive = setInterval(() => {}, 60_000);
   try {
     await act(bucket);

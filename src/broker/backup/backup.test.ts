@@ -61,7 +61,7 @@ for (const [name, config, store] of [
   });
 }
 
-test('a broker in which only time passes makes no request, and one without the setting has no backup', async (t) => {
+test('a broker in which only time passes makes no PUT, and one without the setting has no backup', async (t) => {
   const group = new Group(t);
   const broker = await group.start(ON);
   await group.send(broker, { TIMER_DELAY_SEC: '86400' });

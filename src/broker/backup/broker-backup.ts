@@ -7,13 +7,14 @@ import { keepOf } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { BrokerTables, type TableDependencies } from './broker-tables.ts';
 import { compactedSource } from './compacted-source.ts';
+import { SlaveNote } from './slave-note.ts';
 
 export type BackupDependencies = TableDependencies &
   Pick<BrokerContext, 'config' | 'clock' | 'random' | 'logger' | 'role'>;
 
 /** A stop waits this long for its last upload. */
 const LAST_UPLOAD_MS = 5000;
-/** With the settings that are `fixed`, these decide what a start makes of a store's files, and what it keeps. */
+/** These settings, and those marked `fixed`, decide how a store's files are read and kept. Manifests record them. */
 const LAYOUT_SETTINGS = [
   'storeType',
   'enableControllerMode',
@@ -33,7 +34,10 @@ export class BrokerBackup {
   readonly bucket: Bucket;
   readonly uploader: Uploader;
   readonly cold: ColdTier;
+  readonly slaveNote: SlaveNote;
   readonly #deps: BackupDependencies;
+  readonly #noteTimer: Timer;
+  #isClosed = false;
   #log: BucketLog | undefined;
   #opening: Promise<BucketLog | undefined> | undefined;
 
@@ -61,7 +65,7 @@ export class BrokerBackup {
     });
     role.addMasterDuty(this.uploader);
     this.cold = new ColdTier({
-      bucket: this.bucket,
+      bucket: forWriterOnly(this.bucket, this.uploader),
       uploader: this.uploader,
       store,
       fs,
@@ -73,6 +77,9 @@ export class BrokerBackup {
       isOfGroup: ({ cluster, brokerName }) => cluster === config.brokerClusterName && brokerName === config.brokerName,
       keepMs: (topic) => keepOf(topics.select(topic)?.attributes ?? new Map())?.ms,
     });
+    const isSlave = (): boolean => role.isSlave && !this.#isClosed;
+    this.slaveNote = new SlaveNote({ fs, logger, store, url: this.bucket.url, isSlave, log: () => this.log() });
+    this.#noteTimer = peerClock.every(store.config.cleanResourceInterval, () => void this.slaveNote.look());
   }
 
   /**
@@ -114,15 +121,17 @@ export class BrokerBackup {
     );
   }
 
-  /** One round may end before it has everything. A stop of the uploader ends this too. */
+  /** Runs rounds until the bucket has the whole log. It rejects if a round fails or the uploader is stopped. */
   async #catchUp(): Promise<void> {
-    // The offsets of pops wait for this sync.
+    // The offsets of pop consumers advance only once their check points are synced.
     await this.#deps.store.flushLog();
     do await this.uploader.uploadNow();
     while (this.uploader.status.behindBytes > 0);
   }
 
   close(): void {
+    this.#isClosed = true;
+    this.#noteTimer.cancel();
     this.cold.stop();
     this.uploader.stop();
     this.bucket.close();
@@ -143,6 +152,23 @@ export function bucketOf({
     credentialsFile: config.gantryBucketCredentialsFile,
   };
   return openBucket(config.gantryBucket, access, { fs, clock: peerClock, random, env: process.env });
+}
+
+/**
+ * Returns a view of `bucket` that checks before each PUT that this broker is still the writer. Expiry begins with the
+ * PUT of a catalog, and goes by this broker's topics. On a deposed master that has not noticed its successor yet, those
+ * may give a shorter time than a topic has now, and the topic would lose messages.
+ */
+function forWriterOnly(bucket: Bucket, uploader: Uploader): Bucket {
+  return {
+    url: bucket.url,
+    counts: bucket.counts,
+    get: (...request) => bucket.get(...request),
+    list: (...request) => bucket.list(...request),
+    put: (...request) => uploader.requireLatest().then(() => bucket.put(...request)),
+    delete: (key) => bucket.delete(key),
+    close: () => bucket.close(),
+  };
 }
 
 /** Returns those of the settings that differ from their defaults. */

@@ -1,4 +1,4 @@
-// Lists what a broker has beside its log that the log can't restore (docs/formats/bucket.md, "Tables").
+// Lists the tables that go into the backup: all state that can't be rebuilt from the log (docs/formats/bucket.md).
 
 import { encodeRow, QUEUE_ENDS, ROWS, type TableSource } from '../../bucket/index.ts';
 import { toJsonBytes } from '../../common/index.ts';
@@ -40,14 +40,15 @@ export class BrokerTables {
   }
 
   /**
-   * The order matters, as the broker goes on working. A pop moves an offset and notes its messages elsewhere, so the
-   * offsets come before those notes. And groups and topics come after the progress that refers to them.
+   * The broker keeps working while the tables are read, so their order matters. A pop advances an offset and records
+   * its messages in another table. Reading the offsets first can only repeat such a message, never lose it. Groups and
+   * topics come last, so that they include all that the offsets refer to.
    */
   *list(): Generator<TableSource> {
     const { filters, groups, mappings, offsets, orders, pop, requestModes, schedule, store, topics } = this.#deps;
     offsets.settle();
     for (const table of [offsets, offsets.starts, orders]) yield this.#managed(table, true);
-    // The file has only the offsets whose deliveries are synced, and lags by seconds.
+    // The offsets of delay levels are taken from memory, because their file is seconds behind.
     const delays = () =>
       toJsonBytes({
         dataVersion: schedule.offsets.dataVersion.fields(),
@@ -89,8 +90,8 @@ export class BrokerTables {
   }
 
   /**
-   * The timer's time moves on even if nothing happens, which is no reason for an upload. So it is read when the log has
-   * grown, and once more after that, when the last deliveries count as done.
+   * The timer's checkpoint changes with every tick, which alone should not cause an upload. So it is read only if the
+   * log has grown, and once more in the next round, when the last deliveries are recorded as done.
    */
   #timer(): TableSource {
     const { store, timer } = this.#deps;

@@ -61,6 +61,22 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
   assert.equal(world.bucket.counts.puts, puts);
 });
 
+test('a master that has not noticed its successor lets no repacked topic expire', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('Long', '+gantry.keep=30d');
+  await world.fill('Long', 10);
+  await world.freeze();
+  await pass(world, 8 * DAY_MS);
+  const packed = world.keys('cold/topics/');
+  assert.notDeepEqual(packed, []);
+  // On the successor the topic may be kept for longer by now.
+  await world.bucket.put('epochs/0000000002-00000000', Buffer.from('{}'));
+  world.group.aheadMs += 30 * DAY_MS;
+  await world.cold.look();
+  assert.deepEqual(world.keys('cold/topics/'), packed);
+  assert.ok(world.logged(/the writer 0000000002-00000000 has taken over/));
+});
+
 test('--keep hides messages on the disk too, and reserve.time only those in the bucket', async (t) => {
   const world = await ColdWorld.start(t);
   const topics = ['Short', 'Reserved'];

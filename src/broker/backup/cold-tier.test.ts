@@ -226,6 +226,24 @@ test('a new slave serves what only the bucket has, and never writes there', asyn
   assert.deepEqual([world.bucket.counts.puts, world.bucket.counts.deletes], [puts, deletes]);
 });
 
+test('on a slave that was never master, too, a consumer waits if the bucket looks empty', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T');
+  await world.fill('T', 300);
+  await world.freeze();
+  await world.fill('T', 1);
+  const wishes = { config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } } as const;
+  const slave = await world.add(wishes);
+  await world.group.copied(world.broker, slave);
+  await world.group.until(() => slave.context.topics.has('T'));
+  await slave.context.backup!.slaveNote.look();
+  await slave.stop();
+  world.bucket.objects.clear();
+  const again = await world.add({ ...wishes, fs: slave.context.fs });
+  await world.group.until(() => again.context.topics.has('T'));
+  assert.match((await world.pull('T', 5, {}, again)).remark ?? '', /does not hold the backup that this store has had/);
+});
+
 test("a store never serves another store's bucket, and keeps its files", async (t) => {
   const world = await ColdWorld.start(t);
   await world.fill('T', 300);

@@ -1,8 +1,8 @@
-// The bytes of a piece. A checksum follows each block, so one ranged GET brings any part of a piece with its proof.
+// The layout of a piece's object. A checksum follows each block, so any part can be fetched and checked with one GET.
 //
 //   [ block 0, 32 KiB ][ sum ][ block 1, 32 KiB ][ sum ] … [ last block, shorter ][ sum ]
 //
-// A sum also depends on the object's name and the block's number. So sound bytes in the wrong place don't pass.
+// A sum also depends on the object's name and the block's number, so a sound block in the wrong place fails too.
 
 import { crc32, viewOf } from '../../common/index.ts';
 import type { ByteRange } from '../target/index.ts';

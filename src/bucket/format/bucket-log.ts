@@ -43,7 +43,7 @@ export class BucketLog {
     return this.#manifest;
   }
 
-  /** Goes on with that manifest, if it is newer. */
+  /** Switches to `manifest`, if it is newer than the present one. */
   use(manifest: Manifest): void {
     if (manifestKey(manifest) < manifestKey(this.#manifest)) this.#manifest = manifest;
   }
@@ -84,7 +84,8 @@ export class BucketLog {
       try {
         return await this.#readWith(manifest, from, to, into);
       } catch (error) {
-        // The writer removes pieces that it has merged. One that a newer manifest names too is lost.
+        // The writer removes pieces that it has merged, so a missing piece is looked up in a newer manifest. If that
+        // names the same piece, the piece is really lost.
         if (!(error instanceof BucketDamage && error.isMissing) || error.key === missed) throw error;
         missed = error.key;
         if (this.#manifest === manifest) await this.refresh();

@@ -1,7 +1,9 @@
+// Tells an object that is damaged or missing from a bucket that fails to answer.
+
 import { GantryError } from '../../common/index.ts';
 import { type Bucket, type ByteRange, faultOf } from '../target/index.ts';
 
-/** The bucket answers, but an object is missing, cut or altered. Unlike a `BucketError`, this does not pass with time. */
+/** The bucket answers, but an object is missing, cut or altered. Unlike with a `BucketError`, a retry won't help. */
 export class BucketDamage extends GantryError {
   readonly key: string;
   readonly isMissing: boolean;

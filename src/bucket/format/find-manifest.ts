@@ -37,9 +37,9 @@ export async function newestManifest(
 }
 
 /**
- * Yields `newest` and the manifests that led to it, going back in time, as far as they were written by `untilMs` and
- * their progress lies within the log of `newest`. So it leaves out what a deposed master wrote, and what a fork has
- * left behind. Damaged manifests are reported and passed over.
+ * Yields `newest` and its ancestors, newest first, but only those that were written by `untilMs` and whose progress
+ * lies within the log of `newest`. That leaves out the manifests of a master that was deposed already, and those whose
+ * progress belongs to a log that a fork has replaced. Damaged manifests are reported and skipped.
  */
 export async function* earlierManifests(
   bucket: Bucket,
@@ -48,7 +48,7 @@ export async function* earlierManifests(
   onDamage: (damage: BucketDamage) => void,
 ): AsyncGenerator<Manifest> {
   if (newest.timeMs <= untilMs) yield newest;
-  /** This manifest is of the writer whose manifests are being listed. */
+  /** The manifest that was read last. Its `parent` leads to the previous writer. */
   let current = newest;
   let sharedEnd = newest.end;
   for await (const name of manifestNames(bucket, manifestKey(newest))) {

@@ -30,7 +30,7 @@ export interface Piece extends Stretch {
   readonly level: 0;
   /** The object has this many bytes of the log. The rest up to `end` is the inside of a filler, and reads as zeros. */
   readonly stored: number;
-  /** Where the last record begins, and the CRC of the stored bytes from there on. They tell two histories apart. */
+  /** Where the last record begins, and the CRC of the stored bytes from there on. Logs are compared by this CRC. */
   readonly last: number;
   readonly lastCrc: number;
 }
@@ -52,7 +52,7 @@ export interface TableRef {
   readonly name: string;
   /** The table tells how far somebody has come in the log, so it is valid only with the log up to `progressAt`. */
   readonly isProgress: boolean;
-  /** This manifest holds the bytes. `at` counts from the end of its JSON. */
+  /** The key of the manifest that holds the table's bytes. `at` counts from the end of that manifest's JSON. */
   readonly key: string;
   readonly at: number;
   readonly length: number;
@@ -61,7 +61,7 @@ export interface TableRef {
   readonly crc: number;
 }
 
-/** The writer of `epoch` had another log from the physical offset `at` on, and the bucket has followed it. */
+/** The log of the writer of `epoch` differed from the bucket's from the physical offset `at` on, and replaced it. */
 export interface Fork {
   readonly epoch: number;
   readonly at: number;
@@ -70,19 +70,19 @@ export interface Fork {
 /** A copy of the compaction logs, as `compacted.ts` describes it. */
 export interface CompactedCopy {
   readonly folder: string;
-  /** With the log from this physical offset on, or from an earlier one, it has the newest message of every key. */
+  /** The copy and the log from this physical offset on together have the newest message of every key. */
   readonly covers: number;
   readonly topics: readonly string[];
 }
 
 export interface Manifest extends ManifestName {
-  /** It is drawn when the first manifest of a prefix is written, and never changes. */
+  /** A random id of the backup. It is chosen for the first manifest of a prefix, and never changes. */
   readonly storeId: string;
   readonly cluster: string;
   readonly brokerName: string;
   /** The number of the election that made the writer master, or 0 with fixed roles. */
   readonly term: number;
-  /** The manifest from which this writer went on, and the physical offset up to which it kept that one's log. */
+  /** The previous writer's manifest that this writer continued, and the offset up to which it kept that log. */
   readonly parent?: { readonly key: string; readonly end: number } | undefined;
   /** This is mappedFileSizeCommitLog. */
   readonly fileSize: number;
@@ -103,7 +103,9 @@ export interface Manifest extends ManifestName {
   readonly progressAt: number;
   /** All that the broker had confirmed by this time is here. It is 0 until the first upload has caught up. */
   readonly completeMs: number;
-  /** The latest store time of the messages that have expired, if any have. Older tables are of no use. */
+  /** The writer's gantryBucketMaxLagMillis. While it runs, it answers the question of a restored store in this time. */
+  readonly maxLagMs?: number | undefined;
+  /** The latest store time of the messages that have expired, if any have. Older manifests are removed. */
   readonly expiredMs?: number | undefined;
   readonly compacted?: CompactedCopy | undefined;
 }

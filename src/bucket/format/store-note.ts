@@ -1,14 +1,19 @@
-// The file `gantry/bucket.json` in a store. It says which backup this store has written, or was restored from.
+// The file `gantry/bucket.json` in a store. It names the backup that this store has written, was restored from, or
+// has found to hold its log while it was a slave.
 
 import { isRecord } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 
 export interface StoreNote {
   readonly storeId: string;
-  /** The writer that this store was last, or the writer of the newest manifest when it was restored. */
+  /** The id under which this store last wrote the backup. If it never has, this is the writer of a manifest it read. */
   readonly writer: string;
-  /** The address under which this store has written the backup, or at which a restore has left older messages. */
+  /** The address at which this store has used the backup. A restore sets it only if it leaves messages there. */
   readonly url?: string | undefined;
+  /** The store has only been a slave. So `writer` is another broker, which may have messages that this store lacks. */
+  readonly isOfSlave?: boolean | undefined;
+  /** When the store was restored, and where its log ended then. The store's first manifest removes this field. */
+  readonly restored?: { readonly atMs: number; readonly end: number } | undefined;
 }
 
 /** Returns undefined if there is no such file, or it can't be read. The logs are then compared without its help. */
@@ -17,10 +22,13 @@ export function readStoreNote(fs: FileSystem, root: string): StoreNote | undefin
   try {
     const json: unknown = JSON.parse(Buffer.from(bytes ?? []).toString());
     if (!isRecord(json) || typeof json['storeId'] !== 'string' || typeof json['writer'] !== 'string') return undefined;
+    const { atMs, end } = isRecord(json['restored']) ? json['restored'] : {};
     return {
       storeId: json['storeId'],
       writer: json['writer'],
       url: typeof json['url'] === 'string' ? json['url'] : undefined,
+      isOfSlave: json['isOfSlave'] === true || undefined,
+      restored: typeof atMs === 'number' && typeof end === 'number' ? { atMs, end } : undefined,
     };
   } catch {
     return undefined;
@@ -28,7 +36,7 @@ export function readStoreNote(fs: FileSystem, root: string): StoreNote | undefin
 }
 
 /** @throws GantryError IO, DISK_FULL */
-export function saveStoreNote(fs: FileSystem, root: string, { storeId, writer, url }: StoreNote): void {
+export function saveStoreNote(fs: FileSystem, root: string, note: StoreNote): void {
   makeDirectoryDurably(fs, `${root}/gantry`);
-  saveDurably(fs, `${root}/gantry/bucket.json`, JSON.stringify({ version: 1, storeId, writer, url }));
+  saveDurably(fs, `${root}/gantry/bucket.json`, JSON.stringify({ version: 1, ...note }));
 }

@@ -1,4 +1,5 @@
-// The tables that go with a manifest. Most are files of the store, under their path. Two kinds are not.
+// Reads the tables of a manifest. Most tables are files of the store, and are named by their path. The exceptions are
+// `QUEUE_ENDS` and the tables below `ROWS`.
 
 import { promisify } from 'node:util';
 import { inflateRaw, inflateRawSync } from 'node:zlib';
@@ -11,7 +12,7 @@ import { type TableRef, tablesStart } from './manifest.ts';
 export const QUEUE_ENDS = 'queue-ends';
 /** A table `rows/DATABASE/FAMILY` has rows of a RocksDB database in the store, as `encodeRow` writes them. */
 export const ROWS = 'rows/';
-/** For a table of up to this length, a thread costs more than the work. */
+/** A table of up to this length is deflated and inflated on the event loop, since a thread would cost more. */
 export const SMALL_TABLE_BYTES: number = 64 * 1024;
 
 /** Returns the checked content of a table. @throws BucketDamage, BucketError */

@@ -1,5 +1,5 @@
-// Decides what has been in the bucket long enough, and takes it out of a draft of the catalog. The objects are removed
-// only after that catalog is saved, by `sweep`.
+// Decides what has expired in the bucket, and takes it out of a draft of the cold tier's catalog. `sweep` removes the
+// objects only after that catalog is saved. docs/formats/cold-tier.md explains catalogs, sections and chains.
 //
 //   log     ··· expired ···│······· shared pieces, for gantryBucketReservedHours ·······│··· also on disk ···│
 //   topic   │·· repacked ··│                                   a topic that is kept longer
@@ -38,7 +38,7 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
     const since = deps.nowMs - deps.keepMs(topic);
     const young = await Section.first(deps, chain, chain.first, ({ head }) => head.newest > since).catch(
       (error: unknown) => {
-        // A damaged section goes with the first sound one behind it that expires.
+        // A damaged section has no readable time. It expires together with the next sound section.
         if (error instanceof BucketDamage) return firstYoung(deps, chain, since);
         throw error;
       },
@@ -56,7 +56,7 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
     newest = Math.max(newest, last.head.newest);
     if (newest > deps.nowMs - deps.reservedMs || last.head.to > deps.localMinimum) return undefined;
     if (last.head.to % deps.fileSize !== 0) continue;
-    // A topic with sections of its own must go on there, or its queues would have a hole.
+    // A topic that has been repacked before is repacked again in any case, or its queues would have a hole.
     const kept = new Set(
       [...catalog.topics.keys()].filter(
         (topic) => catalog.packs.has(topic) || newest > deps.nowMs - deps.keepMs(topic),

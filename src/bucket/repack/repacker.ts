@@ -49,7 +49,7 @@ export class Repacker {
     this.#topics = topics;
   }
 
-  /** Takes the topics' records from a section of the log. Each window is fetched once, for all topics. */
+  /** Copies the topics' records from a section of the log. Each window (a range for one GET) is fetched only once. */
   async add(section: Section): Promise<void> {
     const all: Part[][] = [];
     for (const topic of this.#topics) {

@@ -27,7 +27,7 @@ export interface BuiltStore {
 }
 
 const MAX_NAMED = 10;
-/** The start warns of what is as it should be here: expired queues, queues that are new, and the restore's own file. */
+/** These warnings of the store's start are normal here: expired queues, missing queues, and the restore's own file. */
 const EXPECTED = ['messages are gone from the log', 'they are built from the log', KEEPS_JAVA_OUT];
 
 /** The store is closed and durable on return. @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED */
@@ -47,7 +47,7 @@ export async function buildStore(
   const isCompactionTopic = (topic: string): boolean =>
     attribute(topic, 'cleanup.policy') === 'COMPACTION' && !isBatchTopic(topic);
 
-  // Retention is the broker's matter.
+  // No file may expire while the store is being built.
   const config = {
     ...settings,
     fileReservedTime: 2 ** 31 - 1,
@@ -80,7 +80,7 @@ export async function buildStore(
 
   await continueBatchQueues(deps, settings, plan.from, expired);
   const built = directory.reread();
-  // The broker's first start sorts the timed messages into RocksDB, and finds those that are only in the bucket.
+  // If timers are in RocksDB, or older messages stay in the bucket, the broker builds the timer at its first start.
   if (!settings.timerRocksDBEnable && !plan.leavesOlder) await buildTimerInPlace(built, settings);
 
   if (nameless.size > 0) {

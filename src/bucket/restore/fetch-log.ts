@@ -95,7 +95,7 @@ export class LogFetch {
     }
   }
 
-  /** Behind a damaged piece the others are only checked, so that one attempt names all of them. */
+  /** Pieces behind a damaged one are not written. They are still fetched, so that one attempt names all damage. */
   async #write(start: number, bytes: Uint8Array): Promise<void> {
     if (this.#damage !== undefined && start > this.#damage.start) return;
     const file = this.#fileAt(start);

@@ -32,7 +32,7 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
   return {
     url: bucket.url,
     counts: bucket.counts,
-    get: (key, range) => patiently(() => bucket.get(key, range)),
+    get: (...request) => patiently(() => bucket.get(...request)),
     list: (prefix, options) => patiently(() => bucket.list(prefix, options)),
     put: refuse,
     delete: refuse,

@@ -1,6 +1,6 @@
 // Decides what a restore fetches: a range of the log, and the tables of one manifest. It changes nothing.
 
-import { GantryError, type Logger, timeText } from '../../common/index.ts';
+import { type Clock, GantryError, type Logger, timeText } from '../../common/index.ts';
 import { planRecent } from '../cold/index.ts';
 import { BucketDamage, BucketLog, earlierManifests, type Manifest, type Piece, wholeFrom } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
@@ -25,19 +25,28 @@ export interface RestorePlan {
   readonly end: number;
   /** Tells whether the broker is to read the messages before `from` from the bucket. */
   readonly leavesOlder: boolean;
-  /** The tables are those of this manifest. If the bucket has such a one, no progress in them lies beyond `end`. */
+  /** The manifest whose tables are restored. Its progress lies within `end`, unless the bucket has no such manifest. */
   readonly tablesOf: Manifest;
   readonly tables: ReadonlyMap<string, Uint8Array>;
 }
 
 /** Damage that the plan can go around is logged. @throws BucketError, BucketDamage, GantryError CONFIG_VALUE */
-export async function planRestore(bucket: Bucket, wishes: RestoreWishes, logger: Logger): Promise<RestorePlan> {
+export async function planRestore(
+  bucket: Bucket,
+  wishes: RestoreWishes,
+  { clock, logger }: { clock: Clock; logger: Logger },
+): Promise<RestorePlan> {
   const plan = await planWhole(bucket, wishes, logger);
+  // A wrong time zone would otherwise restore just what was to be left out. The broker's clock may have been ahead.
+  if (wishes.untilMs !== undefined && wishes.untilMs > Math.max(clock.now(), plan.newest.timeMs)) {
+    const future = `--until ${timeText(wishes.untilMs)} lies in the future: it is ${timeText(clock.now())} now`;
+    throw new GantryError('CONFIG_VALUE', `${future}. A time without a zone is UTC; without --until, all is restored`);
+  }
   if (!wishes.recent) return { ...plan, leavesOlder: false };
   const { newest, end, tablesOf } = plan;
   const readableTo = (await planRecent(bucket, newest))?.from ?? 0;
-  // The last record stays, since it tells replicas and the uploader which log this is. So does all that is newer than
-  // the tables, which say where the queues without a message go on.
+  // The last record is always fetched, because replicas and the uploader recognize the log by it. So is everything
+  // newer than the tables, because only they tell the next offset of a queue that has no message on the disk.
   const limit = Math.min(readableTo, end - 1, tablesOf.progressAt);
   const from = Math.max(plan.from, limit - (limit % newest.fileSize));
   if (from === plan.from && end - from > 2 * newest.fileSize) {

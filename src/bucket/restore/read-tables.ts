@@ -1,5 +1,5 @@
-// Reads the tables of a manifest for a log that may reach further than they do. Two things can have happened in between
-// that the log does not tell: an election, and the deletion of a topic. The newest manifest knows of both.
+// Reads the tables of a manifest for a restore. The restored log may be newer than these tables, and may span an
+// election or the deletion of a topic. The log does not record either, so both are taken from the newest manifest.
 
 import { isRecord, type JsonObject, parseJson, toJsonBytes } from '../../common/index.ts';
 import { BucketDamage, type Manifest, QUEUE_ENDS, readTable } from '../format/index.ts';

@@ -29,9 +29,11 @@ export class Origin {
   readonly tables: Map<string, string> = new Map([['config/topics.json', '{"topicConfigTable":{"T":{},"Old":{}}}']]);
   store!: MessageStore;
   uploader!: Uploader;
+  maxLagMs = 3_600_000;
 
-  static async start(t: TestContext): Promise<Origin> {
+  static async start(t: TestContext, maxLagMs?: number): Promise<Origin> {
     const origin = new Origin();
+    origin.maxLagMs = maxLagMs ?? origin.maxLagMs;
     origin.store = await origin.open(origin.fs);
     origin.uploader = origin.uploaderOf(origin.store, origin.fs);
     t.after(() => origin.store.close());
@@ -43,14 +45,14 @@ export class Origin {
   }
 
   uploaderOf(store: MessageStore, fs: MemoryFileSystem, gantryBucketTakeOver = 0): Uploader {
-    const { bucket, clock } = this;
+    const { bucket, clock, maxLagMs } = this;
     const ends = (): string => {
       const topics = new Set([...store.queues()].map(({ topic }) => topic));
       return JSON.stringify(Object.fromEntries([...topics].map((one) => [one, { 0: store.maxOffsetInQueue(one, 0) }])));
     };
     const uploader = new Uploader({
       ...{ bucket, store, fs, clock, random: new SeededRandom(bucket.counts.puts), logger: new CollectingLogger() },
-      config: { brokerClusterName: 'c', brokerName: 'b', gantryBucketMaxLagMillis: 3_600_000, gantryBucketTakeOver },
+      config: { brokerClusterName: 'c', brokerName: 'b', gantryBucketMaxLagMillis: maxLagMs, gantryBucketTakeOver },
       term: () => 0,
       tables: () => {
         const deleted = Buffer.from(readWhole(fs, `${ROOT}/gantry/deleted-topics.json`) ?? []).toString();

@@ -5,6 +5,7 @@ import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { checkStore, defaultSettings, StoreDirectory } from '../../offline/index.ts';
 import { RESTORE_STATE, refuseHalfChangedStore } from '../../store/index.ts';
+import { newestManifest } from '../format/index.ts';
 import { BucketError } from '../target/index.ts';
 import { FILE_BYTES, logOn, Origin, ROOT } from './restore.test.support.ts';
 
@@ -215,6 +216,41 @@ test('a point in time has the messages and offsets of then, and its store writes
   await origin.upload(origin.uploaderOf(store, fs, takeOver));
   assert.equal((await origin.restore(late)).messages, 55);
   assert.ok(logOn(late).equals(logOn(fs)));
+});
+
+test('a time in the future is refused before anything is written', async (t) => {
+  const origin = await Origin.start(t);
+  await origin.send(1);
+  await origin.upload();
+  const fs = origin.newDisk();
+  await assert.rejects(origin.restore(fs, { untilMs: origin.clock.now() + 3_600_000 }), /lies in the future/);
+  assert.deepEqual(fs.list(ROOT), []);
+});
+
+test('a restored store leaves the backup to a quiet master that still runs, and takes that of a lost one', async (t) => {
+  const origin = await Origin.start(t, 10_000);
+  const { bucket, clock, uploader } = origin;
+  const passUntil = (isReached: () => boolean) => until(isReached, { step: () => clock.advance(250) });
+  const startRestored = async () => {
+    const fs = origin.newDisk();
+    await origin.restore(fs);
+    const store = await origin.open(fs);
+    t.after(() => store.close());
+    await origin.send(1, 'T', store);
+    const own = origin.uploaderOf(store, fs);
+    await passUntil(() => own.status.state !== 'starting');
+    const { status } = own;
+    own.stop();
+    return status;
+  };
+  await origin.send(10);
+  await origin.upload();
+  assert.match((await startRestored()).problem ?? '', /was still running/);
+  assert.deepEqual([uploader.status.state, (await newestManifest(bucket))?.writer], ['uploading', uploader.writer]);
+
+  uploader.stop();
+  const { state, epoch } = await startRestored();
+  assert.deepEqual([state, epoch], ['uploading', 2]);
 });
 
 test('a topic that was deleted and made anew since the last tables has none of its old positions', async (t) => {

@@ -49,7 +49,7 @@ export interface Restored extends BuiltStore {
   readonly tablesMs: number;
   /** What the broker's file must say, if none was given. */
   readonly settings: Readonly<Record<string, string>>;
-  /** The bucket's log is longer than this one, so a broker writes there only with this as gantryBucketTakeOver. */
+  /** Set if the bucket's log is longer than the restored one: the gantryBucketTakeOver that a broker then needs. */
   readonly takeOver: number | undefined;
   readonly fetchMs: number;
   readonly buildMs: number;
@@ -69,7 +69,7 @@ export async function restoreStore(
 ): Promise<Restored> {
   const { fs, clock, logger, progress = () => {} } = deps;
   const startedAt = clock.monotonic();
-  const plan = await planRestore(patientReader(bucket, options.patienceMs ?? PATIENCE_MS, deps), options, logger);
+  const plan = await planRestore(patientReader(bucket, options.patienceMs ?? PATIENCE_MS, deps), options, deps);
   const { newest, from, end, tablesOf } = plan;
   const settings = settingsFor(root, newest, options.settings);
   const work = new WorkDirectory(fs, settings.store, newest.entriesFrom);
@@ -113,7 +113,10 @@ function sumOf(settings: StoreSettings): number {
   return crc32(Buffer.from(JSON.stringify(settings)));
 }
 
-/** A full disk should not show only after hours. What an earlier attempt takes up is not known, so only a first asks. */
+/**
+ * Refuses a restore for which the disk has no room, so that it does not fail hours later. A resumed restore is not
+ * checked, because the space that its files take already is not known.
+ */
 function requireRoom(fs: FileSystem, work: WorkDirectory, { from, end }: RestorePlan): void {
   let folder = work.onlyLogFolder;
   if (folder === undefined || work.state !== undefined) return;

@@ -1,4 +1,4 @@
-// The settings with which the restored files are built. A broker refuses files that were built with others.
+// Chooses the settings with which the restored files are built. They must be the broker's, or it refuses the files.
 
 import { BROKER_TABLES, Settings } from '../../common/config/index.ts';
 import { GantryError } from '../../common/index.ts';

@@ -1,9 +1,11 @@
-// The directory while a restore works in it (docs/formats/gantry-folder.md). Two files keep brokers out until the end:
-// Gantry refuses a store that has `gantry/restore.json`, and Java one whose log has a file of the wrong length.
+// Manages the store's directory during a restore (docs/formats/gantry-folder.md). Two files keep brokers out until the
+// end. Gantry refuses a store that has the state file `gantry/restore.json`. Java refuses a log folder that has a file
+// of the wrong length, here `restore-is-not-finished`. The file for Java is made first, and removed first:
 //
-//   first the file for Java, then the state ──► fetching ──► building ──► done ──► both are removed, in the same order
+//   make both files ──► fetching ──► building ──► done ──► remove both files
 //
-// So whenever a Java broker could have run here, the state is absent or `done`, and nothing is removed on its word.
+// A resumed restore removes files only if the state is `fetching` or `building`. The order above ensures that no Java
+// broker has run in the directory then.
 
 import { GantryError, isRecord } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
@@ -29,7 +31,9 @@ export interface RestoreState {
   readonly fetched: number;
   /** The folders of the log. */
   readonly folders: string;
-  /** What is being built stays valid for as long as this stays the same. */
+  /**
+   * Sums up the plan and the settings. A later attempt continues the step `building` only if its recipe is the same.
+   */
   readonly recipe: string;
 }
 
@@ -84,13 +88,13 @@ export class WorkDirectory {
     return `${folderToWrite(base < this.#entriesFrom ? older : writable, base, this.#fileSize)}/${segmentName(base)}`;
   }
 
-  /** Returns up to where the log that an earlier attempt has fetched is that of `plan`. */
+  /** Returns the physical offset up to which `plan` can use the log that an earlier attempt has fetched. */
   keptFor({ newest, from, end }: RestorePlan): number {
     const state = this.#state;
     if (state === undefined || state.storeId !== newest.storeId || state.from > from) return from;
     if (epochOf(state.writer) > epochOf(newest.writer)) return from;
     const forks = newest.forks.filter(({ epoch }) => epoch > epochOf(state.writer));
-    // Building opens the store, which may change the log. So only what was still being fetched counts whole.
+    // Building opens the store, which may change the log's last file. So after that step, that file is fetched again.
     const fetched = state.step === 'fetching' ? state.fetched : this.#baseOf(state.fetched - 1);
     return Math.max(from, Math.min(fetched, end, ...forks.map(({ at }) => at)));
   }

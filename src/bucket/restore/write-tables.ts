@@ -15,7 +15,7 @@ interface WriteDependencies {
   readonly clock: Clock;
 }
 
-/** A backup has no say in the log, the locks, or what tells this replica from others. */
+/** Only these files are written, so a backup can't overwrite the log, the locks or the identity of this replica. */
 const FILES = /^(config\/.+|gantry\/deleted-topics\.json|epochFileCheckpoint)$/;
 const SECRET = /^config\/(users|acls)\//;
 const DATABASES = /^(kvStore|rocksdbstore)\/(\w+)$/;
@@ -33,7 +33,9 @@ export async function writeTables(deps: WriteDependencies, root: string, plan: R
   }
   seedStore(deps, root, plan.end, queueEndsOf(plan));
   markAsCopy(fs, root);
-  saveStoreNote(fs, root, { ...plan.newest, url: plan.leavesOlder ? plan.log.bucket.url : undefined });
+  const { storeId, writer } = plan.newest;
+  const url = plan.leavesOlder ? plan.log.bucket.url : undefined;
+  saveStoreNote(fs, root, { storeId, writer, url, restored: { atMs: Math.floor(deps.clock.now()), end: plan.end } });
   return unknown;
 }
 

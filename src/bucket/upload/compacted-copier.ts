@@ -1,5 +1,6 @@
-// Copies the compaction logs to the bucket when the log there is about to begin behind the last copy. That happens
-// about once in each period of retention. The copy is made beside the rounds, and expiry waits for it.
+// Copies the compaction logs to the bucket. That is needed before the bucket drops messages that are newer than the
+// last copy, which happens about once in each period of retention. The copy is made in the background, and expiry waits
+// for it.
 
 import { crc32 } from '../../common/index.ts';
 import {
@@ -26,7 +27,7 @@ export class CompactedCopier {
   /** A topic of the copy has been deleted, whose messages must not come back with a restore. */
   #isStale = false;
 
-  /** `check` throws once this writer must leave the broker alone. */
+  /** `check` throws once the broker is no longer master. */
   constructor(deps: UploadDependencies, writer: string, inherited: CompactedCopy | undefined, check: () => void) {
     this.#deps = deps;
     this.#writer = writer;
@@ -41,8 +42,8 @@ export class CompactedCopier {
   }
 
   /**
-   * Returns where the log in the bucket may begin, at most at `wanted`. If that is less, a copy is on its way. `end` is
-   * where that log ends.
+   * Returns the physical offset below which the log in the bucket may be dropped, at most `wanted`. If it returns less,
+   * a new copy has been started. `end` is the end of the log in the bucket.
    */
   allow(wanted: number, end: number): number {
     if (this.#made !== undefined && this.#made.logEnd <= end) {
@@ -57,7 +58,7 @@ export class CompactedCopier {
     return Math.min(wanted, covered);
   }
 
-  /** Returns why the last copy has failed, once. */
+  /** Returns the error of the last failed copy, and forgets it. */
   takeFailure(): { error: unknown } | undefined {
     const failure = this.#failure;
     this.#failure = undefined;

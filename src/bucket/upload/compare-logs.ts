@@ -23,7 +23,7 @@ export async function compareLogs(log: BucketLog, store: Store): Promise<Compari
   const first = Math.min(Math.max(start, store.watermarks.minimum), end);
   let [low, high] = [first, end];
   let isProven = false;
-  // The first look is at the last piece, which mostly settles it.
+  // The search begins with the last piece, because the logs are usually equal up to there.
   for (let at = high - 1; low < high; at = low + Math.floor((high - low) / 2)) {
     const piece = await pieceAt(log, at, high);
     if (piece === undefined) high = at;

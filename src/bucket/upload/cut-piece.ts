@@ -6,12 +6,12 @@ import { Found, LogReader, recordStarts } from '../../store/index.ts';
 import { atOnce, type Steps } from '../format/index.ts';
 
 export interface Cut {
-  /** These three are physical offsets. The piece's object has the bytes up to `storedEnd`. */
+  /** Physical offsets: the end of the piece, the end of the bytes in its object, and the start of its last record. */
   end: number;
   storedEnd: number;
   last: number;
   newestMs: number;
-  /** Tells of the first bytes in the piece that are no sound record. */
+  /** Describes the first damaged place in the piece, if there is one. */
   damage: string | undefined;
 }
 
@@ -20,7 +20,7 @@ export interface Window {
   readonly bytes: Uint8Array;
   readonly start: number;
   readonly fileEnd: number;
-  /** A record ends here, and none of the window's reaches further. */
+  /** The piece must not reach beyond this physical offset, which is the end of a record. */
   readonly limit: number;
 }
 

@@ -1,4 +1,5 @@
-// The log as the next manifest will describe it: what the last one had, and the pieces that were uploaded since.
+// Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
+// the pieces that were uploaded since.
 
 import { crc32, crc32On, type GantryError, raiseFinding } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
@@ -18,9 +19,9 @@ import { cutInSteps } from './cut-piece.ts';
 import { loopShare } from './loop-share.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
 
-/** With the one that is being read, the pieces take 32 MiB of memory. */
+/** Together with the piece that is being read, the pieces under way take 32 MiB of memory. */
 const MAX_PUTS_AT_ONCE = 3;
-/** Bytes this near the end of the log were checked moments ago. Older ones have lain on the disk, and are checked. */
+/** Bytes this near the end of the log were written moments ago. Older ones may have been damaged on the disk. */
 const FRESH_BYTES = 64 * 1024 * 1024;
 
 /** The upload waits this long for a repair of damaged bytes. After that, the messages behind them matter more. */
@@ -42,7 +43,7 @@ interface Prepared {
   readonly key: string;
   readonly object: Uint8Array;
   readonly buffer: Uint8Array;
-  /** The small pieces, once this one is uploaded. */
+  /** The small pieces at the end of the log after this piece has been uploaded. */
   readonly small: Small;
 }
 
@@ -64,7 +65,7 @@ export class LogDraft {
   /** When the reads of the next piece first met damage. */
   #damagedAtMs: number | undefined;
 
-  /** `check` throws once this writer must leave the store alone. */
+  /** `check` throws once the broker is no longer master. */
   constructor(deps: UploadDependencies, writer: string, from: DraftStart, check: () => void) {
     this.#deps = deps;
     this.#sizes = deps.sizes ?? DEFAULT_SIZES;
@@ -87,7 +88,7 @@ export class LogDraft {
     });
   }
 
-  /** Uploads the confirmed bytes below `wanted`, where a record ends. After one piece, `goesOn` may end it early. */
+  /** Uploads the confirmed bytes below `wanted`, which is the end of a record. `goesOn` is asked after each piece. */
   async uploadTo(wanted: number, goesOn: () => boolean): Promise<void> {
     const limit = Math.min(wanted, this.#deps.store.watermarks.confirmed);
     const from = this.end;
@@ -100,7 +101,7 @@ export class LogDraft {
     return this.#replaced.splice(0);
   }
 
-  /** Lets the log begin at the start of a file. */
+  /** Drops the log below `start`, which is the start of a file. */
   expireBelow(start: number): void {
     if (start <= this.start) return;
     this.start = this.gaps.find(([from, to]) => from <= start && start < to)?.[1] ?? start;
@@ -131,7 +132,10 @@ export class LogDraft {
     }
   }
 
-  /** `limitAt` says up to where the piece that begins at an offset may reach. Several pieces are on their way at once. */
+  /**
+   * Uploads several pieces at a time. `limitAt` returns how far the piece that begins at `at` may reach, or `at` to end
+   * the upload.
+   */
   async #upload(limitAt: (at: number) => number): Promise<void> {
     this.#skipRemoved();
     const sent: Array<{ prepared: Prepared; failure: Promise<{ error: unknown } | undefined> }> = [];
@@ -211,7 +215,7 @@ export class LogDraft {
       const lastCrc = crc32(bytes, last - start, stored);
       const piece: Piece = { level: 0, start, end, writer: this.#writer, newestMs, stored, last, lastCrc };
       const before = start < at ? NO_SMALL : small;
-      // A merged piece that the next record did not fit into is final, or it would be merged again for ever.
+      // A merged piece that had no room for any new record is final. Otherwise it would be merged again for ever.
       const isSmall = end > at && end < fileEnd && end - (before.pieces[0]?.start ?? start) < smallBytes;
       const after = isSmall && {
         pieces: [...before.pieces, piece],
@@ -243,7 +247,7 @@ export class LogDraft {
     return this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(objectBytes(pieceBytes));
   }
 
-  /** Goes on behind files that have left the disk before their upload. */
+  /** Skips the files that were removed from the disk before their upload, and notes the gap. */
   #skipRemoved(): void {
     const { bucket, logger, store } = this.#deps;
     const { minimum } = store.watermarks;

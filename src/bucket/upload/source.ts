@@ -9,7 +9,7 @@ export interface TableSource {
   /** This is the table's name in the bucket, mostly its path in the store. */
   readonly name: string;
   readonly isProgress: boolean;
-  /** While this stays the same, the table is not read again. Without it, the table is read in every round. */
+  /** The table is read again only when this value changes. Without a version, it is read in every round. */
   readonly version?: string | number | undefined;
   /** Returns undefined if the table does not exist. */
   read(): Promise<Uint8Array | undefined> | Uint8Array | undefined;
@@ -33,8 +33,8 @@ export interface UploadSizes {
 }
 
 /**
- * The store copies or checks one read in one step, during which no send is answered. Reads end at multiples of this:
- * the store checks whole blocks, and needs another read from the disk for each block of which only a part is wanted.
+ * The log is read in parts of this size, because no send is answered while the store copies or checks one part. Reads
+ * end at multiples of it: the store checks whole blocks, so a block that is wanted only in part costs an extra read.
  */
 const READ_BYTES = 1024 * 1024;
 
@@ -64,15 +64,15 @@ export interface UploadDependencies {
   /** Lists the tables. They are read in this order, and other work may run in between. */
   tables(): Iterable<TableSource>;
   readonly compacted?: CompactedSource | undefined;
-  /** `Manifest` explains these two. */
+  /** `settings` and `entriesFrom` go into each manifest as they are. `Manifest` explains them. */
   readonly settings: Readonly<Record<string, string>>;
   readonly entriesFrom?: number | undefined;
   readonly sizes?: UploadSizes | undefined;
 }
 
 /**
- * Fills `target` with written bytes of the local log. `takesDamage` is asked about bytes that fail the store's checks.
- * `pause` is awaited between two copies from memory, which give other work no turn by themselves.
+ * Fills `target` with written bytes of the local log. If bytes fail the store's checks, `takesDamage` decides whether
+ * they are accepted anyway. `pause` is awaited after a copy from memory, which would otherwise block the event loop.
  * @throws GantryError IO, REMOVED, STORE_DAMAGED
  */
 export async function readLocal(

@@ -1,3 +1,5 @@
+// The state of a broker's backup, as `gantry backup status`, `doctor` and the metrics get it.
+
 import type { BucketCounts, BucketFault } from '../target/index.ts';
 
 /**
@@ -14,7 +16,7 @@ export interface UploadStatus {
   readonly problem?: string | undefined;
   /** The kind of a failure, if it lies with the bucket. */
   readonly fault?: BucketFault | undefined;
-  /** These four come from the last manifest that this broker has stored, and are 0 before the first. */
+  /** `epoch`, `start`, `end` and `bytes` come from this broker's last manifest, and are 0 before its first. */
   readonly epoch: number;
   readonly start: number;
   readonly end: number;
@@ -24,7 +26,7 @@ export interface UploadStatus {
   readonly gapBytes: number;
   /** The confirmed bytes that no manifest has yet. */
   readonly behindBytes: number;
-  /** What a restore would lack is at most this old. It is 0 if it would lack no message, and nothing fails. */
+  /** The age of the oldest change that a restore could lack. It is 0 if all messages are uploaded and nothing fails. */
   readonly behindMs: number;
   readonly maxLagMs: number;
   readonly counts: BucketCounts;

@@ -1,11 +1,11 @@
-// Removes objects that are no longer needed. It goes only by manifests that count, since every later writer begins with
-// at least those. So it does no harm if its writer has been deposed meanwhile.
+// Removes objects that are no longer needed. It decides only by committed manifests (writer.ts), which every later
+// writer builds on. So it does no harm even if its own writer has been deposed meanwhile.
 
 import { COMPACTED, endOfKey, type Manifest, manifestKey, manifestNames, PAGES, PIECES } from '../format/index.ts';
 import { listAll } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
-/** A replaced piece stays this long, and for this many more manifests, for readers that have an older one. */
+/** A merged piece is kept this long, and for this many more manifests, because readers may use an older manifest. */
 const REPLACED_MS = 60_000;
 const REPLACED_MANIFESTS = 2;
 /** A manifest that is not full stays this long. */
@@ -16,12 +16,12 @@ export class Sweeper {
   readonly #deps: UploadDependencies;
   readonly #check: () => void;
   #replaced: Array<{ key: string; sequence: number; atMs: number }> = [];
-  /** All that lay below this start of the log is gone. */
+  /** The pieces and pages below this physical offset have been removed. */
   #expiredTo = 0;
-  /** The copies of compaction logs before this one are gone. */
+  /** The folder of a copy of the compaction logs. All older copies have been removed. */
   #onlyCompacted: string | undefined;
   #thinnedAtMs: number;
-  /** The manifests from this one back in time have been thinned out. */
+  /** The key of a full manifest. Of the manifests before it, those that are not full have been removed. */
   #thinnedFrom: string | undefined;
 
   constructor(deps: UploadDependencies, check: () => void) {
@@ -36,7 +36,7 @@ export class Sweeper {
     this.#replaced.push(...keys.map((key) => ({ key, sequence, atMs })));
   }
 
-  /** `manifest` must count. After a failure, the next call goes on. @throws BucketError */
+  /** `manifest` must be committed. After a failure, the next call does what is left. @throws BucketError */
   async sweep(manifest: Manifest): Promise<void> {
     const now = this.#deps.clock.monotonic();
     for (let old = this.#replaced[0]; old !== undefined; old = this.#replaced[0]) {
@@ -60,7 +60,7 @@ export class Sweeper {
     this.#onlyCompacted = folder;
   }
 
-  /** Goes by the names, so that it also finds what an interrupted upload or another history has left. */
+  /** Decides by the objects' names, so that it also finds what an interrupted upload or a fork has left behind. */
   async #removeBelow(prefix: string, { start, writer }: Manifest): Promise<void> {
     for await (const { key } of listAll(this.#deps.bucket, prefix)) {
       const end = endOfKey(key);
@@ -71,15 +71,19 @@ export class Sweeper {
   }
 
   /**
-   * Goes back in time from `newest`. A manifest may hold tables of later ones, up to the next full one. So only what
-   * lies behind a full manifest can go.
+   * Removes old manifests, going back in time from `newest`: those that are not full after a day, and all whose
+   * messages have expired. A manifest may refer to tables in earlier ones, back to the last full manifest. So a
+   * manifest is removed only if a full one follows it.
    */
   async #thin(newest: Manifest, hasExpired: boolean): Promise<void> {
     const { bucket, clock } = this.#deps;
     const oldMs = clock.now() - ALL_MANIFESTS_MS;
     const stopAt = hasExpired ? undefined : this.#thinnedFrom;
     let firstOldFull: string | undefined;
-    /** An old full manifest of this writer has been passed. A writer's last ones stay, as they alone name a fork. */
+    /**
+     * The writer of the last old full manifest that the loop has passed. The manifests after a writer's last full one
+     * stay, because after a fork only they describe the abandoned log.
+     */
     let thinnedWriter: string | undefined;
     let isExpired = false;
     for await (const { key, writer, timeMs, isFull } of manifestNames(bucket, manifestKey(newest))) {

@@ -1,7 +1,8 @@
-// The tables as the next manifest will hold them.
+// Copies the broker's tables, and chooses those that go into the next manifest.
 //
-// Progress must never be ahead of the log in the bucket, or a restored broker would skip messages. So a copy of the
-// tables notes where the log ended once all were read, and its progress waits until the upload has come that far.
+// Tables of progress, such as consumer offsets, must never be ahead of the log in the bucket, or a restored broker
+// would skip messages. So each copy of the tables notes where the log ended after they were read. Its tables of
+// progress are used only once the log is uploaded up to there.
 
 import { promisify } from 'node:util';
 import { deflateRaw, deflateRawSync } from 'node:zlib';
@@ -25,7 +26,7 @@ interface TableLayout {
   readonly refs: readonly TableRef[];
   /** These bytes follow the manifest's JSON. */
   readonly parts: readonly Uint8Array[];
-  /** Call this once the manifest counts. Later ones may then refer to it. */
+  /** Call this once the manifest is committed. Later manifests may then refer to its tables. */
   stored(): void;
 }
 
@@ -47,14 +48,19 @@ export class TableDraft {
   readonly #deps: UploadDependencies;
   readonly #check: () => void;
   #newest: TableCopy | undefined;
-  /** The oldest copy that waits for the log. Without it, an upload that always lags would never take any progress. */
+  /**
+   * The oldest copy that waits for the upload of the log. If only the newest copy were kept, an upload that is always
+   * behind would never store any progress.
+   */
   #waiting: TableCopy | undefined;
   #read = new Map<string, ReadTable>();
-  /** Where each table lies in a manifest that counts. */
+  /** Where each table lies in a committed manifest. */
   #stored = new Map<PackedTable, TableRef>();
   #cuts = 0;
 
-  /** `inherited` is the progress of the writer before. `check` throws once this writer must leave the broker alone. */
+  /**
+   * `inherited` is the progress that the previous writer stored. `check` throws once the broker is no longer master.
+   */
   constructor(deps: UploadDependencies, inherited: TableCopy, check: () => void) {
     this.#deps = deps;
     this.#check = check;
@@ -128,7 +134,7 @@ export class TableDraft {
     return { refs: [...places.values()], parts, stored };
   }
 
-  /** Returns the same object as before if the content is the same. */
+  /** Returns the table of `before` if the content is unchanged, so that callers can compare tables by identity. */
   async #readTable(source: TableSource, before: ReadTable | undefined): Promise<PackedTable | undefined> {
     if (source.version !== undefined && source.version === before?.version) return before.table;
     const bytes = await source.read();

@@ -1,11 +1,11 @@
-// Decides whether a master may write to a prefix, and from where it goes on (docs/formats/bucket.md, "One writer").
+// Decides whether a master may write to a prefix, and where it continues (docs/formats/bucket.md, "One writer").
 //
 //   compare with the newest manifest ─► claim the next epoch ─► compare with the newest manifest again
 //
-// The first comparison keeps a stranger from deposing the rightful writer. The second one counts, because the writer
-// before may have added a manifest until the claim was there.
+// The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
+// decides, because the previous writer may have added a manifest before the claim was stored.
 
-import { GantryError } from '../../common/index.ts';
+import { durationText, GantryError } from '../../common/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -17,10 +17,10 @@ import {
   manifestKey,
   readStoreNote,
   readTable,
+  type StoreNote,
   writerId,
-  writerOfClaim,
 } from '../format/index.ts';
-import { type Bucket, listAll } from '../target/index.ts';
+import { ask, isAnswered, readClaims } from './claims.ts';
 import { compareLogs } from './compare-logs.ts';
 import type { DraftStart } from './log-draft.ts';
 import type { UploadDependencies } from './source.ts';
@@ -37,7 +37,7 @@ export class Refusal extends GantryError {
   }
 }
 
-/** What a writer takes from the one before. */
+/** The state that a new writer takes over from its predecessor. */
 export interface Inheritance
   extends DraftStart,
     Pick<Manifest, 'storeId' | 'parent' | 'forks' | 'expiredMs' | 'compacted'> {
@@ -50,23 +50,18 @@ interface Verdict {
   readonly keptEnd: number;
   /** Whether the local log is known to continue that part. */
   readonly isOneHistory: boolean;
+  /** Whether a record was found in both logs. */
+  readonly isProven: boolean;
 }
 
 const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
-
-/** Returns the writer with the highest claim. With `writer`, the claims of earlier epochs are not looked at. */
-export async function latestWriter(bucket: Bucket, writer?: string): Promise<string | undefined> {
-  let latest: string | undefined;
-  for await (const { key } of listAll(bucket, EPOCHS, writer && `${EPOCHS}${writer.split('-')[0]}`)) {
-    latest = writerOfClaim(key) ?? latest;
-  }
-  return latest;
-}
+/** A restored broker has no backup while it waits for an answer. So it does not ask if that could take longer. */
+const MAX_ANSWER_MS = 60_000;
 
 /**
- * `deposed` is this master's id from before, if another writer has replaced it while it ran. `check` throws once it
- * must leave the store alone.
+ * Claims the prefix for this master. `deposed` is the id under which it wrote earlier, if another writer has replaced
+ * it since. `check` throws once the broker is no longer master.
  * @throws Refusal, BucketError, BucketDamage, and errors of the local disk.
  */
 export async function takeOver(
@@ -83,9 +78,10 @@ export async function takeOver(
   };
   const first = await look(() => {});
   const note = readStoreNote(deps.fs, store.config.storePathRootDir);
-  // The manifest's epoch counts too, in case somebody has removed the claims. A new backup counts on from the store's
-  // last epoch, so that a gantryBucketTakeOver which is left in the settings never fits again.
-  const writers = [await latestWriter(bucket), (first?.head ?? note)?.writer];
+  if (first !== undefined && note !== undefined) await refuseIfOriginalRuns(deps, note, first, check);
+  // The manifest's epoch is considered too, in case somebody has removed the claims. A new backup continues from the
+  // store's last epoch, so that a gantryBucketTakeOver that was left in the settings never matches again.
+  const writers = [(await readClaims(bucket)).latest, (first?.head ?? note)?.writer];
   const epochs = writers.map((id) => (id === undefined ? 0 : epochOf(id)));
   const writer = writerId(Math.max(...epochs) + 1, random.fraction());
   check();
@@ -122,7 +118,8 @@ export async function takeOver(
     parent,
     forks: isFork ? [...head.forks, { epoch: epochOf(writer), at: sharedEnd }] : head.forks,
     expiredMs: head.expiredMs,
-    // A start cuts the messages of another history out of a restored compaction log, so an old copy is better than none.
+    // The copy of the compaction logs is kept even if it has messages of the abandoned history, because a restored
+    // store removes those at its start.
     compacted: head.compacted && { ...head.compacted, covers: Math.min(head.compacted.covers, parent.end) },
     progress: await progressWithin(deps, head, parent.end),
   };
@@ -139,7 +136,7 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
   const setting = `set gantryBucketTakeOver=${epochOf(note.writer)}.`;
   if (note.url === bucket.url) {
     throw new Refusal(
-      'the backup that this store has written there is gone',
+      'the backup that this store has had there is gone',
       `Check that the directory is mounted, or the endpoint is right. To begin a new backup there, ${setting}`,
     );
   }
@@ -147,6 +144,37 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
   throw new Refusal(
     `it is empty, and this store's old messages are in ${note.url}`,
     `Check gantryBucket. To begin a new backup there, which puts those messages out of reach, ${setting}`,
+  );
+}
+
+/**
+ * A restored store has the same log as the broker that wrote the backup, so comparing logs can't tell a rehearsal from
+ * a real loss. Before its first manifest it therefore asks whether a master still writes there (claims.ts).
+ * @throws Refusal, BucketError
+ */
+async function refuseIfOriginalRuns(
+  { bucket, clock, config, logger }: UploadDependencies,
+  { restored }: StoreNote,
+  { head, isProven, keptEnd }: Verdict & { head: Manifest },
+  check: () => void,
+): Promise<void> {
+  const epoch = epochOf(head.writer);
+  if (restored === undefined || config.gantryBucketTakeOver === epoch) return;
+  // The store has copied newer messages of the backup from a master since, so it is a real member of the group.
+  if (isProven && keptEnd > restored.end) return;
+  const { maxLagMs = Number.POSITIVE_INFINITY } = head;
+  if (maxLagMs <= MAX_ANSWER_MS && !(await isAnswered(bucket, restored.atMs))) {
+    check();
+    await ask(bucket, restored.atMs);
+    const wait = durationText(maxLagMs);
+    logger.info(`this store was restored, so it writes to ${bucket.url} only if no master answers there in ${wait}`);
+    await new Promise<void>((resolve) => clock.after(maxLagMs, resolve));
+    check();
+  }
+  if (!(await isAnswered(bucket, restored.atMs))) return;
+  throw new Refusal(
+    'this store was restored, and the master that writes there was still running after that',
+    `Rehearse a restore without gantryBucket. If that master is gone for good now, set gantryBucketTakeOver=${epoch}.`,
   );
 }
 
@@ -164,8 +192,8 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   const { sharedEnd, isProven } = await compareLogs(log, store);
   const epoch = epochOf(head.writer);
   const note = readStoreNote(fs, storePathRootDir);
-  const isOwn = head.writer === note?.writer || head.writer === deposed;
-  const verdict = { keptEnd: sharedEnd, isOneHistory: isProven || isOwn };
+  const isOwn = (head.writer === note?.writer && !note.isOfSlave) || head.writer === deposed;
+  const verdict = { keptEnd: sharedEnd, isOneHistory: isProven || isOwn, isProven };
   if (config.gantryBucketTakeOver === epoch) return verdict;
 
   const refuse = (reason: string, advice: string): never => {

@@ -1,5 +1,6 @@
-// Keeps a bucket up to date with the log and the tables of a master. It runs beside the broker's work and never holds
-// that up: whatever the bucket does, the uploader only falls behind, says why, and tries again.
+// Keeps a bucket up to date with the log and the tables of a master. It runs a round (writer.ts) at fixed intervals,
+// and uploads full pieces in between. The broker never waits for it: if the bucket fails, the uploader falls behind,
+// reports the cause, and tries again.
 
 import {
   clearFinding,
@@ -17,11 +18,11 @@ import type { UploadStatus } from './status.ts';
 import { Refusal, takeOver } from './take-over.ts';
 import { Deposed, Writer } from './writer.ts';
 
-/** The time in ms between two looks for a full piece. */
+/** How often the uploader checks whether the log has grown by a full piece. */
 const LOOK_MS = 100;
 /**
- * Rounds begin this part of gantryBucketMaxLagMillis apart, and the rest is left for their requests. With 10 s and two
- * PUTs in a round, a quiet broker makes at most 18 PUTs in a minute.
+ * The interval between rounds, as a fraction of gantryBucketMaxLagMillis. The remaining time is left for the round's
+ * requests. With the default of 10 s and two PUTs in a round, a quiet broker makes at most 18 PUTs in a minute.
  */
 const ROUND_PART = 0.7;
 const FIRST_RETRY_MS = 500;
@@ -36,7 +37,7 @@ const ADVICE = {
   other: 'The broker keeps trying. "gantry backup verify" checks the bucket, and "gantry doctor" the local disk.',
 };
 
-/** What belongs to one time as master. */
+/** The uploader's state from when the broker becomes master until it ceases to be. */
 interface Tenure {
   writer?: Writer | undefined;
   /** The id under which this master wrote until another one took over. */
@@ -45,9 +46,9 @@ interface Tenure {
   isSweeping?: boolean;
   failure?: { readonly error: unknown; readonly count: number } | undefined;
   roundAtMs: number;
-  /** By the wall clock, the bucket has everything up to this time, or this master began then. */
+  /** The wall-clock time up to which the bucket has everything. It starts as the time of becoming master. */
   completeMs: number;
-  /** These wait for the next round. */
+  /** The callers of `uploadNow` that wait for the next round. */
   waiting: Array<{ resolve(): void; reject(error: unknown): void }>;
 }
 
@@ -71,7 +72,7 @@ export class Uploader {
     });
   }
 
-  /** Returns the newest manifest that this broker has stored in its present time as master. It counts for good. */
+  /** Returns the newest manifest that this broker has committed since it became master (see writer.ts). */
   get manifest(): Manifest | undefined {
     return this.#manifest;
   }
@@ -134,7 +135,7 @@ export class Uploader {
     this.#clearFindings();
   }
 
-  /** Runs a round without waiting for its time. Under a long backlog, one round does not catch up. @throws its error. */
+  /** Runs a round at once. If the backlog is long, one round may not upload all of it. @throws the round's error. */
   uploadNow(): Promise<void> {
     const tenure = this.#tenure;
     if (tenure === undefined) return Promise.reject(notMaster());
@@ -145,13 +146,21 @@ export class Uploader {
   }
 
   /**
-   * Lets the log in the bucket begin at the start of a file. It resolves after a round. `manifest.start` has then
-   * moved, unless compacted topics must be copied first. The older objects are removed in the background.
+   * Drops the whole files below `offset` from the log in the bucket, and resolves after the next round. By then
+   * `manifest.start` has moved, unless compacted topics must be copied first. The objects are removed in the
+   * background.
    * @throws as `uploadNow`.
    */
   expireBelow(offset: number): Promise<void> {
     this.#expireBelow = Math.max(this.#expireBelow, offset);
     return this.uploadNow();
+  }
+
+  /** Asks the bucket whether this broker is still its writer. @throws Deposed if it is not, and BucketError. */
+  async requireLatest(): Promise<void> {
+    const writer = this.#tenure?.writer;
+    if (writer === undefined) throw notMaster();
+    await writer.requireLatest();
   }
 
   get #roundMs(): number {
@@ -162,7 +171,7 @@ export class Uploader {
     const { clock } = this.#deps;
     tenure.timer?.cancel();
     tenure.timer = clock.after(delayMs, () => this.#wake(tenure));
-    // Unlike a timer, `soon` keeps a process alive that has nothing else to wait for.
+    // A caller waits for this round, so the process must not end before it. `soon` keeps it alive; a timer does not.
     if (tenure.waiting.length > 0) clock.soon(() => this.#wake(tenure));
   }
 
@@ -204,7 +213,8 @@ export class Uploader {
     }
     tenure.roundAtMs = clock.monotonic() + this.#roundMs;
     const isFirst = writer.manifest === undefined;
-    // Until a writer's first manifest is there, the one before may take the prefix back. So that round is a short one.
+    // Until a writer has stored its first manifest, its predecessor may claim the prefix again. So the first round ends
+    // after half the usual time.
     const endMs = tenure.roundAtMs - (isFirst ? this.#roundMs / 2 : 0);
     const completeMs = await writer.round(this.#expireBelow, () => clock.monotonic() < endMs);
     check();
@@ -256,7 +266,7 @@ export class Uploader {
       return this.#roundMs * REFUSED_ROUNDS;
     }
     const fault = faultOf(error);
-    // A bucket that is busy for a moment is no news while the backup stays within its limit.
+    // A short outage is reported only once the backup is further behind than its limit.
     if (fault !== 'away' || clock.now() - tenure.completeMs > config.gantryBucketMaxLagMillis) {
       const text = `The backup to ${bucket.url} fails: ${errorText(error)}.`;
       raiseFinding(logger, { id: 'backup-failing', severity: 'warning', text, advice: ADVICE[fault ?? 'other'] });

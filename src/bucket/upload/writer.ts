@@ -1,20 +1,23 @@
-// One epoch of writing to a bucket. A round is:
+// Writes to a bucket during one epoch. It works in rounds:
 //
-//   copy the tables ─► upload the log up to there ─► sync the local log ─► store the manifest ─► look for a successor
+//   copy the tables ─► upload the log up to there ─► sync the local log ─► store the manifest ─► check for a successor
 //
-// Pieces that are full go up between the rounds too. A round in which nothing has changed makes no request.
+// A manifest is "committed" once it is stored and the check after it has found no successor. Every later writer is then
+// sure to see it. Full pieces are uploaded between the rounds too. A round in which nothing has changed only checks for
+// a successor.
 
 import { GantryError } from '../../common/index.ts';
 import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
+import { answer, type Claims, readClaims } from './claims.ts';
 import { CompactedCopier } from './compacted-copier.ts';
 import { LogDraft } from './log-draft.ts';
 import type { UploadDependencies } from './source.ts';
 import { Sweeper } from './sweeper.ts';
 import { type PackedTable, TableDraft } from './table-draft.ts';
-import { type Inheritance, latestWriter } from './take-over.ts';
+import type { Inheritance } from './take-over.ts';
 
 const FULL_EVERY_MS = 600_000;
-/** A round waits this often, and each time this long, for the replicas to confirm the log that its tables describe. */
+/** A round waits at most this many times for the replicas to confirm the log that its tables describe. */
 const CONFIRM_LOOKS = 10;
 const CONFIRM_LOOK_MS = 20;
 
@@ -30,7 +33,7 @@ export class Writer {
   readonly log: LogDraft;
   readonly sweeper: Sweeper;
   readonly compacted: CompactedCopier;
-  /** The newest manifest that counts: every later writer will see it. */
+  /** The newest committed manifest. */
   manifest: Manifest | undefined;
   readonly #deps: UploadDependencies;
   readonly #inherited: Inheritance;
@@ -38,11 +41,11 @@ export class Writer {
   readonly #check: () => void;
   #sequence = 0;
   #fullAtMs = Number.NEGATIVE_INFINITY;
-  /** A manifest may be in the bucket that does not count, because its PUT or the listing after it has failed. */
+  /** The last manifest may be stored without being committed, because its PUT or the check after it has failed. */
   #isInDoubt = false;
   #expiredMs: number | undefined;
 
-  /** `check` throws once this writer must leave the broker alone. */
+  /** `check` throws once the broker is no longer master. */
   constructor(deps: UploadDependencies, inherited: Inheritance, check: () => void) {
     this.id = inherited.writer;
     this.log = new LogDraft(deps, this.id, inherited, check);
@@ -55,19 +58,19 @@ export class Writer {
     this.#expiredMs = inherited.expiredMs;
   }
 
-  /** Returns false if the cut has taken bytes that this writer has read. It can't go on then. */
+  /** Notes that the local log was cut. Returns false if this writer had read beyond `offset`, and so can't continue. */
   survivesCut(offset: number): boolean {
     this.#tables.logCut();
     return offset >= this.log.readTo;
   }
 
   /**
-   * Brings the bucket up to date, and lets its log begin at `expireBelow`. Once `goesOn` is false, the round ends with
-   * the pieces that it has. Returns a time up to which the bucket has everything.
+   * Brings the bucket up to date, and drops the files of its log below `expireBelow`. Once `goesOn` returns false, the
+   * round uploads no further pieces. Returns a time up to which the bucket has everything.
    * @throws Deposed, BucketError, and errors of the local disk.
    */
   async round(expireBelow: number, goesOn: () => boolean): Promise<number> {
-    const { clock, store } = this.#deps;
+    const { bucket, clock, config, store } = this.#deps;
     const { log } = this;
     await this.#tables.copy();
     for (let look = 0; look < CONFIRM_LOOKS && store.watermarks.confirmed < this.#tables.logEnd; look++) {
@@ -82,9 +85,29 @@ export class Writer {
       last?.start === log.start &&
       last.end === log.end &&
       last.term === this.#deps.term() &&
+      last.maxLagMs === config.gantryBucketMaxLagMillis &&
       last.compacted === this.compacted.copy;
-    if (!isSame || this.#isInDoubt || !this.#tables.isStored(tables)) await this.#publish(tables);
+    const hasNews = !isSame || this.#isInDoubt || !this.#tables.isStored(tables);
+    const claims = hasNews ? await this.#publish(tables) : await this.requireLatest();
+    this.#check();
+    await answer(bucket, claims);
     return this.#tables.progress.timeMs;
+  }
+
+  /**
+   * Lists the claims, and throws unless this writer's is the highest. `justStored` is the key of a manifest that is
+   * removed again if the writer's own claim is gone.
+   * @throws Deposed, BucketError
+   */
+  async requireLatest(justStored?: string): Promise<Claims> {
+    const { bucket } = this.#deps;
+    const claims = await readClaims(bucket, this.id);
+    const { latest = '' } = claims;
+    if (latest > this.id) throw new Deposed(`the writer ${latest} has taken over`);
+    if (latest >= this.id) return claims;
+    // If the prefix was emptied, the manifest names pieces that are gone, and no later writer may continue from it.
+    if (justStored !== undefined) await bucket.delete(justStored);
+    throw new Deposed('somebody has removed objects of the backup');
   }
 
   async #expire(wanted: number): Promise<void> {
@@ -95,7 +118,8 @@ export class Writer {
     const below = Math.min(wanted, log.end, this.compacted.allow(needed, log.end));
     const start = below - (below % store.config.mappedFileSizeCommitLog);
     if (start <= log.start) return;
-    // The tables for times before the last expired message go too. A filler has no time, so the whole file is looked at.
+    // Manifests that are older than the last expired message are removed too, so that message's time is needed. The
+    // last piece may hold only a filler, which has no time, so all pieces of the last file are considered.
     let expiredMs = this.#expiredMs ?? 0;
     const lastFile = Math.max(log.start, start - store.config.mappedFileSizeCommitLog);
     for await (const { newestMs } of new LogIndex(bucket).pieces(log.log, lastFile, start)) {
@@ -105,12 +129,12 @@ export class Writer {
     log.expireBelow(start);
   }
 
-  async #publish(tables: readonly PackedTable[]): Promise<void> {
+  async #publish(tables: readonly PackedTable[]): Promise<Claims> {
     const { bucket, clock, config, fs, store } = this.#deps;
     const { log } = this;
     await log.fold();
     this.#check();
-    // A power cut must take nothing from the local log that a manifest names, or the two would part.
+    // Bytes that a manifest names must survive a power cut here, or the local log and the bucket's would diverge.
     if (store.watermarks.flushed < log.end) await store.flushLog();
     this.#check();
     const isFull = clock.monotonic() - this.#fullAtMs >= FULL_EVERY_MS;
@@ -137,24 +161,22 @@ export class Writer {
       tables: layout.refs,
       progressAt: progress.logEnd,
       completeMs: progress.timeMs,
+      maxLagMs: config.gantryBucketMaxLagMillis,
       expiredMs: this.#expiredMs,
       compacted: this.compacted.copy,
     };
     this.#isInDoubt = true;
     await bucket.put(key, [encodeDocument(manifest), ...layout.parts]);
-    const latest = (await latestWriter(bucket, this.id)) ?? '';
-    if (latest > this.id) throw new Deposed(`the writer ${latest} has taken over`);
-    if (latest < this.id) {
-      // If the prefix was emptied, this manifest names pieces that are gone, and nobody may go on from it.
-      await bucket.delete(key);
-      throw new Deposed('somebody has removed objects of the backup');
-    }
+    const claims = await this.requireLatest(key);
     this.#check();
-    if (this.manifest === undefined) saveStoreNote(fs, store.config.storePathRootDir, { ...manifest, url: bucket.url });
+    if (this.manifest === undefined) {
+      saveStoreNote(fs, store.config.storePathRootDir, { storeId, writer: this.id, url: bucket.url });
+    }
     this.#isInDoubt = false;
     this.manifest = manifest;
     if (isFull) this.#fullAtMs = clock.monotonic();
     layout.stored();
     this.sweeper.noteReplaced(log.takeReplaced(), manifest);
+    return claims;
   }
 }

@@ -59,7 +59,7 @@ export async function verifyBucket(bucket: Bucket, options: VerifyOptions = {}):
 class Verification {
   readonly #log: BucketLog;
   readonly #bucket: Bucket;
-  /** The reader may go on to newer manifests. This is the one that is checked. */
+  /** The manifest that is checked. `#log` may switch to a newer one meanwhile. */
   readonly #manifest: Manifest;
   readonly #options: VerifyOptions;
   readonly #index: LogIndex;
@@ -125,7 +125,7 @@ class Verification {
     const { fileSize, start, end } = this.#manifest;
     const key = pieceKey(piece, fileSize);
     this.#pieces++;
-    // A piece that the listing lacks may have been merged since, which the reader finds out.
+    // A piece that the listing lacks may have been merged since. Reading its range shows whether it is really lost.
     if (!this.#options.quick || (await this.#listedSize(key)) !== objectBytes(piece.stored)) {
       const bytes = await this.#attempt(() => this.#log.read(piece.start, piece.start + piece.stored), piece);
       const fileEnd = piece.start - (piece.start % fileSize) + fileSize;
@@ -163,7 +163,7 @@ class Verification {
     return this.#listed.sizes.get(key);
   }
 
-  /** A restore to an earlier time needs these. One that has been removed since the listing is no fault. */
+  /** A restore to an earlier time needs the older manifests. One that was removed since the listing is no fault. */
   async #checkOlderManifest(key: string): Promise<void> {
     try {
       const { tables } = await readManifest(this.#bucket, key);

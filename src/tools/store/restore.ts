@@ -46,7 +46,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
   const bar = new Progress('fetching', bytesText);
   const warnings: string[] = [];
   const logger = loggerOf(bar, warnings);
-  // The clock's timers let a process end, so a pause between two attempts would.
+  // The clock's timers don't keep a process alive, so without this it would end in a pause between two attempts.
   const stayAlive = setInterval(() => {}, 60_000);
   try {
     const restored = await restoreStore(
@@ -135,8 +135,8 @@ function printRestored(root: string, { url }: Bucket, restored: Restored): void 
     ]),
   );
   if (Object.keys(restored.settings).length > 0) printSettings('The broker needs these settings:', restored.settings);
-  print(`Give the broker this gantryBucket only if the old broker is gone for good, since it takes the backup over. Give it
-the old gantryBucketReservedHours too, since it removes from the bucket what is older than that.`);
+  print(`Give the broker this gantryBucket only if the old broker is gone for good, since it takes the backup over unless
+the old one is running. Give it the old gantryBucketReservedHours too, since it removes what is older than that.`);
   if (takeOver === undefined) return;
   print(`The bucket has newer messages, so this store is not backed up there. Give the broker a new prefix, or set
 gantryBucketTakeOver=${takeOver} to give those messages up.`);
