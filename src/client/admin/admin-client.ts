@@ -330,7 +330,8 @@ export class AdminClient extends Closable {
 
   /**
    * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end. With
-   * `dryRun` nothing is changed. Only Gantry's brokers can do that, so a dry run is refused if the topic lies on another.
+   * `dryRun` nothing is changed. Only Gantry's brokers can do that, so a dry run is refused if the topic is on another.
+   * For a user who may not read a broker's runtime figures, the client can't check that, and only warns.
    * @throws as `topicQueues`, and GantryError CONFIG_UNSUPPORTED
    */
   async resetOffset(

@@ -88,7 +88,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     }
     throw error;
   } finally {
-    checkpoint.mark?.release();
+    // After a failed cut the mark stays low, because a checkpoint write may still be queued.
+    if (log.syncFailure === undefined) checkpoint.mark?.release();
     goOn();
   }
 }

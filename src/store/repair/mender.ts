@@ -223,6 +223,9 @@ export class Mender {
     if (filler !== undefined && !sameBytes(ours, filler - start, theirs, filler - start, BLANK_BYTES)) return true;
     const records = await soundRecordsIn(lookAgain(), start, end, (from, to) => this.read(lookAgain(), from, to));
     for (const [at, record] of records) {
+      // A record that the repair leaves as it is needs no check. Its head may be in a block that the source can't serve.
+      const [from, to] = [Math.max(at, start) - start, Math.min(at + record.length, end) - start];
+      if (sameBytes(ours, from, theirs, from, to - from)) continue;
       const isInBlock = at >= start && at + MIN_RECORD_BYTES <= end;
       const head = isInBlock ? theirs.subarray(at - start) : await this.#fetch(source, at, MIN_RECORD_BYTES);
       if (head.length < MIN_RECORD_BYTES) throw new SourceFailure(`it lacks the record at ${at}`);
