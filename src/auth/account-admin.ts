@@ -104,11 +104,14 @@ function updateUser({ changed, inner, isSuper, logger, request, store }: Call): 
   store.put(new Account(user, old.entries));
   const password = user.password === old.user.password ? '' : ', new password';
   changed(`updated User:${user.username} (${user.userType}, ${user.userStatus}${password})`);
-  const fault = user.username === inner?.accessKey ? innerUserFault(user, inner) : undefined;
-  if (fault !== undefined)
-    logger.warn(
-      innerUserWarning(user.username, fault, 'It must be an enabled super user with the password of that setting'),
-    );
+  if (user.username === inner?.accessKey) warnOfInnerUser(user, inner, logger);
+}
+
+/** Warns if the stored inner user can't do its work. The warning shows no password. */
+export function warnOfInnerUser(user: User, inner: Credentials, logger: Logger): void {
+  const fault = innerUserFault(user, inner);
+  const advice = 'It must be an enabled super user with the password of that setting';
+  if (fault !== undefined) logger.warn(innerUserWarning(user.username, fault, advice));
 }
 
 /** Returns what keeps the inner user from doing its work, or undefined. */
@@ -118,7 +121,7 @@ function innerUserFault({ password, userStatus, userType }: User, inner: Credent
   return userType === 'Super' ? undefined : 'is not a super user';
 }
 
-/** Such a change is allowed, because it may be one step of replacing the inner user or its password. */
+/** Such a state is not refused, because it may be one step of replacing the inner user or its password. */
 function innerUserWarning(username: string, fault: string, advice: string): string {
   return (
     `the inner user ${quoted(username)} ${fault}: brokers and proxies sign their own requests with it ` +

@@ -7,7 +7,7 @@ import type { FileSystem } from '../io/index.ts';
 import type { RemotingServer } from '../remoting/index.ts';
 import { AccessControl } from './access-control.ts';
 import { Account } from './account.ts';
-import { registerAccountAdmin } from './account-admin.ts';
+import { registerAccountAdmin, warnOfInnerUser } from './account-admin.ts';
 import { AccountStore } from './account-store.ts';
 import { authConfigOf, credentialsIn, hasOldSwitch, innerCredentials } from './auth-config.ts';
 import { RemotingGuard, type TopicAt } from './remoting-guard.ts';
@@ -37,7 +37,10 @@ export async function protectBroker(server: RemotingServer, options: BrokerAcces
     logger.warn('clients can claim to be any user, because passwords are not checked: set authenticationEnabled=true');
   }
   if (access.enabled) server.setGuard(new RemotingGuard(access, cluster, topicAt));
-  registerAccountAdmin(server, access, store, innerCredentials(settings));
+  const inner = innerCredentials(settings);
+  const innerAccount = inner && store?.get(inner.accessKey);
+  if (inner !== undefined && innerAccount !== undefined) warnOfInnerUser(innerAccount.user, inner, logger);
+  registerAccountAdmin(server, access, store, inner);
   return access;
 }
 

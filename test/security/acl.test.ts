@@ -170,6 +170,13 @@ test('the log warns when the inner user is deleted or made unusable, and a start
   await broker.stop();
   const restarted = await world.broker({ ...ACL_CONF, ...conf });
   await ok(world.asker(restarted.address, inner)('GET_BROKER_CONFIG'));
+  assert.equal(warnings().length, 4);
+
+  await restarted.stop();
+  const changed = JSON.stringify({ ...inner, secretKey: 'new-secret' });
+  await world.broker({ ...ACL_CONF, ...conf, innerClientAuthenticationCredentials: changed });
+  assert.deepEqual(warnings().slice(4), ['cluster has another password than in the settings']);
+  assert.doesNotMatch(JSON.stringify(world.logger.lines), /-secret/);
 });
 
 test('the audit log names changes and refusals, and a name cannot forge a line', async (t) => {
