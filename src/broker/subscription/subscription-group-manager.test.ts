@@ -45,6 +45,15 @@ test('forbidden topics last over a restart and end one by one', () => {
   assert.equal(again.isForbidden('G', 'U', 1), false);
 });
 
+test('deleting a group that does not exist ends its forbidden topics for good', () => {
+  const { groups, fs } = manager();
+  groups.setForbidden('G', 'T', FORBIDDEN_READ, true);
+  assert.equal(groups.delete('G'), false);
+  const again = manager({}, fs).groups;
+  again.load();
+  assert.equal(again.isForbidden('G', 'T', FORBIDDEN_READ), false);
+});
+
 test('retry policies of a group last over a restart, in the form in which RocketMQ reads and writes them', () => {
   const { groups, fs } = manager();
   const policies: Record<string, GroupRetryPolicy> = {

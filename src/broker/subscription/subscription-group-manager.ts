@@ -138,16 +138,18 @@ export class SubscriptionGroupManager extends ConfigManager {
   }
 
   /**
-   * Removes a group, and saves before it returns. Returns false if there was none.
+   * Removes a group and its forbidden topics, and saves before it returns. Returns false if there was no such group.
    * @throws GantryError IO or DISK_FULL.
    */
   delete(group: string): boolean {
-    this.#forbidden.delete(group);
-    if (!this.#table.delete(group)) return false;
-    this.deps.logger.info(`subscription group ${group} is deleted`);
+    // Topics can be forbidden to a group that doesn't exist.
+    const hadForbidden = this.#forbidden.delete(group);
+    const existed = this.#table.delete(group);
+    if (!existed && !hadForbidden) return false;
+    if (existed) this.deps.logger.info(`subscription group ${group} is deleted`);
     this.#moveOn();
     this.persist();
-    return true;
+    return existed;
   }
 
   /** Whether a forbidden bit is set for a group and topic. */
