@@ -490,3 +490,20 @@ test('a stop waits for a save of the offsets that is still under way', async (t)
   await schedule.close();
   assert.ok(isSaved);
 });
+
+test('a level that cannot be read warns once a minute, and delivers when it can be read again', async (t) => {
+  const w = await new World().start();
+  await w.send(1, 'late');
+  const select = t.mock.method(w.broker.context.store, 'select', () => {
+    throw new Error('the disk fails');
+  });
+  await w.pass(2000);
+  assert.ok(select.mock.callCount() > 5);
+  assert.deepEqual(
+    [...w.broker.logger.texts('warn'), ...w.broker.logger.texts('error')].filter((text) => /cannot be read/.test(text)),
+    ['delay level 1 cannot be read (the disk fails); it is tried again'],
+  );
+  select.mock.restore();
+  await w.pass(200);
+  assert.deepEqual(await w.bodies(), ['late']);
+});

@@ -17,7 +17,7 @@
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here undeliverable messages are set aside, logged and counted.
 
-import { errorText, type GantryError, type Timer, viewOf } from '../../common/index.ts';
+import { errorText, type GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
@@ -67,6 +67,7 @@ export class ScheduleMessageService implements RetentionFloor {
   /** Levels that continue in the next turn. */
   readonly #waiting: DelayLevel[] = [];
   readonly #delivery: DelayDelivery;
+  readonly #seldom: SeldomWarning;
   readonly #units = new QueueUnits();
 
   constructor(configDeps: ConfigDependencies, deps: ScheduleDependencies) {
@@ -76,6 +77,7 @@ export class ScheduleMessageService implements RetentionFloor {
     this.log = new OwnLog(deps.store);
     this.#delays = parseDelayLevels(deps.store.config.messageDelayLevel);
     this.#delivery = new DelayDelivery(configDeps, deps, this.log);
+    this.#seldom = new SeldomWarning(configDeps.clock, configDeps.logger);
   }
 
   /** Counts the messages set aside since startup: damaged ones, and those that no topic accepts. */
@@ -241,7 +243,8 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   #fail(level: DelayLevel, error: unknown): void {
-    this.#configDeps.logger.error(`delay level ${level.level} cannot be read (${errorText(error)}); it is tried again`);
+    const name = `delay level ${level.level}`;
+    this.#seldom.warn(name, `${name} cannot be read (${errorText(error)}); it is tried again`);
     this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
   }
 
