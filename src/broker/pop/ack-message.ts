@@ -16,13 +16,14 @@ import {
   realTopicOf,
 } from '../../message/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode, refuseBody } from '../../remoting/index.ts';
+import { PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { ackLite, isAboutLite } from '../lite/ack-lite.ts';
 import { ackCode, ConnectionAnswersPool, lacksOnlyReplicas } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
 import { AckBatches } from './ack-batches.ts';
-import { ackOrderly } from './orderly-acks.ts';
+import { ackOrderly, OrderlyBatch } from './orderly-acks.ts';
 import { illegalQueue } from './pop-checks.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'pop' | 'store' | 'topics' | 'traffic'>;
@@ -146,12 +147,10 @@ export class AckMessageProcessor {
     }
     const { revive } = this.#context.pop;
     let logEnd = 0;
-    let fault: string | undefined;
+    const orderly = new OrderlyBatch();
     for (const ack of acks) {
       if (ack.reviveQueueId === POP_ORDER_REVIVE_QUEUE) {
-        this.#ackOrderly(ack, request.channel.remoteAddress, (text) => {
-          fault ??= text;
-        });
+        this.#ackOrderly(ack, request.channel.remoteAddress, orderly);
         continue;
       }
       const stored = this.#store(ack, brokerName);
@@ -163,13 +162,26 @@ export class AckMessageProcessor {
       }
       logEnd = revive.logEnd;
     }
-    if (logEnd === 0 || request.oneway) {
-      request.respond(fault === undefined ? ResponseCode.SUCCESS : ResponseCode.MESSAGE_ILLEGAL, fault);
-      return;
+    if (request.oneway || (logEnd === 0 && orderly.hasSucceeded)) request.respond(ResponseCode.SUCCESS);
+    else if (!orderly.hasSucceeded) this.#answerAfter(orderly, logEnd, request.defer());
+    else {
+      request.takeOver();
+      this.#answers.writerOf(request.channel, logEnd).response(ResponseCode.SUCCESS, request.opaque);
     }
-    request.takeOver();
-    const writer = this.#answers.writerOf(request.channel, logEnd);
-    writer.response(fault === undefined ? ResponseCode.SUCCESS : ResponseCode.MESSAGE_ILLEGAL, request.opaque, fault);
+  }
+
+  /**
+   * Answers a batch when the outcome of its ordered messages is known, as RocketMQ does. The answer also waits for the
+   * records of the batch's other messages, which end at `logEnd`; that is 0 if there are none.
+   */
+  #answerAfter(orderly: OrderlyBatch, logEnd: number, responder: Responder): void {
+    const settle = (status: PutMessageStatus, reason: string): void => {
+      const isSafe = status === PutMessageStatus.PUT_OK || lacksOnlyReplicas(status);
+      if (isSafe) orderly.whenDone(() => answerOrderly(responder, orderly.fault));
+      else responder.respond(ackCode(status), `an acknowledgement cannot be stored: ${reason}`);
+    };
+    if (logEnd === 0) settle(PutMessageStatus.PUT_OK, '');
+    else this.#context.pop.revive.log.park(logEnd, true, { settle });
   }
 
   /**
@@ -210,11 +222,11 @@ export class AckMessageProcessor {
     return true;
   }
 
-  #ackOrderly(ack: BatchAck, peer: string, done: (fault: string | undefined) => void): void {
+  #ackOrderly(ack: BatchAck, peer: string, orderly: OrderlyBatch): void {
     const { group, invisibleTimeMs, popTime, queueId } = ack;
     const of = this.#offsetsOf(ack);
     for (const offset of of?.offsets ?? []) {
-      ackOrderly(this.#context, { group, topic: of!.topic, queueId, offset, popTime, invisibleTimeMs }, peer, done);
+      orderly.add(this.#context, { group, topic: of!.topic, queueId, offset, popTime, invisibleTimeMs }, peer);
     }
   }
 }

@@ -59,3 +59,30 @@ export function ackOrderly(
     done(undefined);
   });
 }
+
+/** The acknowledgements of ordered messages in one BATCH_ACK. Some may have to wait for a pop that reads their queue. */
+export class OrderlyBatch {
+  /** The reason of the first invalid acknowledgement. */
+  fault: string | undefined;
+  #waiting = 0;
+  #whenDone: (() => void) | undefined;
+
+  /** Whether all acknowledgements have been applied, and were valid. */
+  get hasSucceeded(): boolean {
+    return this.#waiting === 0 && this.fault === undefined;
+  }
+
+  add(context: Context, ack: OrderlyAck, peer: string): void {
+    this.#waiting++;
+    ackOrderly(context, ack, peer, (fault) => {
+      this.fault ??= fault;
+      if (--this.#waiting === 0) this.#whenDone?.();
+    });
+  }
+
+  /** Calls `run` when no acknowledgement waits any more. Call this once, after the last `add`. */
+  whenDone(run: () => void): void {
+    if (this.#waiting === 0) run();
+    else this.#whenDone = run;
+  }
+}

@@ -133,6 +133,35 @@ test('a batch acknowledgement is a record for each check point', async () => {
   assert.equal((await w.ask(200151, {})).code, 208);
 });
 
+test('a batch with ordered messages is answered when no pop reads their queue, and names an illegal offset', async () => {
+  const w = await PopWorld.open();
+  await w.send(['a', 'b', 'c']);
+  const { ext } = await w.pop({ order: true, maxMsgNums: 2 });
+  const ordered = { c: 'G', it: 60_000, pt: Number(ext['popTime']), q: 0, r: '0', rq: 999, so: 0, t: 'T' };
+  // The first is offset 0. The second is offset 2, which was not popped.
+  const [legal, illegal] = [
+    { ...ordered, b: 'AQ==' },
+    { ...ordered, b: 'BA==' },
+  ];
+  const unordered = { ...legal, c: 'G2', rq: 0 };
+  const queue = w.context.pop.queues.find('T', 'G', 0)!;
+  for (const [acks, code] of [
+    [[illegal], 13],
+    [[illegal, unordered], 13],
+    [[unordered, legal], 0],
+  ] as const) {
+    assert.ok(queue.tryLock());
+    let isAnswered = false;
+    const answer = w.ask(200151, {}, JSON.stringify({ acks })).finally(() => (isAnswered = true));
+    await w.turns(10);
+    assert.equal(isAnswered, false);
+    queue.unlock();
+    assert.equal((await answer).code, code);
+  }
+  assert.equal(w.context.offsets.query('G', 'T', 0), 1);
+  assert.match((await w.ask(200151, {}, JSON.stringify({ acks: [illegal] }))).remark!, /offset is illegal/);
+});
+
 test('a changed invisible time is a check point of its own and an acknowledgement of the old place', async () => {
   const w = await PopWorld.open();
   await w.send(['a', 'b']);
