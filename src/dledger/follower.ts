@@ -124,10 +124,32 @@ export class Follower {
    * Tells whether this log has the entry. Equal index and term are not enough: a Java leader can lose entries and lead
    * again in the same term.
    */
-  async #has(entry: Buffer, { index }: EntryHead): Promise<boolean> {
+  async #has(entry: Buffer, head: EntryHead): Promise<boolean> {
+    const { index } = head;
     await this.#store.replication.settle();
     if (index < this.#ledger.beginIndex || index > this.#ledger.endIndex) return false;
-    return entry.equals((await this.#ledger.read(index, 0)).bytes);
+    try {
+      return entry.equals((await this.#ledger.read(index, 0)).bytes);
+    } catch (error) {
+      if (!(error instanceof GantryError) || error.code !== 'STORE_DAMAGED') throw error;
+      // The entry's block is damaged and can't be mended. The damage may lie in another entry of the block.
+      if ((await this.#readAsStored(head)).equals(entry)) return true;
+      // The damage may be the only difference. The answer "differs" could then make the leader cut a committed entry.
+      // A cut would also drop the block's checksum, and so hide the damage in the entries that stay.
+      throw error;
+    }
+  }
+
+  /** Returns the bytes that this log has in the place of the leader's entry, even if they fail their checksum. */
+  async #readAsStored({ pos, size }: EntryHead): Promise<Buffer> {
+    const bytes = Buffer.alloc(size);
+    const length = await new Promise<number>((resolve, reject) => {
+      const copied = this.#store.readRaw(pos, bytes, (error, read) =>
+        error === undefined || error.code === 'STORE_DAMAGED' ? resolve(read) : reject(error),
+      );
+      if (copied >= 0) resolve(copied);
+    });
+    return bytes.subarray(0, length);
   }
 
   /** Raft never takes a committed entry back. A leader that asks for it was elected by members that lost data. */

@@ -71,7 +71,9 @@ export class Node {
     const warn = (text: string) => this.warnings.push(text) && info(text);
     const logger: Logger = { debug() {}, info, warn, error: warn };
     const deps = { fs: this.fs, clock: this.clock, random: group.random, logger };
-    this.store = await group.finish(MessageStore.open({ storePathRootDir: '/store', ...this.config }, deps));
+    // Checksums are kept only if a test asks for them. There is no source for repairs.
+    const storeDeps = this.config.gantrySelfRepair ? { ...deps, repair: { sources: undefined } } : deps;
+    this.store = await group.finish(MessageStore.open({ storePathRootDir: '/store', ...this.config }, storeDeps));
     if (this.store.ledger === undefined) return;
     const peers = Object.fromEntries(group.nodes.map(({ id }) => [id, id]));
     const registrant = new Registrant(group.routes, this.id, this.clock, { ...logger, info() {} });

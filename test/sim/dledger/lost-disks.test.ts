@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { flip } from '../../../src/store/repair/rot.test.support.ts';
 import { backupOf, restore } from '../cluster/backup.ts';
 import { Group, type Node } from './group.ts';
 import { assertSameEverywhere, isAcknowledged } from './history.ts';
@@ -113,4 +114,36 @@ test('a leader with a full disk stays if no majority could go on without it', as
   await group.until('the leader knows', () => leader.store.replication.standing.isUnfit);
   await group.step(100);
   assert.ok(leader.member!.isMaster);
+});
+
+const CHECKED = { gantrySelfRepair: true, gantryCheckBytesPerSecond: 0, mappedFileSizeCommitLog: 65_536 };
+
+/** Restarts a member, and damages the record at `offset` before the leader compares their logs. */
+async function restartDamaged(group: Group, node: Node, offset: number): Promise<void> {
+  group.cutOff = [node];
+  await node.stop();
+  await node.start();
+  flip(node.fs, `${node.store.figures.logFolder}/${'0'.repeat(20)}`, offset + 200);
+  group.cutOff = [];
+}
+
+test('a member follows although the block of its last entry is damaged', async () => {
+  const { group, leader, follower } = await setUp(CHECKED);
+  const [first] = await send(group, leader, 3);
+  await group.inStep();
+  await restartDamaged(group, follower, first!.offset);
+  await send(group, leader, 2);
+  await group.inStep();
+  assert.match(follower.warnings.join(), /damaged/);
+  assert.doesNotMatch(follower.warnings.join(), /are not in the leader's log/);
+});
+
+test('a member does not take its damaged entry for one that the leader lacks', async () => {
+  const { group, leader, follower } = await setUp(CHECKED);
+  const last = (await send(group, leader, 3)).at(-1)!;
+  await group.inStep();
+  await restartDamaged(group, follower, last.offset);
+  await group.until('it says why', () => /cannot follow the leader: the log is damaged/.test(follower.warnings.join()));
+  assert.equal(follower.ledger.endIndex, leader.ledger.endIndex);
+  assert.doesNotMatch(follower.warnings.join(), /are not in the leader's log/);
 });
