@@ -292,3 +292,29 @@ test('a damaged queue id of a billion stalls neither a start, nor a flush, nor t
   assert.deepEqual([...b.store.queues()], []);
   await b.store.close();
 });
+
+test('a record with a queue id that no topic can have is named in the log', async () => {
+  for (const queueId of [-(2 ** 31), 65_536]) {
+    const b = new Bench(1_700_000_000_000, {}, ['B']);
+    await b.open();
+    const damaged = [await b.put('T'), await b.putInner('B', 2)];
+    await b.put('T');
+    await b.store.close();
+    const bytes = Buffer.alloc(4);
+    bytes.writeInt32BE(queueId);
+    const log = b.fs.open(`${ROOT}/commitlog/${'0'.repeat(20)}`, 'write');
+    for (const { wroteOffset } of damaged) log.writeSync(bytes, 0, 4, wroteOffset + QUEUE_ID_AT);
+    log.close();
+    for (const kind of ['consumequeue', 'batchconsumequeue']) b.fs.removeTree(`${ROOT}/${kind}`);
+
+    await b.open();
+    assert.deepEqual(
+      b.logger.texts('warn').flatMap((text) => /^(.*), which no topic has/.exec(text)?.[1] ?? []),
+      ['T', 'B'].map((topic, i) => `the record at ${damaged[i]!.wroteOffset} of ${topic} has the queue id ${queueId}`),
+    );
+    await b.store.close();
+    await b.open();
+    assert.equal((await b.read('T', 0, 1)).messages, 1);
+    await b.store.close();
+  }
+});

@@ -6,6 +6,7 @@ export {
   BatchUnit,
   vote,
 } from './batch-queue.ts';
+export { isPossibleQueueId } from './by-queue-id.ts';
 export { CombinedQueues } from './combined-queues.ts';
 export { queueName, unitDifference } from './compare-units.ts';
 export { ConsumeQueue, UnitPut } from './consume-queue.ts';

@@ -59,12 +59,8 @@ export class DispatchTopics {
     return topic;
   }
 
-  /** Returns a plain queue of a topic, and creates it if necessary. */
-  queue(topic: DispatchTopic, queueId: number): ConsumeQueue {
-    return topic.queues[queueId] ?? this.#newQueue(topic, queueId);
-  }
-
-  #newQueue(topic: DispatchTopic, queueId: number): ConsumeQueue {
+  /** Adds a plain queue to `topic.queues`, and creates it if necessary. */
+  addQueue(topic: DispatchTopic, queueId: number): ConsumeQueue {
     const queue = this.#queues.findOrCreate(topic.name, queueId);
     topic.queues[queueId] = queue;
     return queue;

@@ -17,6 +17,7 @@ import {
   type ConsumeQueueExt,
   isLightQueue,
   isOneLightName,
+  isPossibleQueueId,
   type QueueKinds,
   type QueueStore,
   UnitPut,
@@ -101,7 +102,7 @@ export class QueueDispatch {
     if (topic.isBatch !== false || this.#properties.hasInner) this.#putSpecially(bytes, record, topic);
     else if (record.physicalOffset >= topic.deletedBelow) {
       const tagsCode = this.#tagsCode(bytes, record, topic);
-      const queue = this.#topics.queue(topic, record.queueId);
+      const queue = topic.queues[record.queueId] ?? this.#addQueue(topic, record);
       this.#put(bytes, topic.name, record, queue, record.queueOffset, tagsCode, this.#ext);
     }
   }
@@ -116,6 +117,22 @@ export class QueueDispatch {
       `the record at ${record.physicalOffset} (${record.totalSize} bytes) names the topic ${JSON.stringify(name)}, which no topic can be called`,
     );
     this.observer.onSetAside?.(record);
+  }
+
+  /** This runs only for the first record of a queue, so other records don't pay for the check. */
+  #addQueue(topic: DispatchTopic, record: RecordView): ConsumeQueue {
+    this.#checkQueueId(topic, record);
+    return this.#topics.addQueue(topic, record.queueId);
+  }
+
+  /** Warns of a queue id that no topic can have. No CRC covers the queue id of a record. */
+  #checkQueueId({ name }: DispatchTopic, { physicalOffset, queueId }: RecordView): void {
+    if (isPossibleQueueId(queueId)) return;
+    this.#seldom.warn(
+      `queue ${queueId} of ${name}`,
+      `the record at ${physicalOffset} of ${name} has the queue id ${queueId}, which no topic has. It is probably damaged, ` +
+        `and no consumer gets it; "gantry store cat DIRECTORY --at ${physicalOffset}" shows it`,
+    );
   }
 
   /**
@@ -198,7 +215,7 @@ export class QueueDispatch {
     if (!isCurrent && (isInnerBatch || !this.#properties.hasInner)) return;
     const tagsCode = this.#tagsCode(bytes, record, topic);
     if (isCurrent && !topic.isBatch) {
-      const queue = this.#topics.queue(topic, record.queueId);
+      const queue = topic.queues[record.queueId] ?? this.#addQueue(topic, record);
       this.#put(bytes, topic.name, record, queue, record.queueOffset, tagsCode, this.#ext);
     }
     const goesFurther = this.#deps.multiDispatch && !(isCurrent && topic.isBatch) && topic.mayGoFurther;
@@ -291,6 +308,7 @@ export class QueueDispatch {
     properties: ReadonlyMap<string, string>,
   ): void {
     const { batch } = this.#deps.kinds;
+    this.#checkQueueId(topic, record);
     const queue = batch.findOrCreate(topic.name, record.queueId);
     const { base, count, fault } = innerRange(properties, record.queueOffset);
     if (fault !== undefined) this.#ignoreProperty(record, topic, `${fault}: it counts as one message`);
