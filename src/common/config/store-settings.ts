@@ -155,7 +155,7 @@ const OTHERS = {
   enableBuildConsumeQueueConcurrently: {
     type: 'bool',
     default: false,
-    text: 'Use several threads at a start if many messages are missing in their queues. It makes such a start faster.',
+    text: 'Use several threads at a start if many messages are missing in their queues. On two cores this took more CPU and saved no time.',
   },
   batchDispatchRequestThreadPoolNums: {
     type: 'int',
