@@ -195,9 +195,9 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   const unread = new UnreadRemoved(offsets, clock, logger);
   store.retention.onRemoval((removal) => unread.note(removal));
-  const timer = new TimerMessageService(deps, { config, store, storeHost });
+  const timer = new TimerMessageService(deps, { config, store, storeHost, stats });
   const arrivals = new Arrivals(store);
-  const shared = { config, clock, peerClock, logger, random, store, topics, groups, offsets, reach };
+  const shared = { config, clock, peerClock, logger, random, store, topics, groups, offsets, reach, stats };
   const pop = new PopState({ ...shared, fs, timer, storeHost, arrivals, orders });
   const revive = new PopReviveService({ ...shared, timer, storeHost, checkPoints: pop.revive, queues: pop.queues });
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor, true);

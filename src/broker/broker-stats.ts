@@ -39,6 +39,7 @@ interface Sample {
 }
 
 export class BrokerStats {
+  /** All parts of the broker report their events here. It is undefined unless metrics are switched on. */
   events: BrokerEvents | undefined;
   /** These count stored messages, their bytes, and refused puts. */
   putMessages = 0;

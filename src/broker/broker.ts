@@ -36,6 +36,7 @@ export class Broker {
     this.failed = context.store.failed;
     this.#parts = parts;
     this.#lifecycle = new BrokerLifecycle(parts);
+    parts.copies.use(this);
   }
 
   /**
@@ -52,10 +53,9 @@ export class Broker {
     const undo: UndoStep[] = [];
     try {
       const parts = await assembleBroker(options, deps, undo);
-      const { context, copies, host, isListening, ledger, port, registration, replication, server } = parts;
+      const { context, host, isListening, ledger, port, registration, replication, server } = parts;
       const broker = new Broker(parts);
       const lifecycle = broker.#lifecycle;
-      copies.use(broker);
       await options.beforeServing?.(broker);
       lifecycle.startServices();
       undo.push(() => lifecycle.stopServices());

@@ -16,8 +16,7 @@ import { startCounters } from './start-counters.ts';
 
 export function brokerSource({ context, server }: Broker, config: MetricsConfig): MetricSource {
   const events = new EventCounts(context.clock, config.metricsOtelCardinalityLimit);
-  const { stats, timer, pop, revive } = context;
-  for (const part of [stats, timer.figures, pop.revive, revive]) part.events = events;
+  context.stats.events = events;
   context.store.watchLog(events);
   const times = new RequestTimes();
   const filteredLag = new FilteredLag(context);

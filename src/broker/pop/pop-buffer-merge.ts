@@ -20,6 +20,7 @@ import {
   reviveTimeOf,
 } from '../../message/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import type { BrokerStats } from '../broker-stats.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
@@ -30,6 +31,7 @@ export interface PopBufferMergeDependencies {
   readonly logger: Logger;
   readonly queues: PopQueues;
   readonly revive: RevivePut;
+  readonly stats: BrokerStats;
   readonly hasGroup: (group: string) => boolean;
 }
 
@@ -160,7 +162,7 @@ export class PopBufferMerge {
         if (isHere && !this.#leave(entry)) this.#leaveAt(now + TICK_MS, entry);
       }
     }
-    this.#deps.revive.events?.popBufferScanned(this.#deps.clock.now() - now);
+    this.#deps.stats.events?.popBufferScanned(this.#deps.clock.now() - now);
     if (this.#ticks.size > 0) return;
     this.#timer?.cancel();
     this.#timer = undefined;

@@ -88,8 +88,9 @@ export class PopState {
 
   constructor(deps: PopStateDependencies) {
     this.#deps = deps;
-    const { arrivals, clock, config, groups, logger, offsets, orders, peerClock, store, topics } = deps;
+    const { arrivals, clock, config, groups, logger, offsets, orders, peerClock, stats, store, topics } = deps;
     const queuesOf = (topic: string): number => topics.select(topic)?.readQueueNums ?? 0;
+    const hasGroup = (group: string): boolean => groups.has(group);
     this.waiting = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf });
     this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
     this.order = orders;
@@ -104,13 +105,13 @@ export class PopState {
       log: this.revive.log,
       offsets,
       hasTopic: (topic) => topics.has(topic),
-      hasGroup: (group) => groups.has(group),
+      hasGroup,
       threshold: () =>
         config.enablePopMessageThreshold ? config.popInflightMessageThreshold : Number.POSITIVE_INFINITY,
       onRelief: ({ topic, group, queueId }) => this.wakeIfAny(topic, group, queueId),
     });
     const { queues, revive } = this;
-    this.buffer = new PopBufferMerge({ config, clock, logger, queues, revive, hasGroup: (group) => groups.has(group) });
+    this.buffer = new PopBufferMerge({ config, clock, logger, queues, revive, stats, hasGroup });
     this.unstored = new UnstoredPops(clock, queues, ({ topic, group, queueId }) => {
       const asked = normalTopicOf(topic, group);
       if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);

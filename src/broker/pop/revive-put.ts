@@ -25,7 +25,7 @@ import {
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import type { BrokerEvents } from '../broker-events.ts';
+import type { BrokerStats } from '../broker-stats.ts';
 import { OwnLog } from '../own-log.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import { timerSlotOf } from '../timer/timer-put.ts';
@@ -39,6 +39,7 @@ export interface RevivePutDependencies {
   readonly store: MessageStore;
   readonly timer: TimerMessageService;
   readonly storeHost: Uint8Array;
+  readonly stats: BrokerStats;
 }
 
 /** What the client asked for in a pop. */
@@ -57,7 +58,6 @@ const PAIR_END = '\u0002';
 const UNIT_BYTES = 3;
 
 export class RevivePut {
-  events: BrokerEvents | undefined;
   readonly topic: string;
   readonly log: OwnLog;
   /** The result of the last put. */
@@ -109,28 +109,28 @@ export class RevivePut {
   checkPointInLog(ck: PopCheckPoint, reviveQueueId: number): boolean {
     const due = reviveTimeOf(ck) - ACK_TIME_INTERVAL_MS;
     const isStored = this.#put(encodeCheckPoint(ck), ckUniqueId(ck), CK_TAG, reviveQueueId, due);
-    this.events?.reviveWritten(ck, 'CK', this.result.status);
+    this.#deps.stats.events?.reviveWritten(ck, 'CK', this.result.status);
     return isStored;
   }
 
   /** Appends an acknowledgement, as `checkPointInLog` does. `reviveTime` is that of its check point. */
   ack(ack: AckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeAckMsg(ack), ackUniqueId(ack), ACK_TAG, reviveQueueId, reviveTime);
-    this.events?.reviveWritten(ack, 'ACK', this.result.status);
+    this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 
   /** Appends several acknowledgements of one check point as one record, with the id that client batches get. */
   batchAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), ackUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
-    this.events?.reviveWritten(ack, 'ACK', this.result.status);
+    this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 
   /** Works like `batchAck`, but uses the id for acknowledgements from the merge buffer. */
   bufferedAck(ack: BatchAckMsg, reviveQueueId: number, reviveTime: number): boolean {
     const isStored = this.#put(encodeBatchAckMsg(ack), batchAckUniqueId(ack), BATCH_ACK_TAG, reviveQueueId, reviveTime);
-    this.events?.reviveWritten(ack, 'ACK', this.result.status);
+    this.#deps.stats.events?.reviveWritten(ack, 'ACK', this.result.status);
     return isStored;
   }
 

@@ -64,7 +64,10 @@ export class LogCopies {
     if (early?.bucket !== this.#deps.bucket) early?.bucket.close();
   }
 
-  /** From now on the broker's own name servers and bucket are asked. */
+  /**
+   * From now on the broker's own name servers and bucket are asked. The broker can't be passed to the constructor,
+   * because it is built on the open store. So the broker's constructor calls this.
+   */
   use(broker: RunningBroker): void {
     this.#running = broker;
   }

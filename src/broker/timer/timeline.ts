@@ -119,7 +119,7 @@ export class Timeline {
     if (present >= 0) return true;
     this.slots.at(slotMs).count++;
     this.#wheel.count(message.realTopic.name, slotMs, isKnown ? 0 : 1);
-    state.figures.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
+    state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
     return true;
   }
 

@@ -96,7 +96,7 @@ export class TimerDelivery {
         if (roll) state.figures.rolled++;
         else {
           state.figures.delivered++;
-          state.figures.events?.timerDelivered(realTopic.name);
+          state.stats.events?.timerDelivered(realTopic.name);
         }
         state.deliveredEnd = result.wroteOffset + result.wroteBytes;
         return state.deliveredEnd;

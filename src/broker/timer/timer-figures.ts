@@ -1,10 +1,8 @@
 // Counters and rates of the timer since startup.
 
 import { Histogram } from '../../common/index.ts';
-import type { BrokerEvents } from '../broker-events.ts';
 
 export class TimerFigures {
-  events: BrokerEvents | undefined;
   enqueued = 0;
   delivered = 0;
   deleted = 0;

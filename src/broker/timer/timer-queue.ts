@@ -259,7 +259,7 @@ export class TimerQueue {
       return false;
     }
     this.#slots.link(message, slotMs);
-    state.figures.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
+    state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
     return true;
   }
 

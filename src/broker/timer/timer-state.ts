@@ -4,6 +4,7 @@ import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import type { OwnLog } from '../own-log.ts';
 import { Timeline } from './timeline.ts';
@@ -18,12 +19,14 @@ export interface TimerDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
+  readonly stats: BrokerStats;
 }
 
 export class TimerState {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
+  readonly stats: BrokerStats;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly seldom: SeldomWarning;
@@ -65,7 +68,7 @@ export class TimerState {
 
   constructor(
     { clock, logger }: ConfigDependencies,
-    { config, store, storeHost }: TimerDependencies,
+    { config, stats, store, storeHost }: TimerDependencies,
     { metrics, figures, log }: { metrics: TimerMetrics; figures: TimerFigures; log: OwnLog },
     recovered: RecoveredTimer,
     queueMax: number,
@@ -74,6 +77,7 @@ export class TimerState {
     this.config = config;
     this.store = store;
     this.storeHost = storeHost;
+    this.stats = stats;
     this.clock = clock;
     this.logger = logger;
     this.seldom = new SeldomWarning(clock, logger);

@@ -147,7 +147,7 @@ export class KvRevive {
   }
 
   async #revive(row: PopRow): Promise<number> {
-    const { counts, events, deps } = this.#state;
+    const { counts, deps } = this.#state;
     const ck = checkPointOf(row, deps.config.brokerName);
     const giveUp = (count: 'dropped' | 'gone', reason: string): number => {
       counts[count]++;
@@ -167,7 +167,7 @@ export class KvRevive {
     if (end === NEVER || lacksTopic) return this.#backOff(row);
     if (end > 0) {
       counts.revived++;
-      events?.revived(ck, 1);
+      deps.stats.events?.revived(ck, 1);
     }
     return end === DONE ? GONE : end;
   }

@@ -17,7 +17,6 @@ import { errorText, type Timer } from '../../../common/index.ts';
 import { reviveTopic } from '../../../message/index.ts';
 import { REVIVE_GROUP, TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../../../store/index.ts';
-import type { BrokerEvents } from '../../broker-events.ts';
 import { KvPut } from '../kv/kv-put.ts';
 import { KvRevive } from '../kv/kv-revive.ts';
 import { EarlierCopies } from './earlier-copies.ts';
@@ -54,10 +53,6 @@ export class PopReviveService implements RetentionFloor {
       timer: deps.timer,
       timerEnd: () => deps.store.maxOffsetInQueue(TIMER_TOPIC, 0, false),
     });
-  }
-
-  set events(events: BrokerEvents) {
-    this.#state.events = events;
   }
 
   get counts(): Readonly<ReviveCounts> {

@@ -4,6 +4,7 @@
 import type { Clock, Logger } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
+import type { BrokerStats } from '../../broker-stats.ts';
 import type { NameServers } from '../../name-servers.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../../subscription/subscription-group-manager.ts';
@@ -22,6 +23,7 @@ export interface ReviveDependencies {
   readonly groups: SubscriptionGroupManager;
   readonly timer: TimerMessageService;
   readonly storeHost: Uint8Array;
+  readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
   readonly queues: Pick<PopQueues, 'landed'>;
   readonly reach: NameServers;

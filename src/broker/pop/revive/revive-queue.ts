@@ -198,14 +198,14 @@ export class ReviveQueue {
       const ck = decodeCheckPoint(body);
       if (ck === undefined || !makesSense(ck)) return this.#setAside(offset, `it is no check point: ${body}`);
       counts.checkPoints++;
-      this.#state.events?.reviveRead(ck, 'CK', this.queueId);
+      this.#state.deps.stats.events?.reviveRead(ck, 'CK', this.queueId);
       this.open.add(this.#keyOf(ck), ck, offset, record.physicalOffset);
     } else if (tag === ACK_TAG || tag === BATCH_ACK_TAG) {
       const batch = tag === BATCH_ACK_TAG ? decodeBatchAckMsg(body) : undefined;
       const ack = tag === BATCH_ACK_TAG ? batch : decodeAckMsg(body);
       if (ack === undefined) return this.#setAside(offset, `it is no acknowledgement: ${body}`);
       counts.acks++;
-      this.#state.events?.reviveRead(ack, 'ACK', this.queueId);
+      this.#state.deps.stats.events?.reviveRead(ack, 'ACK', this.queueId);
       const key = this.#keyOf(ack);
       const messages = batch === undefined ? [ack.ackOffset] : batch.ackOffsets;
       const dueMs = this.open.has(key) ? 0 : Number(properties.get(DELIVER_MS) ?? record.storeTimestamp);
@@ -363,7 +363,7 @@ export class ReviveQueue {
       if (at > written) point.pending.push(...messages);
       else if (revived) {
         counts.revived += messages.length;
-        this.#state.events?.revived(point.ck, messages.length);
+        this.#state.deps.stats.events?.revived(point.ck, messages.length);
       }
     }
   }

@@ -3,7 +3,6 @@
 
 import { SeldomWarning } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
-import type { BrokerEvents } from '../../broker-events.ts';
 import { EarlierCopies } from './earlier-copies.ts';
 import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts';
 
@@ -11,7 +10,6 @@ import { ReviveCounts, type ReviveDependencies } from './revive-dependencies.ts'
 const MAX_LOGGED = 1000;
 
 export class ReviveState {
-  events: BrokerEvents | undefined;
   readonly deps: ReviveDependencies;
   readonly topic: string;
   readonly counts: ReviveCounts = new ReviveCounts();
