@@ -12,9 +12,9 @@ export interface Rule {
   /** This text completes the sentence "it must be ...". */
   readonly allowed: string;
   passes(value: unknown): boolean;
-  /** Returns the value that was probably meant. It is used with a warning if it passes. */
+  /** Returns the value that was probably meant. If that value passes, it is used, with a warning. */
   mend?(value: unknown): unknown;
-  /** A value that neither passes nor can be mended is left out with a warning, instead of being refused. */
+  /** If this is set, a wrong value that can't be mended is ignored with a warning instead of being refused. */
   readonly isHarmless?: boolean;
   /** Without this, `undefined` and `null` both mean that the field is not given. */
   readonly isRequired?: boolean;
@@ -41,8 +41,8 @@ export function shown(value: unknown): string {
 }
 
 /**
- * Tells whether a value is an object with fields. Arrays, maps, bytes and promises are not. It works across Jest's
- * realms.
+ * Returns whether a value is an object with fields. Arrays, maps, bytes and promises are not. The check also works for
+ * values from another realm, as under Jest.
  */
 export function isRecord(value: unknown): value is Record<string, unknown> {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || ArrayBuffer.isView(value)) return false;
@@ -102,7 +102,7 @@ export const is = {
 
 /**
  * Returns the argument if it passes its rule. With `warn`, a mistake whose meaning is clear is corrected, and a wrong
- * value of a harmless rule is ignored.
+ * value is ignored if the rule is marked as harmless.
  * @throws GantryError with `code`
  */
 export function checkArgument<T>(name: string, value: T, rule: Rule, warn?: Warn, code: ErrorCode = 'CONFIG_VALUE'): T {
@@ -124,12 +124,13 @@ export interface FieldCheck {
   readonly warn: Warn;
   /** The default is CONFIG_VALUE. */
   readonly code?: ErrorCode;
-  /** Returns what to say about a field that has no rule. By default, the nearest name that has one is suggested. */
+  /** Returns what to say about a field that has no rule. By default, the most similar known field name is suggested. */
   readonly hint?: (name: string) => string | undefined;
 }
 
 /**
- * Returns a copy of an object with the fields that are given and have a rule. It warns of all others.
+ * Returns a copy of an object with only the fields that are given and have a rule. A field without a rule causes a
+ * warning.
  * @throws GantryError
  */
 export function checkFields<T extends object>(given: T, rules: Rules<T>, check: FieldCheck): T {

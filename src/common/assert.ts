@@ -1,5 +1,5 @@
-// This file has the assertions, and decides what happens when one fails. They are on in production. Bytes from a disk
-// or a peer never trip an assertion.
+// This file has the assertions, and decides what happens when one fails. Assertions stay on in production. Bytes from a
+// disk or a peer never trip an assertion.
 //
 // A broken invariant means that Gantry's own state is wrong, so going on could damage the files. Each server, and each
 // broker, store or client inside a host program, has one FailStop. It is a field of the logger, because every part has
@@ -30,9 +30,9 @@ export function assert(condition: boolean, message: string, logger?: Logger): as
   throw error;
 }
 
-/** Keeps the first broken invariant of one server, broker, store or client. */
+/** Records the first broken invariant of one server, broker, store or client. */
 export class FailStop {
-  /** Once this is set, the owner refuses all calls with it. Its code is INVARIANT. */
+  /** Once this is set, the owner refuses all calls with this error, whose code is INVARIANT. */
   failure: GantryError | undefined;
   readonly #logger: Logger;
   readonly #listeners: Array<(failure: GantryError) => void> = [];

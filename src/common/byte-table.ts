@@ -17,7 +17,7 @@ export class ByteTable<T> {
   #slots = new Int32Array(2 * FIRST_SLOTS);
   #starts = new Int32Array(FIRST_SLOTS + 1);
   #names = new Uint8Array(FIRST_SLOTS * 16);
-  /** These fields hold the last entry, and where its bytes lie. */
+  /** These fields hold the most recent entry, and where its bytes are stored. */
   #last: T | undefined;
   #lastBytes: Uint8Array = this.#names;
   #lastStart = 0;
@@ -100,7 +100,7 @@ function grown<A extends Int32Array | Uint8Array>(old: A, length: number): A {
   return fresh;
 }
 
-/** Returns the name's Java hash, mixed so that its low bits depend on all of it. */
+/** Returns the name's Java hash, mixed so that the low bits of the result depend on the whole hash. */
 function hashOf(bytes: Uint8Array, start: number, end: number): number {
   const hash = Math.imul(javaHashUtf8(bytes, start, end), 0x9e3779b1 | 0);
   return hash ^ (hash >>> 15);

@@ -19,7 +19,7 @@ export function readI64(view: DataView, position: number): number {
   return value;
 }
 
-/** Works like `readI64`, but rounds a value outside the safe range. It serves scans that judge the value themselves. */
+/** Works like `readI64`, but rounds a value outside the safe range. It is for scans that check the value themselves. */
 export function peekI64(view: DataView, position: number): number {
   return view.getInt32(position) * TWO_32 + view.getUint32(position + 4);
 }
@@ -69,8 +69,8 @@ export function writeDigits(value: number, target: Uint8Array, at: number): numb
 }
 
 /**
- * Tells whether two ranges hold the same bytes. It is meant for names and keys: below some 100 bytes a loop is faster
- * than a native call.
+ * Returns whether two ranges hold the same bytes. It is meant for names and keys: below about 100 bytes, a loop is
+ * faster than a native call.
  */
 export function sameBytes(a: Uint8Array, aStart: number, b: Uint8Array, bStart: number, length: number): boolean {
   for (let i = 0; i < length; i++) {
@@ -85,7 +85,7 @@ export function sameBytes(a: Uint8Array, aStart: number, b: Uint8Array, bStart: 
  */
 export function indexOfByte(bytes: Uint8Array, byte: number, start: number, end: number): number {
   let i = start;
-  // Each round takes four bytes, because the loop itself costs as much as several bytes.
+  // Each round takes four bytes, because the loop's overhead costs as much as comparing several bytes.
   for (const last = end - 4; i <= last; i += 4) {
     if (bytes[i] === byte) return i;
     if (bytes[i + 1] === byte) return i + 1;

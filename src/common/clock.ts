@@ -29,7 +29,7 @@ export function wallTimeOf(clock: Clock, monotonic: number): number {
   return Math.round(clock.now() - (clock.monotonic() - monotonic));
 }
 
-/** Node's longest timer delay. With a longer one, a timer fires at once and an interval fires continuously. */
+/** Node's longest timer delay. With a longer one, a timer fires immediately and an interval fires continuously. */
 const MAX_MS = 2 ** 31 - 1;
 
 /** Returns a clock with the timers of `timers` and the wall time of `wall`. */
@@ -51,7 +51,7 @@ const { clearInterval, clearTimeout, setImmediate, setInterval, setTimeout } = n
 const realDate: DateConstructor = 'clock' in Date ? runInNewContext('Date') : Date;
 const dateNow = realDate.now;
 
-/** This clock uses Node's timers directly, and so takes delays up to `MAX_MS` only. */
+/** This clock uses Node's timers directly, so it supports delays only up to `MAX_MS`. */
 const nodeClock: Clock = {
   now: () => dateNow(),
   monotonic: performance.now.bind(performance),
@@ -72,7 +72,7 @@ const nodeClock: Clock = {
 
 export const systemClock: Clock = withLongTimers(nodeClock);
 
-/** Returns a clock that also takes delays above `MAX_MS`. It splits them into several timers of `clock`. */
+/** Returns a clock that also supports delays above `MAX_MS`. It splits them into several timers of `clock`. */
 export function withLongTimers(clock: Clock): Clock {
   const after = (delayMs: number, fn: () => void): Timer => {
     if (!(delayMs > MAX_MS)) return clock.after(delayMs, fn);
@@ -105,8 +105,8 @@ interface Pending {
 }
 
 /**
- * This clock stands still until it is told to move. `soon` runs at the next real loop turn unless `manual` is set, in
- * which case `runSoon` runs what waits (the simulation orders everything itself).
+ * This clock stands still until it is told to move. Callbacks of `soon` run at the next real loop turn. With the option
+ * `manual`, they wait for a call of `runSoon` instead, so that a simulation can decide the order of everything.
  */
 export class FakeClock implements Clock {
   #now: number;

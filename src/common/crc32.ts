@@ -10,7 +10,7 @@ import { errorText } from './errors.ts';
 type Crc32 = (bytes: Uint8Array) => number;
 
 const NATIVE_FROM = 512;
-/** The package takes some milliseconds to load. So it is loaded only once zlib has had this many bytes. */
+/** The package takes some milliseconds to load. So it is loaded only after zlib has processed this many bytes. */
 const LOAD_AFTER_BYTES = 4 * 1024 * 1024;
 const TABLES = buildTables();
 
@@ -69,7 +69,9 @@ export function loadVectorCrc32(): Crc32 {
   return (createRequire(import.meta.url)('@node-rs/crc32') as { crc32: Crc32 }).crc32;
 }
 
-/** Threads keep to zlib. They live too briefly to gain from the package, and Node unloads it when they end. */
+/**
+ * Worker threads always use zlib. They live too briefly to gain from the package, and Node unloads it when they end.
+ */
 export const longCrc32: LongCrc32 = new LongCrc32(isMainThread ? loadVectorCrc32 : () => zlibCrc32);
 
 /** Continues a CRC. Pass 0 first, then the previous result. Mask the final result with 0x7fffffff. */

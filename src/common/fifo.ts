@@ -1,6 +1,6 @@
 // This first-in, first-out queue avoids the array's `shift`, which may move all remaining elements of a long array.
 
-/** The array is compacted only when more slots than this are used up at its head. */
+/** The array is compacted only when more items than this have been taken from its head. */
 const MAX_TAKEN = 1024;
 
 export class Fifo<T> {

@@ -1,4 +1,4 @@
-// A standing finding is a bad state that a part of a server knows about, and that a look from outside would miss.
+// A standing finding is a bad state that a part of a server knows about, and that a check from outside would miss.
 //
 // The findings are kept in a field of the logger, because every part has a logger. A finding is logged when it is
 // raised and when it is cleared. In between it is listed in the broker's snapshot, from where `gantry doctor`, the
@@ -21,15 +21,15 @@ export interface StandingFinding {
   readonly text: string;
   /** Names the command or setting that helps, in whole sentences. */
   readonly advice: string;
-  /** The finding ends by itself this long after it was last raised. Without this, it stands until it is cleared. */
+  /** The finding ends by itself this long after it was last raised. Without this, it remains until it is cleared. */
   readonly forMs?: number;
 }
 
-/** Clients choose the names of many subjects, so each kind of finding is limited to this many. */
+/** Each kind of finding keeps at most this many subjects, because many subjects are names that clients choose. */
 export const MAX_SUBJECTS = 100;
 const LEVELS = { error: 'error', warning: 'warn', note: 'info' } as const;
 
-/** Keeps the findings that stand in one server. */
+/** Keeps the current findings of one server. */
 export class StandingFindings {
   readonly #byId = new Map<string, Map<string, { finding: StandingFinding; endsAtMs: number }>>();
   readonly #logger: Logger;
@@ -82,13 +82,16 @@ export function withFindings(logger: Logger, clock: Clock): Logger {
   return extendLogger(logger, { findings: new StandingFindings(logger, clock) });
 }
 
-/** Raising a finding again only renews its text. A logger that keeps no findings logs it each time. */
+/**
+ * Raising a finding again updates it, and logs it again only if its severity has changed. A logger that keeps no
+ * findings logs it each time.
+ */
 export function raiseFinding(logger: Logger, finding: StandingFinding): void {
   if (logger.findings === undefined) logFinding(logger, finding);
   else logger.findings.raise(finding);
 }
 
-/** Does nothing if the finding does not stand, so it can be called after every success. */
+/** Does nothing if the finding is not currently raised, so it can be called after every success. */
 export function clearFinding(logger: Logger, id: string, subject?: string): void {
   logger.findings?.clear(id, subject);
 }

@@ -1,5 +1,5 @@
-// Holds open requests by their rising ids. A Map would do, but under constant `set` and `delete` it keeps replacing its
-// table. The old tables keep finished requests alive until a full garbage collection.
+// Holds open requests by their ids, which keep increasing. A Map would do, but under constant `set` and `delete` it
+// keeps replacing its internal hash table. The old tables keep finished requests alive until a full garbage collection.
 
 const SLOTS = 512;
 

@@ -14,8 +14,8 @@ export function javaStringHash(text: string): number {
 export function javaHashUtf8(bytes: Uint8Array, start: number, end: number, seed = 0): number {
   let hash = seed;
   let i = start;
-  // Each round takes four bytes at once, so that the multiplications need not wait for each other. The constants are
-  // the powers of 31.
+  // Each round takes four bytes, so that the multiplications need not wait for each other. The constants are the powers
+  // of 31.
   for (const last = end - 4; i <= last; i += 4) {
     const a = bytes[i]!;
     const b = bytes[i + 1]!;

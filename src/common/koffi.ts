@@ -12,7 +12,7 @@ export function loadKoffi(): unknown {
   try {
     koffi.config({ async_stack_size: ASYNC_STACK_BYTES });
   } catch {
-    // Its settings are fixed once it has loaded a library.
+    // koffi refuses to change its settings once it has loaded a library.
   }
   return koffi;
 }

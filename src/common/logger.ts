@@ -9,7 +9,7 @@ export interface Logger {
   info(text: string, fields?: object): void;
   warn(text: string, fields?: object): void;
   error(text: string, fields?: object): void;
-  /** The logger of a server keeps the findings that stand in it. `raiseFinding` adds one. */
+  /** The logger of a server keeps that server's current findings. `raiseFinding` adds one. */
   readonly findings?: StandingFindings | undefined;
   /** Receives the broken invariants of the server, broker, store or client that writes to this logger. */
   readonly failStop?: FailStop | undefined;
@@ -45,7 +45,10 @@ export function extendLogger<T extends Partial<Logger>>(logger: Logger, extra: T
   return { ...loggerOf((level, ...line) => logger[level](...line), logger), ...extra };
 }
 
-/** Wraps a program's own logger, so that an error in it can't end that program from one of our timers or sockets. */
+/**
+ * Wraps a program's own logger, and catches what it throws. An error thrown inside one of our timer or socket callbacks
+ * would end that program.
+ */
 export function guardedLogger(logger: Logger): Logger {
   return loggerOf((level, ...line) => {
     try {

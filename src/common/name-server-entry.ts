@@ -10,7 +10,7 @@ export type NameServerLookup =
   | { readonly kind: 'dns'; readonly host: string; readonly port: number }
   | { readonly kind: 'http'; readonly url: string };
 
-/** As in RocketMQ, an address server listens on this port unless its name has another. */
+/** As in RocketMQ, an address server listens on this port unless its address includes a port. */
 const ADDRESS_SERVER_PORT = 8080;
 
 /** Splits a list at its semicolons, and leaves out empty entries. */
@@ -22,7 +22,7 @@ export function splitEntries(list: string): string[] {
 }
 
 /**
- * Returns what an entry asks to look up, or undefined if it is none of the two kinds. A URL needs a path, because
+ * Returns what an entry asks to look up, or undefined if it is neither of the two kinds. A URL needs a path, because
  * RocketMQ's clients take `http://host:port` as the address of a name server. The URL must not hold a password, because
  * it appears in log lines.
  */

@@ -4,7 +4,7 @@
 /** A byte position in the CommitLog's whole address space (not in one file). */
 export type PhysicalOffset = number & { readonly __brand: 'PhysicalOffset' };
 
-/** The number of a message in its queue. A `maxOffset` is one more than that of the last message. */
+/** The number of a message in its queue. A queue's `maxOffset` is the offset of its last message plus 1. */
 export type QueueOffset = number & { readonly __brand: 'QueueOffset' };
 
 /** Marks a number as a position in the CommitLog. */

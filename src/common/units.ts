@@ -45,7 +45,7 @@ function twoUnits(amount: number, step: number, large: string, small: string): s
   return `${countText(Math.floor(amount / step))} ${large}${rest === 0 ? '' : ` ${rest} ${small}`}`;
 }
 
-/** Formats a time in UTC, such as "2026-01-31T08:15:00.250Z". A number that is no time is printed as it is. */
+/** Formats a time in UTC, such as "2026-01-31T08:15:00.250Z". A number that is not a valid time is printed as it is. */
 export function timeText(ms: number | undefined): string {
   if (ms === undefined) return UNKNOWN;
   const date = new Date(ms);

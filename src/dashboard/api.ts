@@ -1,5 +1,6 @@
-// These types describe the JSON that server and page exchange. Times are ms since 1970. What is unknown or hidden is
-// left out. "This broker" is the one in the dashboard's process. A dashboard in front of a cluster has none.
+// These types describe the JSON that server and page exchange. Times are ms since 1970. Unknown or hidden values are
+// left out. "This broker" is the one in the dashboard's process. A dashboard that runs by itself for a whole cluster
+// has no such broker.
 
 type Maybe<T> = T | undefined;
 
@@ -31,7 +32,10 @@ export interface Session {
   /** Whether people log in as users of the broker's ACL. Otherwise there is one password. */
   acl: boolean;
   user?: Maybe<string>;
-  /** Absent while the visitor may read nothing. Without this broker, it names the cluster and its name servers. */
+  /**
+   * Absent while the visitor may read nothing. If the dashboard's process has no broker, it names the cluster and its
+   * name servers.
+   */
   broker?: Maybe<{ name: string; cluster: string; address: string }>;
 }
 
@@ -49,7 +53,7 @@ export interface Problem {
   figures: Record<string, Maybe<string | number>>;
 }
 
-/** A time, and the rates per second until then. */
+/** A time, and the rates per second since the previous sample. */
 export type Sample = [time: number, messagesIn: number, messagesOut: number, bytesIn: number];
 
 /** A group of brokers whose part is missing in an answer. */
@@ -108,7 +112,7 @@ export interface ClusterPage extends ClusterMap, Joined {
   examinedAt?: Maybe<number>;
 }
 
-/** How the copy of a log in a bucket stands. */
+/** The state of a log's copy in a bucket. */
 export interface BucketView {
   url: string;
   state: 'standby' | 'starting' | 'uploading' | 'failing' | 'refused';
@@ -118,7 +122,7 @@ export interface BucketView {
   bytes: number;
   behindBytes: number;
   behindMs: number;
-  /** Both count from the broker's start. */
+  /** Requests and failures are counted since the broker's start. */
   requests: number;
   failures: number;
 }
@@ -206,7 +210,7 @@ export interface GroupDetail extends Listing<GroupQueue> {
   clients: Array<{ id: string; address: string; language: string }>;
 }
 
-/** Where a message lies. `broker` is absent for this broker. */
+/** Where a message is stored. `broker` is absent for this broker. */
 export type Place = { broker?: Maybe<string>; topic: string; queue: number; offset: number };
 
 export interface MessageRow {

@@ -38,13 +38,13 @@ export interface MemberDependencies {
   readonly onRequest: () => void;
   /** Is called when a pause, partition, kill or stop has changed which servers this member can reach. */
   readonly onChange: () => void;
-  /** Starts a broker, and calls `attach` before that serves anybody. */
+  /** Starts a broker, and calls `attach` before that broker serves any client. */
   start(member: Member, port: number, deps: BrokerDependencies, attach: (broker: Broker) => void): Promise<Broker>;
 }
 
 /**
- * Controller and name server send these requests over connections that they open themselves, which don't pass the
- * `Switchboard`. So a partitioned member must hold them back itself.
+ * Controller and name server send these requests over connections that they open themselves, and those don't go through
+ * the `Switchboard`. So a partitioned member must hold these requests back itself.
  */
 const NOTICES: ReadonlySet<number> = new Set([
   RequestCode.NOTIFY_BROKER_ROLE_CHANGED,
@@ -62,7 +62,7 @@ export class Member implements TestMember {
   #broker: Broker | undefined;
   #isUp = false;
   #side = 0;
-  /** Each of these lets a request go on that a pause or a partition has held. */
+  /** Each function releases one request that a pause or a partition has held back. */
   #held: Array<() => void> = [];
 
   constructor(brokerName: string, number: number, deps: MemberDependencies) {
@@ -168,8 +168,8 @@ export class Member implements TestMember {
       return true;
     }
     if (!this.#standstill.isOn && (this.#side === 0 || !NOTICES.has(request.code))) return false;
-    // The connection stops reading, so its later requests stay in the socket. At most one of each connection is held
-    // here.
+    // The connection stops reading, so its later requests stay in the socket. At most one request per connection is
+    // held here.
     const held = request.hold();
     channel.holdInput();
     this.#held.push(() => {

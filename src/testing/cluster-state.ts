@@ -10,7 +10,8 @@ export function masterOf(group: readonly Member[]): Member | undefined {
 }
 
 /**
- * Says whether bytes pass from `caller` to a port. A port that is no member's is the controller's or the name server's.
+ * Says whether bytes pass from `caller` to a port. Any port that no member listens on belongs to the controller or the
+ * name server.
  */
 export function wayBetween(members: readonly Member[], caller: Member, port: number): Way {
   const called = members.find((member) => member.listensOn(port));
@@ -23,7 +24,7 @@ export function wayBetween(members: readonly Member[], caller: Member, port: num
 
 /**
  * Returns what keeps a group from being ready, or undefined. It is ready when it has a master, and the brokers that are
- * in sync with it are exactly those that run. `routed` is the master's address as the name server tells it.
+ * in sync with it are exactly those that run. `routed` is the master's address according to the name server.
  */
 export function whyNotReady(group: readonly Member[], routed: string | undefined): string | undefined {
   const { brokerName } = group[0]!;

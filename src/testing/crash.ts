@@ -1,4 +1,4 @@
-// Ends a broker's disk in memory as a killed process or a power cut would.
+// Leaves a broker's in-memory disk in the state that a kill or a power cut would cause.
 
 import { is, type Random, type Rule } from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';

@@ -14,7 +14,7 @@ export interface Faults {
   slow: number;
   /** Message requests are answered SYSTEM_BUSY, as under too much load. */
   busy: boolean;
-  /** Closes existing connections, and new ones at once. */
+  /** Closes all existing connections, and closes each new one as soon as it opens. */
   refuse: boolean;
   /** A message request closes its connection, and is not processed. */
   drop: boolean;
@@ -89,7 +89,7 @@ export class FaultSwitches implements Faults {
 
   /**
    * @internal Attaches the switches to a newly started broker, and to its gRPC proxy if it has one. `holds` sees each
-   * request first, and returns true if it has taken it.
+   * request first, and returns true if it takes over the request.
    */
   attach(broker: Broker, proxy?: GrpcProxy, holds?: (request: Request) => boolean): void {
     this.#broker = broker;

@@ -81,7 +81,7 @@ export function restsOf(brokers: readonly Broker[], group: string, topic?: strin
   return brokers.flatMap((broker) => Array.from(topics, (name) => restOf(broker, group, name)));
 }
 
-/** A queue that the group has never read counts in full. */
+/** If the group has never read a queue, all messages in that queue are remaining work. */
 function restOf(broker: Broker, group: string, topic: string): Rest {
   const { offsets, pop, store } = broker.context;
   let inFlight = 0;
@@ -97,8 +97,8 @@ function restOf(broker: Broker, group: string, topic: string): Rest {
 }
 
 /**
- * Returns the given topic, or else the group's topics, together with their retry topics. The list is empty if none is
- * given or known.
+ * Returns the given topic, or else the group's topics, together with their retry topics. The list is empty if no topic
+ * is given or known.
  */
 function topicsOf(broker: Broker, group: string, topic?: string): string[] {
   const { consumers, offsets, topics } = broker.context;

@@ -1,4 +1,4 @@
-// Holds the producer behind `publish`. It is started by the first message.
+// Holds the producer that `publish` uses. The producer is started when the first message is sent.
 
 import { type MessageContent, Producer, type SendResult } from '../client/index.ts';
 import { silentLogger, type Warn } from '../common/index.ts';

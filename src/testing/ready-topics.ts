@@ -11,9 +11,9 @@ const READ_AND_WRITE = 6;
 const QUEUES = 4;
 
 /**
- * `masters` returns the brokers that can create a topic now, and `all` those that may have it already. If a broker that
- * is not among them registers with the name server, no more topics are created here. The first send then creates a
- * topic, so that the other broker can get it too.
+ * `masters` returns the brokers that can create a topic now, and `all` returns the brokers that may have the topic
+ * already. Once any other broker registers with the name server, no more topics are created here. From then on, a topic
+ * is created by the first send to it, so that the other broker can get the topic too.
  */
 export function makeTopicsReady(
   nameServer: NameServer,

@@ -1,4 +1,4 @@
-// Stops a broker of a test cluster as SIGSTOP stops a process: its timers don't fire, while the time goes on.
+// Stops a broker of a test cluster as SIGSTOP stops a process: its timers don't fire, but time keeps passing.
 
 import { type Clock, systemClock, type Timer } from '../common/index.ts';
 
@@ -14,7 +14,7 @@ export class Standstill {
     this.#due ??= new Set();
   }
 
-  /** What is due runs from the next loop turn on. A repeating timer fires once, however often it was due. */
+  /** Overdue timers fire in the next loop turn. A repeating timer fires once, however often it was due. */
   end(): void {
     const due = this.#due ?? [];
     this.#due = undefined;

@@ -40,7 +40,8 @@ export async function startBroker(given: StartBrokerOptions = {}): Promise<TestB
   const options = checkStartOptions(given, warnings.warn);
   if (options.dir !== undefined && options.disk !== undefined) throw new TypeError('give dir or disk, not both');
   const clock = options.clock ?? new TestClock();
-  // Client timeouts use real time, so `advance` doesn't disconnect anyone. A FakeClock controls them too.
+  // Client timeouts use real time, so `advance` doesn't disconnect anyone. If the test passes a FakeClock, it controls
+  // these timeouts too.
   const peerClock = clock instanceof TestClock ? systemClock : clock;
   const logger = guardedLogger(options.logger ?? silentLogger);
   const random = options.random ?? new SeededRandom(options.seed ?? 1);

@@ -36,7 +36,7 @@ import { Switchboard } from './switchboard.ts';
 import { TestClock } from './test-clock.ts';
 import { TestCluster } from './test-cluster.ts';
 
-/** A silent broker is given up after 2 s, where RocketMQ's defaults take 10 to 15 s. */
+/** With these settings, a silent broker is considered dead after 2 s. With RocketMQ's defaults it takes 10 to 15 s. */
 const QUICK_FAILOVER: SettingTexts = {
   brokerHeartbeatInterval: '200',
   controllerHeartBeatTimeoutMills: '2000',
@@ -200,7 +200,7 @@ function overridesOf(texts: SettingTexts): Override[] {
   return Object.entries(texts).map(([key, value]) => ({ key, value, from: 'startCluster' }));
 }
 
-/** All brokers write to the test's one logger, so each line says whose it is. */
+/** All brokers write to the test's one logger, so each line starts with the name of its broker. */
 function named(logger: Logger, name: string): Logger {
   return {
     debug: (text) => logger.debug(`${name}: ${text}`),

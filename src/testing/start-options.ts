@@ -65,8 +65,8 @@ export interface StartBrokerOptions {
    */
   disk?: MemoryFileSystem;
   /**
-   * The broker's clock. The default runs in real time, which `TestBroker.advance` moves ahead. A FakeClock stands still
-   * until the test moves it.
+   * The broker's clock. The default clock runs in real time, and `TestBroker.advance` moves it ahead. A FakeClock
+   * stands still until the test moves it.
    */
   clock?: Clock;
   /** Seeds the random choices, such as what survives a power cut. The default is 1, so runs are repeatable. */
@@ -92,9 +92,7 @@ export interface StartBrokerOptions {
   proxyConfig?: Partial<ProxyConfig>;
 }
 
-/**
- * The options of `startCluster`. All of them may be left out. Topics, groups and settings are those of every broker.
- */
+/** The options of `startCluster`. All of them may be left out. Topics, groups and settings apply to every broker. */
 export interface StartClusterOptions
   extends Omit<StartBrokerOptions, 'port' | 'namesrvAddress' | 'dir' | 'disk' | 'clock'> {
   /** The number of broker groups, named broker-a, broker-b and so on. It is at most 8, and the default is 1. */
@@ -183,7 +181,7 @@ const CLUSTER: Starter = {
   ]),
 };
 
-/** Returns the options without what is ignored. @throws GantryError CONFIG_VALUE */
+/** Returns the checked options, with the ignored ones removed. @throws GantryError CONFIG_VALUE */
 export function checkStartOptions(given: StartBrokerOptions, warn: Warn): StartBrokerOptions {
   const options = checkOptions(BROKER, given, warn);
   if (options.namesrvAddress !== undefined && (options.namesrvConfig ?? options.namesrvPort) !== undefined) {
@@ -192,7 +190,7 @@ export function checkStartOptions(given: StartBrokerOptions, warn: Warn): StartB
   return options;
 }
 
-/** Returns the options without what is ignored. @throws GantryError CONFIG_VALUE */
+/** Returns the checked options, with the ignored ones removed. @throws GantryError CONFIG_VALUE */
 export function checkClusterOptions(given: StartClusterOptions, warn: Warn): StartClusterOptions {
   return checkOptions(CLUSTER, given, warn);
 }

@@ -11,13 +11,13 @@ import type { StartBrokerOptions } from './start-options.ts';
 
 export const HOST = '127.0.0.1';
 export const MEMORY_DIR = '/gantry';
-/** Files are small, so that memory is taken as it is filled. `storeConfig` sets them otherwise. */
+/** Files are small, so that memory is allocated only as the store fills up. `storeConfig` can override the sizes. */
 export const SMALL_FILES: Partial<MessageStoreConfig> = {
   mappedFileSizeCommitLog: 16 * 1024 * 1024,
   mappedFileSizeConsumeQueue: 20 * 3_000,
   maxHashSlotNum: 50_000,
   maxIndexNum: 200_000,
-  // Its background pass would keep a test's clock and disk busy.
+  // The background pass of self-repair would keep a test's clock and disk busy.
   gantrySelfRepair: false,
 };
 
@@ -50,7 +50,7 @@ export function startProxy(
     port: proxyConfig.grpcServerPort ?? 0,
     config: proxyConfig,
     brokers,
-    // A test that stops its broker doesn't wait for clients, and one that stops a push consumer waits only briefly.
+    // A test that stops its broker doesn't wait for clients, and a test that stops a push consumer waits only briefly.
     stopGraceMs: 0,
     pushPollMs: 500,
     ...deps,

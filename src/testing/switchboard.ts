@@ -1,5 +1,6 @@
-// Carries the connections that the brokers of a test cluster open: to each other, to the controller and to the name
-// server. So it knows both ends of each, and can hold or cut it. Clients connect to the brokers directly.
+// Relays the connections that the brokers of a test cluster open: to each other, to the controller and to the name
+// server. So the switchboard knows both ends of each connection, and can hold or cut it. Clients connect to the brokers
+// directly.
 //
 //   broker ──dial──► switchboard ──► the port that the broker asked for
 //

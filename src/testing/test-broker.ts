@@ -93,7 +93,7 @@ export class TestBroker extends TestHelpers {
     await this.#inTurn(() => this.#restart(kind));
   }
 
-  /** Restarts, crashes and the stop follow one another, also if a test does not await them. */
+  /** Restarts, crashes and the stop follow one another, even if a test does not await them. */
   #inTurn<T>(step: () => Promise<T>): Promise<T> {
     const result = this.#lastTurn.then(step);
     this.#lastTurn = result.catch(() => {});

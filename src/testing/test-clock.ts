@@ -1,8 +1,8 @@
-// This clock runs in real time and can be moved ahead. Timers that it passes fire at once.
+// This clock runs in real time and can be moved ahead. Timers that fall due when it is moved fire immediately.
 
 import { type Clock, checkArgument, is, systemClock, type Timer } from '../common/index.ts';
 
-/** A clock that can be advanced. FakeClock is one too, and stands still otherwise. */
+/** A clock that can be advanced. FakeClock is such a clock too, but it stands still unless it is advanced. */
 export interface MovableClock extends Clock {
   /**
    * Returns the ms until the next one-shot timer with a delay of at least `leastDelay` (default 0), or Infinity if
@@ -82,7 +82,7 @@ export class TestClock implements MovableClock {
     this.#alarmAt = Number.POSITIVE_INFINITY;
     try {
       for (const pending of due) {
-        // Another one may have cancelled it.
+        // An earlier timer's callback may have cancelled this timer.
         if (!this.#pending.has(pending)) continue;
         if (pending.interval === 0) this.#pending.delete(pending);
         else pending.at = now + pending.interval;

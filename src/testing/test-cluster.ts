@@ -24,7 +24,10 @@ export interface TestClusterDependencies extends Omit<TestHelperDependencies, 'm
 }
 
 const READY_RULES: Rules<{ timeoutMs?: number }> = { timeoutMs: is.number() };
-/** An election takes 2 s if the master is silent, and far less if it is dead. The rest is for a loaded machine. */
+/**
+ * An election takes 2 s if the master is silent, and far less if it is dead. The rest of this limit is a margin for a
+ * busy machine.
+ */
 const READY_MS = 30_000;
 const LOOK_MS = 5;
 
@@ -39,7 +42,7 @@ export class TestCluster extends TestHelpers {
   readonly controllerAddress: string | undefined;
   /** All brokers, group by group. */
   readonly members: readonly TestMember[];
-  /** Sets the faults of all brokers at once. Each member has switches of its own, too. */
+  /** Sets the faults of all brokers together. Each member has switches of its own, too. */
   readonly faults: Faults & { clear(): void };
   readonly #deps: TestClusterDependencies;
   readonly #members: readonly Member[];
@@ -73,8 +76,8 @@ export class TestCluster extends TestHelpers {
   }
 
   /**
-   * Resolves when every group that has a running broker takes sends: it has a master that the name server names, and
-   * all its running brokers are in sync.
+   * Resolves when every group that has a running broker accepts sends: the name server lists its master, and all its
+   * running brokers are in sync.
    * @throws Error after `timeoutMs`, which is 30 s by default; it says what is missing.
    */
   async waitUntilReady(given: { timeoutMs?: number } = {}): Promise<void> {
@@ -92,7 +95,7 @@ export class TestCluster extends TestHelpers {
 
   /**
    * Ends a broker as `kill -9` would, or as a power cut, which loses what was not synced. It stays down until
-   * `restart`. The others notice at once.
+   * `restart`. The others notice immediately.
    */
   async kill(member: TestMember | string, kind: CrashKind = 'kill'): Promise<TestMember> {
     const found = this.#find(member);
@@ -102,8 +105,8 @@ export class TestCluster extends TestHelpers {
   }
 
   /**
-   * Starts a killed broker again, on its address and its disk. One that is up is stopped first: cleanly, or as `kind`
-   * says. It may still have to catch up when this resolves; `waitUntilReady` waits for that.
+   * Starts a killed broker again, on its address and its disk. A broker that is still up is stopped first: cleanly, or
+   * as `kind` says. It may still have to catch up when this resolves; `waitUntilReady` waits for that.
    */
   async restart(member: TestMember | string, kind?: CrashKind): Promise<TestMember> {
     const found = this.#find(member);
@@ -171,7 +174,7 @@ export class TestCluster extends TestHelpers {
 
   // --- The stop
 
-  /** Stops everything, also what is paused or partitioned, and leaves no handle. It may be called twice. */
+  /** Stops everything, including paused and partitioned brokers, and leaves no handle open. It may be called twice. */
   stop(): Promise<void> {
     this.#stopped ??= this.#lastTurn.then(() => this.#deps.close());
     return this.#stopped;
@@ -182,7 +185,7 @@ export class TestCluster extends TestHelpers {
     return this.stop();
   }
 
-  /** Kills, restarts, failovers and the stop follow one another, also if a test does not await them. */
+  /** Kills, restarts, failovers and the stop follow one another, even if a test does not await them. */
   #inTurn<T>(step: () => Promise<T>): Promise<T> {
     this.#expectRunning();
     const result = this.#lastTurn.then(step);
@@ -207,7 +210,7 @@ export class TestCluster extends TestHelpers {
     throw new GantryError('NO_ROUTE', `${brokerName} has no master at present (${statesOf(group)})`);
   }
 
-  /** The name of a group without replicas stands for its only broker, also while that is killed. */
+  /** The name of a group without replicas stands for its only broker, even while that broker is killed. */
   #find(member: TestMember | string): Member {
     this.#expectRunning();
     const group = this.#deps.groups.get(member as string);
@@ -233,7 +236,7 @@ export class TestCluster extends TestHelpers {
     });
   }
 
-  /** Waits for the elections that are due. Without a running broker, a group has none to wait for. */
+  /** Waits for the elections that are due. A group without a running broker is not waited for. */
   async #elected(limitMs: number): Promise<void> {
     const isDue = (group: readonly Member[]): boolean =>
       masterOf(group)?.state !== 'running' && group.some(({ state }) => state === 'running');

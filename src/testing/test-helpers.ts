@@ -24,7 +24,7 @@ export type MessageToPublish = Message['body'] | MessageContent;
 
 /** The options of `waitUntilConsumed`. */
 export interface WaitOptions {
-  /** Only this topic is waited for. By default, all topics that the group subscribes to or has read count. */
+  /** Only this topic is waited for. By default, the wait covers all topics that the group subscribes to or has read. */
   topic?: string;
   /**
    * The wait fails after this many ms of real time. The default is 4000, so that it fails with a reason before most
@@ -41,9 +41,9 @@ export interface TestHelperDependencies {
   readonly warn: Warn;
   readonly publisher: Publisher;
   readonly requests: RequestSignal;
-  /** Returns the present master of each broker name. @throws GantryError if one has none. */
+  /** Returns the present master of each broker name. @throws GantryError if a broker group has no master. */
   masters(): readonly Broker[];
-  /** Resolves when `masters` has an answer, or after `limitMs`. */
+  /** Resolves when the pending elections of masters are over, or after `limitMs`. */
   elected(limitMs: number): Promise<void>;
 }
 
@@ -125,7 +125,8 @@ export abstract class TestHelpers {
       if (rests.length > 0 && open.length === 0 && retries === 0) return;
       const left = end - systemClock.monotonic();
       if (left <= 0) throw new Error(missingText(masters, group, options, open, retries));
-      // A consumer reports its offset when it pulls, and otherwise every few seconds.
+      // A consumer reports its offset when it pulls, and otherwise every few seconds. Answering its waiting pulls makes
+      // it pull again now.
       for (const { broker, topic } of open) broker.answerPulls(topic);
       await this.#deps.requests.next(Math.min(left, ASK_MS));
     }

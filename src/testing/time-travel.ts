@@ -22,8 +22,8 @@ const MAX_STEP_MS = 60_000;
 const MAX_MORE_MS = 5000;
 const MORE_MS = 100;
 /**
- * A step waits this many ms of real time for replicas. A replica that takes longer is assumed to be paused or cut off
- * by the test.
+ * A step waits at most this many ms of real time for replicas. A replica that takes longer is assumed to be paused or
+ * cut off by the test.
  */
 const MAX_COPY_MS = 3000;
 
@@ -79,7 +79,7 @@ function positionOf({ context }: Broker): string {
   return `${wrote} ${dispatched} ${queueOffset} ${slotMs}`;
 }
 
-/** Returns whether everything is delivered that is due. */
+/** Returns whether all due messages have been delivered. */
 function isDone({ context }: Broker): boolean {
   const { clock, revive, schedule, timer } = context;
   const { position } = timer;

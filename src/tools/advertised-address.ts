@@ -3,7 +3,7 @@
 //
 //   1. the value of brokerIP1 (from a file, --advertise or GANTRY_ADVERTISE), if clients could connect to it
 //   2. the address that the port listens on, if that is a single address
-//   3. the machine's only address, or the one towards the default route; bridges and containers don't count
+//   3. the machine's only address, or the one towards the default route; bridges and containers are skipped
 //   4. the loopback address, with a warning
 
 import { lookup } from 'node:dns/promises';
@@ -37,7 +37,7 @@ export interface AdvertisedAddress {
   readonly host: string;
   /** The IP address of `host`. It is written into every record. */
   readonly ip: string;
-  /** The reason for the choice. The banner prints it behind "clients connect to HOST,". */
+  /** The reason for the choice. The banner prints it after "clients connect to HOST,". */
   readonly why: string;
   readonly warning: string | undefined;
 }

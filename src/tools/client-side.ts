@@ -8,7 +8,7 @@ export function clientAddress(option: string | undefined): string {
   return option ?? process.env['NAMESRV_ADDR'] ?? '127.0.0.1:9876';
 }
 
-/** A command prints its failures itself. This logger writes only warnings, as plain lines on stderr. */
+/** A command prints its failures itself. This logger writes only warnings and errors, as plain lines on stderr. */
 export const quietLogger: Logger = {
   debug() {},
   info() {},

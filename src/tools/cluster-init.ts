@@ -80,7 +80,7 @@ export function initCluster(options: InitOptions, environment: EnvironmentVariab
   for (const { host, name, text } of files) {
     const path = join(folderOf(host), name);
     mkdirSync(dirname(path), { recursive: true });
-    // A file that is overwritten would keep its old permissions.
+    // Remove any old file first, because overwriting it would keep its old permissions.
     rmSync(path, { force: true });
     writeFileSync(path, text, { mode: wish.secrets === undefined || name.endsWith('.service') ? 0o644 : 0o600 });
   }
@@ -134,7 +134,8 @@ function configurationOf({ host, kind, settings }: PlannedServer, warnings: Set<
 function unitOf({ host, kind, listen, port }: PlannedServer): HostFile {
   const { file, title } = SERVERS[kind];
   const listens = kind === 'proxy' ? ` --host ${listen}` : '';
-  // systemd stops units in the reverse of their order, so a broker can still reach the controller beside it.
+  // systemd stops units in the reverse of their order, so a stopping broker can still reach the controller on its
+  // machine.
   const after = kind === 'namesrv' ? '' : ' gantry-namesrv.service';
   const handover = `# A master hands over to a replica before it stops. If that fails, the controller elects one.
 EnvironmentFile=${CONF_FOLDER}/${CLIENT_FILE}

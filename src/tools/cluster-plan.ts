@@ -1,6 +1,6 @@
-// Plans a replicated cluster on several machines: which servers each runs, and with which settings. It reads and writes
-// nothing. `gantry cluster init` writes the plan as files. The compose file and each pod of the Helm chart run that
-// command too.
+// Plans a replicated cluster on several machines: which servers each machine runs, and with which settings. It reads
+// and writes nothing. `gantry cluster init` writes the plan as files. The compose file and each pod of the Helm chart
+// run that command too.
 
 import { isIP } from 'node:net';
 import {
@@ -149,7 +149,7 @@ function isHost(text: string): boolean {
   return (isIP(text) !== 0 && !text.includes('%')) || HOST_NAME.test(text);
 }
 
-/** A broker also listens two below its port, for old clients, and one above it, for its replicas. */
+/** A broker also listens on its port minus 2 for old clients, and on its port plus 1 for its replicas. */
 function checkPorts({ broker, controller, metrics, namesrv, proxy }: ClusterWish['ports']): void {
   const uses = {
     '--port': [broker, broker - 2, broker + 1],

@@ -66,7 +66,7 @@ export class Cluster extends AdminRequests {
     return this.options.broker?.includes(':') ? this.options.broker : undefined;
   }
 
-  /** Returns at least one address. A DNS name or an address server is asked first. */
+  /** Returns at least one address. DNS names and address servers in the list are resolved first. */
   nameServers(): Promise<readonly string[]> {
     return this.#client.nameServers.known();
   }
@@ -113,7 +113,7 @@ export class Cluster extends AdminRequests {
     return place.cluster === cluster && place.brokerName === broker;
   }
 
-  /** Asks all masters at once, and joins the results. */
+  /** Asks all masters in parallel, and joins the results. */
   async fromMasters<T>(ask: (address: string) => Promise<T[]>): Promise<T[]> {
     return (await Promise.all((await this.addresses()).map(ask))).flat();
   }

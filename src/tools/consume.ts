@@ -24,7 +24,7 @@ const RETRY_MS = 1000;
 
 /** Runs until `--count` messages were printed, or a signal comes. */
 export async function consume(topic: string, options: ConsumeOptions): Promise<number> {
-  // Listen from the start: messages may be printed before the consumer has fully started.
+  // Listen for signals from the start: messages may be printed before the consumer has fully started.
   const interrupted = Promise.race([untilSignal(), stdoutClosed()]);
   const read = options.pop === true ? consumeByPops : consumeByPulls;
   return withHints(clientAddress(options.namesrvAddr), () => read(topic, options, interrupted));
@@ -149,7 +149,7 @@ function withLineBreak(body: Uint8Array): Uint8Array {
   return Buffer.concat([body, Buffer.from('\n')]);
 }
 
-/** Waits until stdout takes more, so that a slow reader slows the consumer down and nothing piles up. */
+/** Waits until stdout accepts more data, so that a slow reader slows the consumer down and nothing piles up. */
 async function write(chunk: string | Uint8Array): Promise<void> {
   if (process.stdout.write(chunk)) return;
   await new Promise<void>((resolve) => process.stdout.once('drain', resolve));

@@ -36,7 +36,7 @@ export async function findControllers(
   );
   const answered = asked.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   // Lost and stopped brokers are included, since a broker group that is completely down matters most. Such a group
-  // can't tell which controllers it uses, so every group of controllers is asked about every name.
+  // can't report which controllers it uses, so every group of controllers is asked about every name.
   const known = [...answered, ...brokers, ...lost, ...stopped].map(({ brokerName }) => brokerName);
   const wanted = names ?? [...new Set(known)].filter((name) => name !== '');
   if (addresses !== undefined) return [await askControllers(quick, addresses, wanted)];

@@ -1,4 +1,4 @@
-// Does the work of `gantry cluster drain`. The broker itself stores that it is being drained, and counts what it has
+// Does the work of `gantry cluster drain`. The broker itself records that it is being drained, and counts what it has
 // yet to deliver (src/broker/drain). This command only begins the drain and polls its state.
 
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,5 +1,5 @@
-// A path that begins with ~ lies in the home folder. Shells expand it only at the start of a word, so not in
-// --store=~/data and not in a file, and the shells of Windows don't expand it for other programs at all.
+// A path that begins with ~ is in the home folder. Gantry expands the ~ itself. Shells do so only at the start of a
+// word, which misses --store=~/data and paths in files, and Windows shells don't do so for other programs at all.
 
 import type { Command } from 'commander';
 import { withHomeFolder } from '../io/index.ts';

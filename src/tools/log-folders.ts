@@ -8,7 +8,10 @@ const FOLDER_SETTINGS = ['storePathCommitLog', 'storePathDLedgerCommitLog', 'rea
 
 export type FolderSettings = Record<(typeof FOLDER_SETTINGS)[number], string | null>;
 
-/** A path stays relative if the current directory has a comma in its name, since that would split the path. */
+/**
+ * A path stays relative if the current directory has a comma in its name, since that comma would split the absolute
+ * path in two.
+ */
 export function resolveFolders(list: string | null | undefined): string | null {
   const paths = (list ?? '').split(',').flatMap((path) => path.trim() || []);
   return paths.map((path) => (resolve(path).includes(',') ? path : resolve(path))).join(',') || null;

@@ -56,7 +56,10 @@ export class LogSink {
     }
   }
 
-  /** Takes all waiting lines. `lines` counts what is lost if these bytes can't be written, earlier losses included. */
+  /**
+   * Takes all waiting lines. `lines` is the number of lines that will be lost if these bytes can't be written, earlier
+   * losses included.
+   */
   #take(): { bytes: Buffer; lines: number } {
     if (this.#waiting.length === 0) return { bytes: Buffer.alloc(0), lines: 0 };
     const lines = this.#waiting.length + this.#lost;

@@ -42,7 +42,7 @@ async function parentsToNpm(): Promise<number[] | undefined> {
 
 /**
  * Whether these processes still run. Checking their ids is not enough, because an ended process keeps its id until its
- * parent collects the exit code. Its children get a new parent at once, though (except on Windows). So the chain of
+ * parent collects the exit code. Its children get a new parent immediately, though (except on Windows). So the chain of
  * parents is checked too.
  */
 function areThere(parents: readonly number[]): boolean {

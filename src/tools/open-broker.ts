@@ -1,4 +1,4 @@
-// Plans and opens one broker: the checks that change nothing, the store's lock, and the broker with its monitoring.
+// Plans and opens one broker: the read-only checks, the store's lock, and the broker with its monitoring.
 
 import { mkdirSync, rmdirSync, statSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';

@@ -1,5 +1,5 @@
 // Finds the command with which this user runs Gantry, for hints that can be pasted. That command never lets npm
-// download anything, because the name gantry in its registry belongs to another project.
+// download anything, because the name gantry in npm's registry belongs to another project.
 
 import { realpathSync } from 'node:fs';
 import { delimiter, join, relative, sep } from 'node:path';

@@ -1,4 +1,4 @@
-// Reads the version of this package from its package.json, which lies some folders above the built file.
+// Reads the version of this package from its package.json, which is a few folders above the built file.
 
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname } from 'node:path';

@@ -23,7 +23,7 @@ export interface ProcessLogger extends Logger {
 }
 
 /**
- * Lines are buffered this long, so a start that fails at once prints only its error. A slower start shows its progress.
+ * Lines are buffered this long, so a start that fails quickly prints only its error. A slower start shows its progress.
  */
 const HOLD_MS = 1000;
 
@@ -40,7 +40,7 @@ export function oneLine(text: string): string {
   );
 }
 
-/** Escapes a control character, also one that JSON would leave as it is. */
+/** Escapes a control character, including one that JSON would leave as it is. */
 function visible(char: string): string {
   return `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
 }

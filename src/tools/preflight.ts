@@ -111,10 +111,10 @@ export async function checkPort(question: PortQuestion): Promise<void> {
     const target = LOOPBACK_OF[address] ?? address;
     probe.setTimeout(PROBE_MS, () => probe.destroy(new Error('a firewall drops the probe')));
     await once(probe.connect({ host: target, port: otherPort, localAddress: address, localPort: port }), 'connect');
-    // An orderly close would leave the port in the state TIME_WAIT.
+    // Reset the connection, because an orderly close would leave the port in the state TIME_WAIT.
     await once(probe.resetAndDestroy(), 'close');
   } catch (error) {
-    // Any other failure says nothing about the port.
+    // Only a failure to listen or to bind is reported. Any other failure says nothing about the port.
     const failure = error as NodeJS.ErrnoException;
     if (!listener.listening || failure.syscall === 'bind') throw portError(failure, question);
   } finally {

@@ -46,7 +46,10 @@ async function sendOne(producer: Producer, one: Message, options: ProduceOptions
   if (result.status !== 'SEND_OK') throw unsafe(result);
 }
 
-/** After a failure no further line is sent. Those under way are awaited, so that all that was stored is printed. */
+/**
+ * After a failure no further line is sent. Sends that are under way are awaited, so that every stored message is
+ * printed.
+ */
 async function sendLines(producer: Producer, topic: string, options: ProduceOptions): Promise<void> {
   if (process.stdin.isTTY === true) process.stderr.write('Type a message a line; Ctrl-D ends.\n');
   /** Each line under way has a promise here, which resolves when that line and all before it are printed. */
@@ -59,7 +62,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
   let foreign: number | undefined;
   const fail = (line: number, error: unknown): void => {
     failures.push({ line, error });
-    // Closing stdin ends the loop below at once. Otherwise the failure would be reported only after the next line.
+    // Closing stdin ends the loop below immediately. Otherwise the failure would be reported only after the next line.
     process.stdin.destroy();
   };
   const sendLine = async (line: number, body: Buffer, before: Promise<void> | undefined): Promise<void> => {

@@ -1,5 +1,6 @@
 // Java's FileChannel.lock is a record lock: fcntl on Linux and macOS, LockFileEx on Windows. Node offers neither.
-// Through FFI (koffi, optional) we take the same one; without it we can only see on Linux who holds one.
+// Through FFI (koffi, optional) we take the same lock. Without FFI we can only see who holds such a lock, and only on
+// Linux.
 //
 // An fcntl lock belongs to process and file. Closing any descriptor of the file releases it, and a second lock by the
 // same process succeeds. So nothing else in this process may open the file while it is locked.
@@ -19,7 +20,7 @@ import { loadKoffi } from '../common/index.ts';
 export interface RecordLocks {
   /**
    * Takes a write lock on byte 0 of a file, which is made if it is missing, and writes `lock` there as RocketMQ does.
-   * @throws Error if the system refuses for another reason than that the file is locked.
+   * @throws Error if the system refuses for any reason other than an existing lock.
    */
   take(path: string): LockOutcome;
 }
@@ -163,7 +164,8 @@ export function lockHolderInProc(path: string, locks: string = readProcLocks()):
     const pid = Number(match[1]);
     const device =
       Number.parseInt(match[2]!, 16) === major(stat.dev) && Number.parseInt(match[3]!, 16) === minor(stat.dev);
-    // On a layered file system, /proc/locks and stat report different devices. The process's open files decide then.
+    // On a layered file system, /proc/locks and stat report different devices. In that case, check whether the process
+    // has the file open.
     if (device || hasOpen(pid, path)) return pid;
   }
   return undefined;

@@ -1,4 +1,4 @@
-// The life of a server process: it opens its servers, prints the banner, waits for a signal, and stops in order. If a
+// The life of a server process: it opens its servers, prints the banner, waits for a signal, and stops cleanly. If a
 // step of the start fails, all that was opened is closed again, and one line says why.
 
 import { writeSync } from 'node:fs';
@@ -38,7 +38,7 @@ function untilStop(logger: ProcessLogger): Promise<string> {
 
 export type Opened = Omit<ServerFacts, 'version' | 'seconds'>;
 
-/** Opens servers, prints the banner, waits for a signal, and stops in order. */
+/** Opens servers, prints the banner, waits for a signal, and stops cleanly. */
 export async function run(
   options: ServerOptions,
   settings: readonly Settings[],

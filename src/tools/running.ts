@@ -11,8 +11,8 @@ export class Running {
   #ended = 0;
 
   /**
-   * Adds a step. A step that may take long passes `progress`, so that the stop is not taken for stalled. Only the first
-   * `progress` is kept, since no process has two such steps.
+   * Adds a step. A step that may take long passes `progress`, so that the stop does not appear to have stalled. Only
+   * the first `progress` is kept, since no process has two such steps.
    */
   push(step: () => Promise<void> | void, progress?: () => StopState): void {
     this.steps.push(step);
@@ -49,7 +49,8 @@ export async function stopInOrder(running: Running, logger: Logger, onTick?: () 
   try {
     await running.undo();
   } catch (error) {
-    // The step that failed may have left something open. The timer then still ends the process, but must not delay it.
+    // The step that failed may have left something open. So the timer stays, to end the process if it hangs, but it
+    // must not keep the process alive.
     timer.unref();
     throw error;
   }
@@ -58,7 +59,8 @@ export async function stopInOrder(running: Running, logger: Logger, onTick?: () 
 
 /** Call this once the servers of a process have started. */
 export function tuneForServing(): void {
-  // V8 may mistake the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU.
-  // The flag is set after the start, because a changed flag makes Node compile its own modules anew.
+  // V8 may mistake the objects of open requests for long-lived ones. Collecting them then costs a seventh of the CPU
+  // time, which this flag prevents. The flag is set after the start, because a changed flag makes Node compile its own
+  // modules anew.
   process.getBuiltinModule('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
 }

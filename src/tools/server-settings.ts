@@ -66,7 +66,10 @@ export function brokerSettings(options: BrokerOptions, environment: EnvironmentV
   return settingsOfBroker({ file, strict: options.strict ?? false }, overrides, environment);
 }
 
-/** Works like `brokerSettings`, for a file that is read and a command line that is turned into overrides. */
+/**
+ * Works like `brokerSettings`, but takes a file that has already been read, and the command line as a list of
+ * overrides.
+ */
 export function settingsOfBroker(
   input: { file: SettingsFile | undefined; strict: boolean },
   given: readonly Override[],
@@ -184,7 +187,7 @@ export function printWarnings(settings: Settings): void {
   for (const warning of settings.warnings) process.stderr.write(`gantry: ${warning}\n`);
 }
 
-/** Prints the settings if the options ask for that, and returns whether they did. */
+/** Prints the settings if the options ask for that, and returns whether it has printed them. */
 export function printed(settings: Settings, options: ServerOptions): boolean {
   if (options.printConfigItem !== true && options.printImportantConfig !== true) return false;
   printSettings(settings, options.printConfigItem === true ? 'all' : 'important');

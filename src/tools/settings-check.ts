@@ -1,5 +1,5 @@
 // Judges the configuration file of a Java broker for `gantry migrate --check`. The verdicts come from the tables of
-// settings, by the code that a start uses.
+// settings, through the same code that a start uses.
 
 import { authConfigOf, innerCredentials, tlsOf } from '../auth/index.ts';
 import { BROKER_TABLES, Settings, type Verdict } from '../common/config/index.ts';

@@ -11,12 +11,12 @@ const NUMBERS = { SIGINT: 2, SIGTERM: 15, SIGHUP: 1 } as const;
 const SAME_MS = 1000;
 
 /**
- * Resolves with the first signal. A later one ends the process at once, with the usual exit code of 128 + its number.
+ * Resolves with the first signal. A later signal ends the process immediately, with the usual exit code of 128 + its
+ * number.
  *
  * If the process writes to no terminal, SIGHUP only calls `onHangUp`. The reason is `nohup`: it tells a program to
- * ignore that signal, but Node resets this before any script runs. The only sign of `nohup` that is left is that it has
- * redirected the output. On Windows SIGHUP means that the console is closing, and the process is killed soon in any
- * case.
+ * ignore that signal, but Node resets this before any script runs. So the redirected output is the only remaining sign
+ * of `nohup`. On Windows SIGHUP means that the console is closing, and the process is killed soon in any case.
  */
 export function untilSignal(onHangUp: () => void = () => {}): Promise<string> {
   const endsWithTerminal = isatty(1) || isatty(2) || process.platform === 'win32';

@@ -64,7 +64,7 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
     const undoFolders = makeFolders(wish, before, folders, running, logger);
     const names = await openNames(front, settings, running, logger);
     const config = settings.fill(defaultMetricsConfig());
-    // The limit of series counts for each broker.
+    // The limit on metric series is meant per broker, so multiply it by the number of brokers.
     const limit = { metricsOtelCardinalityLimit: config.metricsOtelCardinalityLimit * count };
     const monitoring = new Monitoring({ ...config, ...limit }, systemClock, logger);
     running.push(() => monitoring.close());
@@ -114,8 +114,8 @@ async function checkMembers(specs: readonly MemberSpec[], front: Front, wish: Cl
 }
 
 /**
- * Saves the layout, and prepares the folders of new brokers. Until `keep` is called, a failed start takes all that
- * back, unless a client has already sent a message to one of the new brokers.
+ * Saves the layout, and prepares the folders of new brokers. Until `keep` is called, a failed start undoes all that,
+ * unless a client has already sent a message to one of the new brokers.
  */
 function makeFolders(
   { layout, settings, store }: ClusterWish,
@@ -128,7 +128,8 @@ function makeFolders(
   const made = [...new Set([store, ...shelves, ...folders])].filter((folder) => !fs.existsSync(folder));
   let isKept = false;
   running.push(() => {
-    // If one of the folders has a pid file, another start has taken it at the same moment, and it must stay.
+    // If one of the folders has a pid file, another start that runs at the same time is using it, so nothing is
+    // removed.
     if (isKept || made.some((folder) => holdsMessages(folder) || fs.existsSync(`${folder}/gantry/pid`))) return;
     if (before === undefined) removeLayout(store);
     else writeLayout(store, before);

@@ -13,7 +13,7 @@ import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
 export interface DashboardFacts {
   readonly url: string;
-  /** The password is set only if it was generated for this start. */
+  /** This is set only if the password was generated for this start. */
   readonly password: string | undefined;
 }
 

@@ -11,8 +11,8 @@ interface Steps {
 }
 
 /**
- * Opens the ports for monitors. The caller passes the server to the result once it runs, and calls `unwatch` before it
- * stops.
+ * Opens the ports for monitors. Once the server runs, the caller passes it to the returned object. Before the server
+ * stops, the caller calls `unwatch`.
  */
 export async function openMonitoring(
   settings: Settings,

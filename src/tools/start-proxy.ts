@@ -1,4 +1,4 @@
-// Starts the proxy, beside one broker, in front of several in child processes, or alone.
+// Starts the proxy, beside one broker, for several brokers in child processes, or alone.
 
 import {
   type AuthConfig,

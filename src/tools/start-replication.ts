@@ -1,4 +1,4 @@
-// Reads from a broker's settings what place it has in a broker group.
+// Works out a broker's place in its broker group from its settings.
 
 import { existsSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
@@ -21,7 +21,9 @@ export function haPortOption(settings: Settings): { haPort?: number } {
   return { haPort: given > 0 ? given : listenPort && listenPort + 1 };
 }
 
-/** Slaves register with a new name server within this time, because they try an absent one once a second. */
+/**
+ * Slaves register with a new name server within this time, because they retry an unreachable name server once a second.
+ */
 export const SLAVES_REGISTER_MS = 3000;
 
 /**

@@ -20,7 +20,7 @@ export interface StaticTopicWish {
   readonly queues?: number;
   /** The names of the brokers that are to share the queues. By default these are the present ones, or else all. */
   readonly on?: readonly string[];
-  /** Creates anew the queues that no broker has. */
+  /** Recreates the queues that no broker has. */
   readonly force?: boolean;
 }
 
@@ -74,7 +74,7 @@ export async function setStaticTopic(cluster: Cluster, topic: string, wish: Stat
   const holder = (name: string): Holder => holders.get(name) ?? fail(`the name server knows no master named ${name}`);
   for (const name of [...targets, ...present]) holder(name);
 
-  // Clients believe the mapping with the highest epoch.
+  // Clients use the mapping with the highest epoch.
   let epoch = Math.max(Date.now(), ...details.map((detail) => detail.epoch + 1000));
   const save = async (names: Iterable<string>): Promise<void> => {
     const mapping = { topic, scope: details[0]?.scope ?? '__global__', totalQueues, epoch };

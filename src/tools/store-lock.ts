@@ -84,7 +84,7 @@ function isEmptyFolder(path: string): boolean {
 function takeLock(root: string, lockPath: string, pidPath: string, recordLocks: RecordLocks): () => void {
   const outcome = recordLocks.take(lockPath);
   if ('release' in outcome) return outcome.release;
-  // Windows does not tell who has a lock. If that is Gantry, the pid file does.
+  // Windows does not report who holds a lock. If the holder is Gantry, the pid file names it.
   const named = readPidFile(pidPath)?.pid;
   const isOther = named !== undefined && named !== process.pid && isAlive(named);
   throw locked(root, outcome.holder ?? (isOther ? named : undefined));

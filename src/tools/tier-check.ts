@@ -1,4 +1,5 @@
-// Tells `gantry migrate --check` what becomes of a Java broker's tiered store, and what that means for the way back.
+// Tells `gantry migrate --check` what becomes of a Java broker's tiered store, and what that means for a later return
+// to the Java broker.
 
 import { defaultBrokerConfig } from '../broker/index.ts';
 import { readsTier, readTierList } from '../bucket/index.ts';

@@ -88,7 +88,7 @@ function printFound({ broker, message, parked }: Found, json: boolean): void {
     topic: properties.get(PropertyName.REAL_TOPIC) ?? null,
     queueId: Number(properties.get(PropertyName.REAL_QID) ?? -1),
     group: properties.get(PropertyName.PGROUP) ?? null,
-    // If the transaction lies in RocksDB, no request returns how often it was checked.
+    // If the transaction is stored in RocksDB, no request returns how often it was checked.
     checks:
       message.topic === ROCKSDB_TRANS_HALF_TOPIC
         ? null

@@ -48,7 +48,8 @@ export const BUCKET = {
 } as const;
 
 /**
- * Returns a value for display. The address of a bucket must hold no credentials, but somebody may have put them there.
+ * Returns a value for display. The address of a bucket must hold no credentials, but somebody may have put them there,
+ * so they are hidden.
  */
 export function shownValue(key: string, value: SettingValue): SettingValue {
   if (typeof value !== 'string') return value;

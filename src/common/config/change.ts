@@ -1,13 +1,13 @@
-// Decides what becomes of a setting that a request changes while its server runs, and words the answer.
+// Decides what becomes of a setting that a request changes while its server runs, and builds the text of the answer.
 
 import type { Setting, SettingTable, SettingValue } from './setting.ts';
 
-/** A change counts at once, from the next start, or never, because Gantry doesn't use the setting. */
+/** A change takes effect immediately, at the next start, or never (if Gantry doesn't use the setting). */
 export type Effect = 'now' | 'nextStart' | 'none';
 
 export interface Change {
   readonly key: string;
-  /** The value as the request spelt it, which goes into the file. */
+  /** The value as the request spelt it. This text is written to the file. */
   readonly text: string;
   readonly value: SettingValue;
   /** Names the request in later messages. */
@@ -18,7 +18,7 @@ export interface Change {
 /** The checked changes of one request. */
 export interface ChangePlan {
   readonly changes: readonly Change[];
-  /** Tells the operator which changes do not take effect at once, and passes on new warnings. */
+  /** Tells the operator which changes do not take effect immediately, and passes on new warnings. */
   readonly remark: string | undefined;
 }
 
@@ -39,7 +39,7 @@ export function dangerOf({ key, fixed, secret }: Setting, tables: readonly Setti
 }
 
 /**
- * Words the remark of an answer. `overridden` lists the changed keys that the command line or the environment will
+ * Builds the remark of an answer. `overridden` lists the changed keys that the command line or the environment will
  * override at the next start, each with the name of that option or variable.
  */
 export function remarkOn(

@@ -6,7 +6,7 @@
 import type { ConfigName, Row, Rows, SettingTable } from './setting.ts';
 
 /**
- * The fields that a table gives to the object `Name`. For example, the rows
+ * The fields of the object `Name` that come from one table. For example, the rows
  *
  *     haListenPort: { type: 'int', default: 10_912, … },
  *     haMasterAddress: { type: 'text', default: null, … },

@@ -1,5 +1,5 @@
-// The settings of a controller, which a name server reads from its own file too. RocketMQ calls them ControllerConfig
-// and JraftConfig.
+// The settings of a controller. They may also appear in a name server's file. RocketMQ calls them ControllerConfig and
+// JraftConfig.
 
 import { type Guard, must, type SettingTable, table } from './setting.ts';
 

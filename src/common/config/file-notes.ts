@@ -16,7 +16,10 @@ const KINDS = {
   backslash: 'a single backslash is left out of the value: write two',
 } as const;
 
-/** Further problems of one kind are only counted. There can be many if the file belongs to another product. */
+/**
+ * At most this many problems of one kind are listed, and the rest are only counted. There can be many if the file
+ * belongs to another product.
+ */
 const MAX_LISTED = 20;
 
 export class FileNotes {

@@ -3,15 +3,15 @@
 import { errorText, GantryError } from '../index.ts';
 import type { PropertyEntry } from './properties.ts';
 
-/** Each pattern matches strings too, so that what only looks like a comment or a comma inside one is left alone. */
+/** Each pattern matches strings too, so that comment marks and commas inside a string are left alone. */
 const COMMENTS = /"(?:\\.|[^"\\])*"|\/\/[^\n]*|\/\*[\s\S]*?\*\//g;
 const TRAILING_COMMAS = /"(?:\\.|[^"\\])*"|,(?=\s*[}\]])/g;
 
 const blankUnlessString = (token: string): string => (token[0] === '"' ? token : token.replace(/[^\n]/g, ' '));
 
 /**
- * Whether a file is read as JSON. A name that ends in .json counts too. Otherwise JSON with stray text before it would
- * be read as properties, and would set nothing.
+ * Whether a file is read as JSON: either it begins like JSON, or it is named *.json and contains a brace. Without the
+ * second rule, JSON with stray text before it would be read as properties, and would set nothing.
  */
 export function isJsonSettings(text: string, path: string): boolean {
   return /^\uFEFF?\s*(\/\/|\/\*|\{)/.test(text) || (/\.json$/i.test(path) && text.includes('{'));

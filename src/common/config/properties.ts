@@ -2,7 +2,7 @@
 //
 //   # or ! first on a line        a comment
 //   key=value, key: value, key value
-//   \ before the end of a line    goes on in the next one, whose leading blanks do not count
+//   \ before the end of a line    continues on the next line, whose leading blanks are ignored
 //   \t \n \r \f \uXXXX \X         escapes; any other \X is X itself
 //
 // Blanks around a key are ignored; blanks after a value are kept. If a key is repeated, the last one wins. Unlike
@@ -52,7 +52,7 @@ export function parseProperties(text: string, name: string): PropertyEntry[] {
 interface LogicalLine {
   /** The text of the joined lines, still escaped. It is undefined for a blank line or a comment. */
   content: string | undefined;
-  /** `end` is the position of the line break, `next` the position behind it, and `lines` the number of joined lines. */
+  /** `end` is the position of the line break, `next` the position after it, and `lines` the number of joined lines. */
   end: number;
   next: number;
   lines: number;
@@ -74,7 +74,7 @@ function readLogicalLine(text: string, start: number): LogicalLine {
     const continued = endsInOddBackslashes(text, first, end);
     content += text.slice(first, continued ? end - 1 : end);
     if (!continued) return { content: content === '' ? undefined : content, end, next, lines };
-    // As in Java, a backslash at the end of the file continues with nothing. Even a lone one creates an entry.
+    // As in Java, a backslash at the end of the file is dropped. Even a line with only that backslash creates an entry.
     if (next === text.length) return { content, end, next, lines };
     at = next;
   }
@@ -157,8 +157,8 @@ export function escapeValue(value: string): string {
 }
 
 /**
- * Returns the text with one setting changed. Only the value on the effective line is replaced. A missing key is
- * appended.
+ * Returns the text with one setting changed. Only the value in the key's last entry is replaced, since that one takes
+ * effect. A missing key is appended.
  */
 export function editProperties(text: string, key: string, value: string): string {
   const last = lastEntry(text, key);
@@ -167,7 +167,8 @@ export function editProperties(text: string, key: string, value: string): string
     const lineBreak = text.includes('\r\n') ? '\r\n' : '\n';
     const apart = text === '' || text.endsWith('\n') || text.endsWith('\r') ? '' : lineBreak;
     const added = `${text}${apart}${plain}${lineBreak}`;
-    // A final backslash would continue into the new line, so add an empty line. After a lone CR that takes an extra LF.
+    // If the file ends in a backslash, its last entry would swallow the new line, so an empty line is put between them.
+    // If the file ends in a lone CR, it first needs an LF to complete that line break.
     const gap = text.endsWith('\r') ? `\n${lineBreak}` : `${apart}${lineBreak}`;
     return lastEntry(added, key) === undefined ? `${text}${gap}${plain}${lineBreak}` : added;
   }
@@ -177,7 +178,7 @@ export function editProperties(text: string, key: string, value: string): string
     text.slice(last.start, last.end),
   )![0];
   const edited = before + head + escapeValue(value) + after;
-  // A key that is alone on its line, or split over two lines, is rewritten.
+  // If the key has no separator after it, or is split over two lines, the whole entry is rewritten.
   return lastEntry(edited, key)?.value === value ? edited : before + plain + after;
 }
 

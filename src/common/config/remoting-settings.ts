@@ -1,6 +1,6 @@
-// The settings of connections. RocketMQ calls them NettyServerConfig, NettyClientConfig and TlsSystemConfig. It takes
-// the tls.* keys from system properties or from tls.properties. Here the configuration file takes the place of system
-// properties.
+// The settings of connections. RocketMQ calls them NettyServerConfig, NettyClientConfig and TlsSystemConfig. RocketMQ
+// reads the tls.* keys from system properties or from tls.properties. In Gantry, the configuration file takes the place
+// of system properties.
 
 import { type SettingTable, table } from './setting.ts';
 

@@ -1,7 +1,7 @@
 // The settings with which controllers and replicas lose no acknowledged message. Everything that sets up a replicated
 // group takes them from here: `gantry start --replicas`, `gantry cluster init` and `startCluster`.
 
-/** Settings as the lines of a configuration file hold them. */
+/** Settings with their values as text, as in a configuration file. */
 export type SettingTexts = Readonly<Record<string, string>>;
 
 export interface ReplicaSettings {
@@ -14,9 +14,10 @@ export interface ReplicaSettings {
 /**
  * `controllers` are host:port, and `replicas` counts the brokers of a group, the master included.
  *
- * A send is answered only when every replica that could be elected has it on its disk, and at least two have. So no
- * failover, no loss of one disk and no power cut of all machines loses it. The price is that a group refuses sends
- * while fewer than two replicas are in sync: it takes three to go on without one.
+ * A send is answered only when the message is on the disk of every replica that could be elected, and on at least two
+ * disks. So the message survives a failover, the loss of one disk, or a power cut of all machines. The price is that a
+ * group refuses sends while fewer than two replicas are in sync. So it needs three replicas to keep working when one is
+ * down.
  */
 export function replicaSettings(group: { controllers: readonly string[]; replicas: number }): ReplicaSettings {
   const { controllers, replicas } = group;
@@ -39,7 +40,9 @@ export function replicaSettings(group: { controllers: readonly string[]; replica
   };
 }
 
-/** Returns a warning for each way in which a group of this size, with these further settings, promises less. */
+/**
+ * Returns a warning for each way in which this number of replicas, or a `given` setting, weakens the guarantees above.
+ */
 export function weakenedSettings(replicas: number, given: SettingTexts): string[] {
   const { broker, controllers } = replicaSettings({ controllers: [''], replicas });
   const safe = { ...controllers[0], ...broker };

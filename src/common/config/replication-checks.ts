@@ -19,7 +19,7 @@ export function checkReplication(settings: Settings): void {
   }
   if (isDLedger) return;
   if (role === 'SLAVE' && settings.number('brokerId') <= 0) refuse('brokerRole', 'needs a brokerId of 1 or more');
-  // Unlike RocketMQ, which sets a master's brokerId to 0 without a warning, we tell the operator.
+  // A master's brokerId is always 0. RocketMQ overrides any other value silently, while Gantry warns.
   if (role !== 'SLAVE' && settings.number('brokerId') !== 0) {
     settings.warnings.push(`${named('brokerId')} is ignored: a master's id is 0. A slave needs brokerRole=SLAVE`);
   }

@@ -141,7 +141,7 @@ function checkStore(settings: Settings): void {
   }
 }
 
-/** Splits "host:port;host:port". IPv6 addresses stand in brackets. @throws GantryError CONFIG_VALUE. */
+/** Splits "host:port;host:port". IPv6 addresses must be in brackets. @throws GantryError CONFIG_VALUE. */
 export function parseAddressList(text: string, place: string): string[] {
   const addresses = text
     .split(';')

@@ -3,7 +3,7 @@
 //
 //   - parsing, checks and `gantry config explain` read it as a `Setting`;
 //   - `ConfigOf` makes it a field of a type such as MessageStoreConfig, and `defaultsOf` gives that field its default;
-//   - scripts/make-conf.ts writes it into conf/ or, if it is missing, into docs/compatibility.md.
+//   - scripts/make-conf.ts writes it into conf/ or, if it has `missing`, into docs/compatibility.md.
 //
 // To add a setting, add a row. To make a missing one work, remove `missing` from its row. Then read the new field in
 // the code, and run scripts/make-conf.ts.
@@ -28,8 +28,8 @@ export interface Row {
   readonly min?: number;
   readonly max?: number;
   /**
-   * Whether a change by a request counts at once. The code must then read the setting at each use, or subscribe with
-   * `Settings.onChange`. Other changes are saved for the next start.
+   * Whether a change by a request takes effect immediately. If so, the code must read the setting at each use, or
+   * subscribe with `Settings.onChange`. Changes to other settings are saved for the next start.
    */
   readonly live?: boolean;
   /** Marks a setting that stored files depend on. A request can't change it. */
@@ -44,8 +44,8 @@ export interface Row {
    */
   readonly config?: ConfigName | 'none';
   /**
-   * Marks a setting that only RocketMQ needs, such as the size of a thread pool. Where `text` leaves open why it can't
-   * apply to Gantry, the value says so.
+   * Marks a setting that only RocketMQ needs, such as the size of a thread pool. If `text` does not make clear why it
+   * can't apply to Gantry, this field gives the reason.
    */
   readonly unneeded?: true | string;
   /** Tells an operator what the setting does, what its default means, and when to change it. */
@@ -53,8 +53,8 @@ export interface Row {
   /** Marks a setting that Gantry doesn't support yet, and says what happens instead. */
   readonly missing?: string;
   /**
-   * Protects write access, connections, durability or the place of data. A value that fails the guard prevents the
-   * start, because ignoring it would mislead the operator.
+   * A check for settings that affect write access, connections, durability or where data is stored. A value that fails
+   * the guard prevents the start, because ignoring it would mislead the operator.
    */
   readonly guard?: Guard;
 }
@@ -102,7 +102,7 @@ function stateOf(row: Row): SettingState {
 
 const REMOVE = 'remove this setting, or keep RocketMQ for this broker';
 
-/** Makes a guard. In a row, write `as Guard` behind the call: `isolatedDeclarations` infers no type from a call. */
+/** Makes a guard. In a row, write `as Guard` after the call: `isolatedDeclarations` infers no type from a call. */
 export function must(passes: Guard['passes'], why: string, instead: string = REMOVE): Guard {
   return { passes, why, instead };
 }

@@ -45,13 +45,14 @@ interface Given {
   readonly from: string;
 }
 
-/** What a start makes of one line of a file. */
+/** How a start would treat one line of a file. */
 export interface Verdict {
   readonly key: string;
   readonly line: number;
   /**
-   * `works` also stands for any setting that has RocketMQ's default. `missing` and `unneeded` are ignored, as is
-   * `unknown`, which RocketMQ ignores too. `refused` stops the start.
+   * `works` means that Gantry obeys the setting, or that the line only repeats RocketMQ's default. Gantry ignores a
+   * line that is `missing`, `unneeded` or `unknown`. RocketMQ ignores unknown keys too. A `refused` line stops the
+   * start.
    */
   readonly verdict: 'works' | 'missing' | 'unneeded' | 'unknown' | 'refused';
   readonly reason?: string;
@@ -182,7 +183,10 @@ export class Settings {
     return result;
   }
 
-  /** Makes `config` follow the changes that count at once: each is written to its field of the same name. */
+  /**
+   * Makes `config` follow the settings. When a change takes effect immediately, the new value is written to the field
+   * of `config` that is named after the setting.
+   */
   follow<T extends object>(config: T): T {
     this.#followers.push(config);
     return config;
@@ -190,7 +194,7 @@ export class Settings {
 
   /**
    * Calls `listener` once after each request that has changed one of the keys. It is for parts that derive something
-   * from a setting. All others read their config object at each use.
+   * from a setting. All other parts read their config object at each use.
    */
   onChange(keys: readonly string[], listener: () => void): void {
     this.#listeners.push({ keys, listener });
@@ -202,8 +206,9 @@ export class Settings {
   }
 
   /**
-   * Checks the changes of a request, and changes nothing. Both the running server and its next start must pass the
-   * checks of a start. `isLive` may name further changes that count at once.
+   * Checks the changes that a request asks for, without applying them. The start-up checks run twice: on the settings
+   * that the running server would have, and on those of its next start. A change takes effect immediately if its row
+   * has `live`, or if `isLive` returns true for it.
    * @throws GantryError CONFIG_VALUE (response code 1) for an unknown key or a value that is not allowed,
    * CONFIG_UNSUPPORTED (response code 16, NO_PERMISSION) for a change that is dangerous.
    */
@@ -257,8 +262,8 @@ export class Settings {
         responseCode: 1,
       });
     }
-    // A request that repeats the current value of a protected setting is accepted. That must not hold for a secret, or
-    // the answer would confirm a guess. The exception is a secret's default, which `entries` lists anyway.
+    // A request that repeats the current value of a protected setting is accepted. For a secret it is refused, because
+    // otherwise the answer would confirm a guess. The exception is a secret's default, which `entries` lists anyway.
     const isListed = setting.secret !== true || (value !== null && value === setting.default);
     const isSame = value === this.#running(key) && isListed;
     const danger = setting.live === true ? undefined : dangerOf(setting, this.#tables);
@@ -278,15 +283,15 @@ export class Settings {
   }
 
   /**
-   * Returns the value in force. A config object is asked first, because a start or a change of role may have put a
-   * value of its own there.
+   * Returns the value in force. The config objects passed to `follow` are checked first, because a start or a change of
+   * role may have put a value of its own there.
    */
   #running(key: string): unknown {
     const config = this.#followers.find((follower) => Object.hasOwn(follower, key));
     return config === undefined ? this.value(key) : Reflect.get(config, key);
   }
 
-  /** Returns a checked copy that has these values too. */
+  /** Returns a copy of these settings with `values` added. It throws if the copy fails the checks. */
   #tryWith(values: ReadonlyArray<readonly [string, Given]>): Settings {
     const copy = new Settings({ tables: this.#tables });
     for (const [key, given] of [...this.#given, ...values]) copy.#given.set(key, given);
@@ -322,8 +327,8 @@ export class Settings {
   }
 
   /**
-   * Reads one line of a file, and returns whether Gantry obeys it. A setting that Gantry ignores counts as `honoured`
-   * if its value is RocketMQ's default, so that it causes no warning.
+   * Reads one line of a file, and returns its state, which says whether Gantry obeys it. A setting that Gantry ignores
+   * counts as `honoured` if its value is RocketMQ's default, so that it causes no warning.
    */
   #readEntry(file: SettingsFile, { key, value, line, start, end }: PropertyEntry, notes: FileNotes): SettingState {
     const setting = this.setting(key);
@@ -369,7 +374,10 @@ export class Settings {
     return value;
   }
 
-  /** Rejects settings that can't be ignored. The error gives reason and advice for the first, and names the others. */
+  /**
+   * Throws if any given value fails the `guard` of its row. The error explains the first such setting and gives advice
+   * for it. The other failing settings are only named.
+   */
   #guard(): void {
     const refused = [...this.#given].filter(([key, { value }]) => this.setting(key).guard?.passes(value) === false);
     const [first, ...others] = refused;
@@ -401,7 +409,9 @@ function lastEntries(file: SettingsFile, notes: FileNotes): PropertyEntry[] {
   return [...last.values()];
 }
 
-/** Maps each key to its row. Where two tables have a key, an honoured row wins, then the earlier one. */
+/**
+ * Maps each key to its row. Where two tables have a key, an honoured row is preferred. Otherwise the earlier row wins.
+ */
 function knownSettings(tables: readonly SettingTable[]): Map<string, Setting> {
   const known = new Map<string, Setting>();
   for (const table of tables) {

@@ -1,7 +1,7 @@
-// Settings of the store: where data lies, what is durable, and how bytes get into the files.
+// Settings of the store: where data is stored, what is durable, and how bytes get into the files.
 
 export const FILES = {
-  // Where data lies.
+  // Where data is stored.
   storePathRootDir: {
     type: 'text',
     default: null,

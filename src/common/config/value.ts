@@ -23,7 +23,7 @@ function oneOf(names: readonly string[]): string {
 
 /**
  * Parses a value, and returns undefined if it is invalid. It ignores surrounding blanks, Unicode ones too, and a %
- * after a percentage. Unlike RocketMQ, which silently drops an unreadable value, the callers refuse it.
+ * after a percentage. RocketMQ silently drops an invalid value, while the callers of this function refuse it.
  */
 export function parseValue(setting: Setting, text: string): SettingValue | undefined {
   const { type, unit } = setting;

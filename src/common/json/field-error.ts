@@ -14,7 +14,7 @@ export class FieldError extends GantryError {
     this.field = field;
   }
 
-  /** Returns the line of the field in `text`, which `root` was read from. */
+  /** Returns the line of the field in `text`. `root` must be the result of parsing `text`. */
   lineIn(text: string, root: JsonObject): number | undefined {
     const path = pathTo(this.object, root);
     if (path === undefined) return undefined;

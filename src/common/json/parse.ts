@@ -1,6 +1,7 @@
 // Parses JSON as RocketMQ's peers write it. Java's bodies hold what JSON.parse refuses: bare numeric keys ({0:"a"}),
 // objects as keys ({{"topic":"T"}:1}), references to an object that occurred before ({"$ref":"$.a.b"}, fastjson 1),
-// longs beyond 2^53. Plain text goes through JSON.parse; only what it refuses, or cannot hold, takes the parser here.
+// longs beyond 2^53. Plain text goes through JSON.parse; the parser in this file is used only for text that JSON.parse
+// refuses or cannot represent.
 
 import { GantryError } from '../errors.ts';
 import { setOwn } from '../own-property.ts';
@@ -61,13 +62,13 @@ export function lineAt(text: string, place: number): number {
   return line;
 }
 
-/** Deeper nesting is refused: no body comes near, and the parser recurses. */
+/** Deeper nesting is refused, because the parser recurses. No real request or answer comes near this depth. */
 const MAX_DEPTH = 256;
 const LONG_NUMBER = /[:,[\s]-?[0-9]{16}/;
 
 /**
  * Parses a text or its UTF-8 bytes.
- * @throws GantryError JSON if it is no JSON in any dialect that RocketMQ writes.
+ * @throws GantryError JSON if it is not JSON in any dialect that RocketMQ writes.
  */
 export function parseJson(source: string | Uint8Array, options: ParseJsonOptions = {}): JsonValue {
   const text =

@@ -1,6 +1,6 @@
 // Formats config/*.json as fastjson2 2.0.59 does, byte for byte. Only the order of map entries differs.
 //
-//   one TAB a level, `"name":value` without a blank behind the colon, no newline at the end
+//   one TAB a level, `"name":value` without a blank after the colon, no newline at the end
 //   a bean's fields in alphabetical order, null and undefined left out          (here: a plain object)
 //   a map's entries in the map's own order, integer keys bare                   (here: a Map; empty is `{}`)
 //   a list of texts or beans with one element a line, a long[] on one line      (here: arrays)
@@ -25,7 +25,7 @@ export interface PrettyBean {
   readonly [field: string]: PrettyValue;
 }
 
-/** Returns `value` as fastjson2 writes it when it stands `depth` levels inside a document. */
+/** Returns `value` as fastjson2 writes it when it is nested `depth` levels inside a document. */
 export function prettyJson(value: PrettyValue, depth = 0): string {
   if (typeof value === 'string') return quote(value);
   if (typeof value !== 'object' || value === null) return String(value ?? null);
@@ -132,7 +132,7 @@ function block(open: string, close: string, lines: readonly string[], depth: num
   return `${open}${margin}${lines.join(`,${margin}`)}\n${indent(depth)}${close}`;
 }
 
-/** fastjson2 escapes what JSON must and nothing else, as JSON.stringify does, lone surrogates apart. */
+/** Like JSON.stringify, fastjson2 escapes only what JSON requires. The two differ only for lone surrogates. */
 function quote(text: string): string {
   return JSON.stringify(text);
 }

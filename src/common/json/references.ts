@@ -79,7 +79,7 @@ function referenceOf(value: object): string | undefined {
   return typeof path === 'string' && Object.keys(value).length === 1 ? path : undefined;
 }
 
-/** Returns what lies at `$.a.b[0]`. Paths that name a parent (`@`, `..`) lead nowhere. */
+/** Returns the value at `$.a.b[0]`. Paths that name a parent (`@`, `..`) lead nowhere. */
 function follow(path: string, root: JsonValue): JsonValue | undefined {
   if (!path.startsWith('$')) return undefined;
   let at: JsonValue | undefined = root;

@@ -1,11 +1,11 @@
-// Writes JSON as Java's peers do: it is compact, its fields are in alphabetical order, and null fields are left out.
-// Objects that are keys of a map stay raw ({{"brokerName":"b",...}:1}). No JSON library would write that, but the 5.5
-// client insists on it.
+// Writes JSON as Java's peers do: it is compact, its fields are in alphabetical order, and null fields are left out. An
+// object that is the key of a map is written without quotes ({{"brokerName":"b",...}:1}). No JSON library would write
+// that, but the 5.5 client insists on it.
 
 /**
  * Returns the text of a value. Fields of objects come in alphabetical order, null and undefined ones are left out; a
- * Map keeps its order and writes object keys raw, all other keys as strings; a bigint becomes its digits, NaN and
- * infinities become null.
+ * Map keeps its order. Map keys that are objects are written without quotes, and all other keys as strings. A bigint
+ * becomes its digits. NaN and infinities become null.
  */
 export function toJson(value: unknown): string {
   switch (typeof value) {

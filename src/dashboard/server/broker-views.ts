@@ -57,7 +57,10 @@ export async function topics({ input, snapshots, visitor }: Call): Promise<Topic
   return rows.filter(({ name }) => (names?.includes(name) ?? true) && visitor.sees('Topic', name));
 }
 
-/** Returns all queues of a topic. Only those that can be on the page `page` have the time of their last message. */
+/**
+ * Returns all queues of a topic. The time of the last message is looked up only for queues that could appear on the
+ * requested `page`.
+ */
 export async function topic({ context, input, visitor }: Call): Promise<Pick<TopicDetail, 'rows' | 'topic'>> {
   const name = input.required('name');
   visitor.requireSight('Topic', name);

@@ -17,7 +17,10 @@ import type { Visitor } from './visitor.ts';
 const MAX_CLIENTS = 32;
 /** These parts are asked for every second, and are cheap. */
 const QUICK: ReadonlySet<PartName> = new Set(['log', 'pulse']);
-/** A slave can give these parts as well as its master. So the broker in this process is asked even if it is a slave. */
+/**
+ * A slave can supply these parts just as well as its master can. So the broker in this process is asked even if it is a
+ * slave.
+ */
 const IN_EVERY_COPY: ReadonlySet<PartName> = new Set(['topic', 'messages', 'message', 'body']);
 const NO_PARTS = 'it is RocketMQ or an older Gantry, of which the dashboard can only show a single topic or group';
 
@@ -65,7 +68,7 @@ export class Brokers {
 
   /**
    * Asks all groups, or `only` one. A group that does not have what is asked for is left out.
-   * @throws Refusal if none has answered.
+   * @throws Refusal if no group has answered.
    */
   async all<Name extends PartName>(
     { input, roll, visitor }: Asking,
@@ -175,7 +178,7 @@ function asRefusal(error: unknown): never {
   throw error instanceof GantryError ? new NoAnswer(errorText(error)) : error;
 }
 
-/** Returns the copies of a group that answer: the master first, and then by the length of their logs. */
+/** Returns the copies of a group that answer: the master first, and then the slaves, longest log first. */
 export function answering({ copies }: BrokerGroup): Copy[] {
   const rank = ({ role }: Copy): number => ['master', 'slave', 'replaced'].indexOf(role);
   return copies
@@ -189,7 +192,10 @@ export function silentGroups(roll: Roll): Missing[] {
   return [...unknownBrokers(roll), ...silent.filter((one): one is Missing => one.reason !== undefined)];
 }
 
-/** Keeps the first entry of each broker. Returns undefined for none, so that the key is left out of the JSON. */
+/**
+ * Keeps the first entry of each broker. Returns undefined if there are no entries, so that the key is left out of the
+ * JSON.
+ */
 export function named(...lists: ReadonlyArray<readonly Missing[]>): Missing[] | undefined {
   const all = lists.flat().filter((one, at, flat) => flat.findIndex(({ broker }) => broker === one.broker) === at);
   return all.length > 0 ? all : undefined;
@@ -199,7 +205,7 @@ function whySilent({ copies }: BrokerGroup): string | undefined {
   return copies.every(({ error }) => error !== undefined) ? copies[0]!.error : undefined;
 }
 
-/** Without a name server, there may be brokers that the dashboard has never heard of. */
+/** If no name server answers, there may be brokers that the dashboard has never heard of. */
 function unknownBrokers({ nameServers }: Roll): Missing[] {
   if (nameServers.some(({ error }) => error === undefined)) return [];
   return nameServers

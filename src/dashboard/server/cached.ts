@@ -2,7 +2,10 @@
 
 import type { Clock } from '../../common/index.ts';
 
-/** A value is kept for this multiple of the time that it took to make, so making it takes a fixed share of the time. */
+/**
+ * A value is kept for this multiple of the time that it took to make, so only a small, fixed share of all time is spent
+ * on making it.
+ */
 const KEEP_FACTOR = 400;
 const MAX_KEEP_MS = 10_000;
 

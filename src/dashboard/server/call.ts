@@ -19,7 +19,7 @@ export interface Call extends ShelfCall {
   readonly history: RateHistory;
 }
 
-/** A function of the API gets this as its argument. It asks the brokers for their parts, and joins those. */
+/** A function of the API gets this as its argument. It asks the brokers for their parts, and joins the results. */
 export interface SiteCall {
   readonly input: Input;
   readonly visitor: Visitor;

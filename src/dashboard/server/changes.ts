@@ -44,7 +44,9 @@ export async function send(call: Call): Promise<Sent> {
   return sendEncoded(call, encoded, input.whole('queue', MAX_QUEUE_ID));
 }
 
-/** Makes a message id as a producer would. It has to hold the time, because mqadmin starts its search from that. */
+/**
+ * Makes a message id as a producer would. The id must contain the time, because mqadmin starts its search at that time.
+ */
 function newId({ context: { clock, random, storeHost } }: Call): string {
   return new UniqueIds({ ip: storeHost.subarray(0, -4), pid: process.pid, salt: random.int(2 ** 31) }).next(
     clock.now(),

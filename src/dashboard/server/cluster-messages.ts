@@ -7,7 +7,7 @@ import { Refusal } from './input.ts';
 import { MAX_MATCHES, type MessagePart, PAGE_MESSAGES } from './message-search.ts';
 import { MAX_ROWS } from './waiting.ts';
 
-/** A search with this as its `broker` asks all of them, also if it names a queue. */
+/** A search with this as its `broker` asks all brokers, even if it names a queue. */
 const ALL = '*';
 /** A cursor travels in the URL, and Node accepts at most 16 KiB for the URL and the headers together. */
 const MAX_CURSOR_LENGTH = 12_000;
@@ -38,7 +38,7 @@ export async function messages(call: SiteCall): Promise<MessageList> {
 
 /**
  * Merges the brokers' lists by store time, up to `count` rows. The rows of one list keep their order even if their
- * times don't. `taken` says how many rows of each list were used.
+ * times are out of order. `taken` says how many rows of each list were used.
  */
 function interleave(
   answers: ReadonlyArray<Answer<MessagePart>>,
@@ -105,7 +105,9 @@ export async function waiting(call: SiteCall): Promise<Waiting> {
   return { now: answers[0]!.value.now, ...lists, missing: named(missing) };
 }
 
-/** Without `broker`, a message goes to the group of the broker in this process, or else to one that has its topic. */
+/**
+ * Without `broker`, a message goes to the group of the broker in this process, or else to a group that has the topic.
+ */
 export async function send(call: SiteCall): Promise<Sent> {
   const { brokers, input, roll, seat } = call;
   const topic = input.required('topic').trim();

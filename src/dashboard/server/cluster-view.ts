@@ -1,4 +1,4 @@
-// Surveys the cluster for what is costly to know: the progress of groups on all brokers, and what `gantry doctor`
+// Surveys the cluster for facts that are costly to get: the progress of groups on all brokers, and what `gantry doctor`
 // finds. The servers are asked with the inner credentials, and only while somebody has the page open.
 
 import type { GroupSnapshot } from '../../broker/index.ts';
@@ -11,9 +11,12 @@ import type { Seat } from './seat.ts';
 export interface ClusterState {
   /** It is undefined until the first survey has ended. */
   readonly examinedAt: number | undefined;
-  /** The names of the broker groups that `groups` covers. It is empty if that is only the broker in this process. */
+  /**
+   * The names of the broker groups that `groups` covers. It is empty if the survey covered only the broker in this
+   * process.
+   */
   readonly covered: readonly string[];
-  /** Each group's figures are summed over those brokers. */
+  /** Each consumer group's figures are summed over those brokers. */
   readonly groups: GroupSnapshot[];
   /** Says why a broker group that answers is not covered. */
   readonly gap: string;
@@ -46,8 +49,8 @@ function stateOf(survey: Survey, { broker }: Seat): ClusterState {
     const member = survey.members.find((one) => memberSubject(one) === subject);
     const place = member !== undefined && member.address === broker?.address ? {} : { place: subject };
     return findings.map((finding) => {
-      // The watermark is dropped. The page would mark it in the log that it draws, which may be another broker's. The
-      // findings of the drawn broker come straight from that broker.
+      // The finding's watermark is dropped, because the page would highlight it in the log on display, which may be
+      // another broker's log. The broker on display reports its own findings directly, with their watermarks.
       const { watermark: _, ...problem } = finding;
       return {
         problem: { ...problem, ...place },

@@ -65,7 +65,7 @@ function toPopRetry(call: Call, message: StoredMessage, group: string, topic: st
     properties: parseProperties(properties),
   };
   copy.properties.delete(PropertyName.CRC32);
-  // Two groups may share a retry topic, and each reads only the records that name it.
+  // Two groups may share a retry topic, and each reads only the records that carry its own name.
   copy.properties.set(PropertyName.ORIGIN_GROUP, group);
   return new Promise((resolve, reject) => {
     putInternal(store, copy, storeHost, (status, { wroteOffset }, reason) => {

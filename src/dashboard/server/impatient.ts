@@ -1,12 +1,13 @@
-// Keeps a server that is paused or cut off from holding up every page. After one request to it has timed out, further
-// ones fail at once with the same error, while one at a time is still sent to find out when the server is back.
+// Keeps a server that is paused or cut off from holding up every page. After one request to it has timed out, later
+// requests fail immediately with the same error. They are still sent in the background, one at a time, to find out when
+// the server is back.
 
 import { GantryError } from '../../common/index.ts';
 import type { Invoke } from '../../survey/index.ts';
 
 const MAX_SILENT = 1000;
 
-/** Use this only for requests that change nothing: one that has failed may be carried out all the same. */
+/** Use this only for requests that change nothing: a request that is reported as failed may still be carried out. */
 export function impatient(invoke: Invoke): Invoke {
   const silent = new Map<string, { error: unknown; isProbing: boolean }>();
   const watched: Invoke = async (address, ...request) => {
@@ -30,7 +31,8 @@ export function impatient(invoke: Invoke): Invoke {
 }
 
 /**
- * A REMOTING_CONNECT error without a `cause` is a timeout. A refused connection has a cause, and fails at once anyway.
+ * A REMOTING_CONNECT error without a `cause` is a timeout. A refused connection has a cause, and fails immediately
+ * anyway.
  */
 function isTimeout(error: unknown): boolean {
   if (!(error instanceof GantryError)) return false;

@@ -1,6 +1,6 @@
 // Builds parts of a page for a Java broker or an older Gantry, which don't know the dashboard's own request. RocketMQ's
-// requests are enough for the queues of one topic and for its messages. They are read as mqadmin reads them, and no
-// group's offset moves.
+// requests are enough for the queues of one topic and for its messages. Messages are read the way mqadmin reads them,
+// and no group's offset moves.
 
 import { decodeMessages, PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../protocol/index.ts';
@@ -15,7 +15,7 @@ import type { Shelf } from './shelf.ts';
 import type { Visitor } from './visitor.ts';
 
 export interface JavaBroker {
-  /** These are signed with the visitor's key. */
+  /** These requests are signed with the visitor's key. */
   readonly requests: AdminRequests;
   readonly address: string;
   /** The addresses of all brokers of its group, any of which an offset id may name. */
@@ -47,7 +47,7 @@ async function topic({ address, requests }: JavaBroker, name: string, visitor: V
   const messages = rows.reduce((sum, { min, max }) => sum + max - min, 0);
   const type = config?.attributes?.['message.type'] ?? 'NORMAL';
   const system = isRetryTopic(name) || isDeadLetterTopic(name);
-  // The page of a topic takes its rate from the ends of the queues.
+  // The rate can be 0 here, because the topic's page works it out from the end offsets of the queues.
   return { rows, topic: { name, system, type, queues: rows.length, messages, rate: 0 } };
 }
 
@@ -64,7 +64,7 @@ function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
       return queues.length === 0 ? undefined : queues.map(({ maxOffset }) => maxOffset);
     },
     async readFrom({ topic, queue: queueId, offset }) {
-      // Java logs a pull outside the queue as a consumer's fault.
+      // Stay within the queue's range, because a Java broker logs a pull outside it as a consumer's error.
       const range = (await queuesOf(topic))[queueId];
       const queueOffset = Math.max(offset, range?.minOffset ?? 0);
       if (range === undefined || queueOffset >= range.maxOffset) return undefined;
@@ -80,7 +80,7 @@ function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
       const times = { beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
       const kind = { indexType: by === 'id' ? 'U' : 'K', _UNIQUE_KEY_QUERY: by === 'id' };
       const found = await requests.find(address, 'QUERY_MESSAGE', { topic, key, maxNum, ...times, ...kind });
-      // Java's index compares only hashes.
+      // Java's index compares only hashes, so check the real topic and key here.
       const name = by === 'id' ? PropertyName.UNIQ_KEY : PropertyName.KEYS;
       return decodeMessages(found ?? new Uint8Array())
         .filter((one) => one.topic === topic && one.properties.get(name)?.split(' ').includes(key))

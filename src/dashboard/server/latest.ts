@@ -4,7 +4,7 @@
 import type { Clock } from '../../common/index.ts';
 import { Cached } from './cached.ts';
 
-/** The wait counts from the moment at which the servers were asked. */
+/** The wait is measured from the moment at which the servers were asked. */
 const MAX_WAIT_MS = 1000;
 
 export class Latest<T> {

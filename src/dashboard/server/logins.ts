@@ -49,7 +49,7 @@ export class Logins {
 
   /** Returns the token. */
   async logIn(input: Input, ip: string): Promise<string> {
-    // Nothing is awaited after this, so guesses that come at the same time are counted one by one.
+    // Nothing is awaited after this look-up, so guesses that come at the same time are counted one by one.
     if (this.#failuresOf(ip) < MAX_FAILURES) await this.#lookUp(input.text('user') ?? '');
     const { access, clock, password: own } = this.#options;
     const failures = this.#failuresOf(ip);

@@ -16,8 +16,8 @@ export interface MessagePart {
   readonly rows: MessageRow[];
   readonly hasMore: boolean;
   /**
-   * `cursors[n]` continues the list after its first n rows, since the page may have room for only some of them. Only
-   * the queues of one topic can be continued.
+   * `cursors[n]` continues the list after its first n rows, since the page may have room for only some of them. Only a
+   * list that reads the queues of a single topic has cursors.
    */
   readonly cursors?: string[] | undefined;
   /** Whether only the busiest topics were looked at. */
@@ -76,8 +76,8 @@ async function byOffsetId(shelf: Shelf, id: string): Promise<StoredMessage | und
     return undefined;
   }
   const [candidate] = decodeMessages((await shelf.recordAt(place)) ?? new Uint8Array());
-  // The bytes at that offset may be a body that looks like a record, or a message of a deleted topic. So the message
-  // counts only if its queue points to it.
+  // The bytes at that offset may be a body that looks like a record, or a message of a deleted topic. So the message is
+  // accepted only if its queue points to it.
   const found = candidate && (await shelf.readFrom(placeOf(candidate)));
   return found?.message.offsetMessageId === id ? found.message : undefined;
 }

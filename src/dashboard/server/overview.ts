@@ -11,7 +11,8 @@ import { seesSubjects, totalLag } from './visible.ts';
 const TOP_ROWS = 5;
 const RANK = { error: 0, warning: 1, note: 2 };
 /**
- * Brokers take their samples at different moments. A sample is added to a sum only if it is at most this much older.
+ * Brokers take their samples at different moments. The sum for a given time leaves out samples that were already this
+ * old at that time.
  */
 const MAX_SAMPLE_AGE_MS = 5000;
 
@@ -76,7 +77,9 @@ function visibleMap({ roll, visitor }: SiteCall): ClusterMap {
   return { ...roll, groups: roll.groups.filter((group) => visitor.sees('Cluster', group.cluster)) };
 }
 
-/** Returns what the last survey has found. What the broker at `except` has found in itself is left out. */
+/**
+ * Returns what the last survey has found. Problems that the broker at `except` has reported about itself are left out.
+ */
 function problemsOf({ visitor }: SiteCall, { problems }: ClusterState, except?: string): Problem[] {
   const wanted = problems.filter(
     ({ foundBy, problem }) => (except === undefined || foundBy !== except) && seesSubjects(visitor, problem),
@@ -151,7 +154,7 @@ async function busiestOf(
       .slice(0, TOP_ROWS);
   const rows = top(answers.flatMap(({ value }) => value.busiest));
   if (answers.length === 1 || !answers.some(({ value }) => value.isCut)) return rows;
-  // A broker may have one of these topics further down in its own list.
+  // A broker's list was cut short and may lack one of these topics. So ask all brokers for them by name.
   const input = new Input([['names', rows.map(({ name }) => name).join('\n')]]);
   return top((await call.brokers.all({ ...call, input }, 'topics')).answers.flatMap(({ value }) => value));
 }

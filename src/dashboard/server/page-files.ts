@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { Refusal } from './input.ts';
 
-/** The page lies in dist/lib/web. This code runs in dist/lib, or in dist/src when it is tested. */
+/** The page's files are in dist/lib/web. This code runs in dist/lib, or in dist/src when it is tested. */
 const FOLDER = new URL(import.meta.url.endsWith('/page-files.js') ? '../../../lib/web/' : 'web/', import.meta.url);
 const TYPES = new Map([
   ['index.html', 'text/html'],

@@ -17,7 +17,7 @@ export class RateHistory {
       const after = read();
       const rate = (i: 1 | 2 | 3): number =>
         Math.round((10_000 * (after[i] - before[i])) / Math.max(1, after[0] - before[0])) / 10;
-      // A plot needs rising times, also after the clock was set back.
+      // A plot needs increasing times, so the history is cleared if the clock was set back.
       if (clock.now() < (this.#samples.at(-1)?.[0] ?? 0)) this.#samples.length = 0;
       if (this.#samples.push([clock.now(), rate(1), rate(2), rate(3)]) > KEPT_SAMPLES) this.#samples.shift();
       before = after;

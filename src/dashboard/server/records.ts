@@ -10,7 +10,7 @@ import { Refusal } from './input.ts';
 import type { Shelf, ShelfCall } from './shelf.ts';
 
 const PREVIEW_LENGTH = 200;
-/** A compressed body that grows beyond this has no preview. */
+/** A compressed body that unpacks to more than this has no preview. */
 const PREVIEW_UNPACKED_BYTES = 256 * 1024;
 const MAX_DAMAGED_IN_A_ROW = 100;
 
@@ -37,7 +37,7 @@ export async function readFrom(store: MessageStore, { topic, queue, offset }: Pl
   return undefined;
 }
 
-/** Returns the message of a record that was read at `offset`. `next` is the queue offset behind the record. */
+/** Returns the message of a record that was read at `offset`. `next` is the queue offset after the record. */
 export function foundIn(record: Uint8Array, offset: number, next: number): Found | undefined {
   const [message] = decodeMessages(record);
   const member = message && memberAt(message, offset);
@@ -107,7 +107,7 @@ export function unpacked({ body, sysFlag }: StoredMessage, maxBytes: number): { 
   }
 }
 
-/** Returns the start of a UTF-8 text without half a character at its end, or undefined if the bytes are no text. */
+/** Returns the start of a UTF-8 text without half a character at its end, or undefined if the bytes are not text. */
 export function textOf(bytes: Uint8Array, maxBytes: number): string | undefined {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(0, maxBytes), {

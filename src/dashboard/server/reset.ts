@@ -1,6 +1,7 @@
 // Moves a consumer group, on every broker that has the topic.
 //
-// Each broker has its own users. So the others are asked in the visitor's name, and decide themselves what they allow.
+// Each broker has its own users. So brokers in other processes are asked in the visitor's name, and decide for
+// themselves what they allow.
 
 import type { Broker } from '../../broker/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
@@ -71,7 +72,7 @@ async function moveAll(
   const own = call.seat.broker;
   const knowsGroup = own?.context.groups.has(wish.group) === true;
   const masters = await mastersOf(call, requests, wish.topic, only);
-  // The broker in this process is reset through its own dry run where possible, because only that tells which queues
+  // The broker in this process is reset through its own dry run where possible, because only that shows which queues
   // have no offset yet. The other brokers get a plan from `planReset`.
   const isHere =
     own !== undefined &&

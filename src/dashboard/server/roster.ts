@@ -28,8 +28,8 @@ const MAX_KEEP_MS = 900;
  */
 const REMEMBER_MS = 24 * 3_600_000;
 /**
- * Reports are requested for this consumer group, which does not exist. That leaves out all groups, and keeps them
- * cheap.
+ * Reports are requested for this consumer group, which does not exist. So the reports contain no groups, which keeps
+ * them cheap.
  */
 const NO_GROUP = 'gantry-dashboard';
 export const STOPPED = 'it was stopped in good order';
@@ -123,7 +123,7 @@ export class Roster {
       const { report, table = {} } = await this.#requests.report(address, NO_GROUP);
       const own = report?.broker;
       const boot = own?.bootMs ?? table['bootTimestamp'];
-      // A Java broker tells its role only in its settings.
+      // A Java broker reveals its role only in its settings.
       const settings =
         own !== undefined && met !== undefined && met.boot === boot
           ? met.settings
@@ -166,7 +166,8 @@ function replicasOf(set: ReplicaSet | undefined): ReplicaSet['inSyncReplicas'] {
 function groupOf(members: readonly Heard[], routes: readonly Routes[], set: ReplicaSet | undefined): BrokerGroup {
   const { brokerName: name, cluster } = members[0]!;
   const routed = routes.flatMap(({ brokers }) => brokers).filter(({ brokerName }) => brokerName === name);
-  // A master that is cut off does not know that it has been replaced. The controller does, or else the name servers.
+  // A master that is cut off does not know that it has been replaced. So the controller is trusted to name the master,
+  // or else the name servers are.
   const named = set?.masterAddress || routed.find(({ brokerId }) => brokerId === MASTER_ID)?.address;
   const claimants = members.filter(({ isMaster }) => isMaster);
   const master = claimants.find(({ address }) => address === named) ?? (set?.masterAddress ? undefined : claimants[0]);

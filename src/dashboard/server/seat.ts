@@ -1,5 +1,5 @@
-// Says where the dashboard runs: beside one broker, or by itself in front of a cluster. The rest of the dashboard is
-// the same in both cases.
+// Says where the dashboard runs: beside one broker, or by itself for a whole cluster. The rest of the dashboard is the
+// same in both cases.
 
 import { AccessControl, RemoteAccounts } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
@@ -21,9 +21,12 @@ export interface Seat {
   readonly logger: Logger;
   /** Measures the waits for other servers. */
   readonly peerClock: Clock;
-  /** Reads with the inner credentials. A server that has just let a request time out is not waited for again. */
+  /**
+   * Sends read requests, signed with the credentials that the servers use among themselves. A server that has just let
+   * a request time out is not waited for again.
+   */
   readonly requests: AdminRequests;
-  /** Returns the time of the brokers. */
+  /** Returns the current time on the brokers' clock. */
   now(): number;
   nameServers(): readonly string[];
   close(): Promise<void>;
@@ -55,7 +58,8 @@ function seatInFront(cluster: ClusterReach, logger: Logger): Seat {
   const invoke = impatient((...request) => client.invoke(...request));
   const requests = new AdminRequests(invoke);
 
-  // Users are those of the first master of the cluster that answers, as for a proxy without a broker.
+  // Users are looked up on the first broker of the cluster that answers, and masters are tried first. A proxy without a
+  // broker also fetches its users from the cluster.
   const accounts = new RemoteAccounts(
     async (code, ext) => {
       const routes = await Promise.any(
@@ -93,7 +97,10 @@ function seatInFront(cluster: ClusterReach, logger: Logger): Seat {
   };
 }
 
-/** Hands requests for this broker's own address to it directly, because that address may be unreachable from here. */
+/**
+ * Passes requests for this broker's own address straight to the broker, because that address may be unreachable from
+ * here.
+ */
 export function withLoopback(broker: Pick<Broker, 'connectLoopback' | 'context'>, invoke: Invoke): Invoke {
   const { brokerAddress } = broker.context;
   return (address, code, ext, body, timeoutMs) => {

@@ -15,7 +15,7 @@ import { RateHistory } from './rate-history.ts';
 import { Visitor } from './visitor.ts';
 
 const CODE = RequestCode.GANTRY_DASHBOARD_PART;
-/** The page takes a request of 1 MiB, which may grow when it is written as JSON again. */
+/** The dashboard accepts requests of up to 1 MiB, and such a request may grow when it is written as JSON again. */
 const MAX_BODY_BYTES = 2 * 1024 * 1024;
 
 /** Returns the function that must be called when the broker stops. */
@@ -63,7 +63,7 @@ function inputOf(request: Request): Input {
     const values: unknown = JSON.parse(Buffer.from(request.bodyCopy()).toString());
     if (isRecord(values)) return new Input(Object.entries(values));
   } catch {
-    // The parser's message could quote a message's body.
+    // The parser's error is not passed on, because it could quote a message's body.
   }
   throw new Refusal(400, 'The body must be a JSON object.');
 }

@@ -38,7 +38,7 @@ export function shelfOf({ clock, offsets, store, topics }: BrokerContext): Shelf
       return Array.from({ length }, (_, queue) => store.maxOffsetInQueue(topic, queue));
     },
     async readFrom(place) {
-      // A page reads many messages, and the broker's clients get their turn between them.
+      // A page reads many messages, so yield to the event loop before each one to let the broker serve its clients.
       await new Promise<void>((resolve) => clock.soon(resolve));
       return readFrom(store, place);
     },

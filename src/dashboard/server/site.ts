@@ -53,7 +53,7 @@ export class Site {
   readonly #http: Server;
   #running = 0;
 
-  /** `history` is that of the broker in this process, if there is one. */
+  /** `history` is the rate history of the broker in this process, if there is one. */
   constructor(options: DashboardOptions, history: RateHistory | undefined) {
     const { broker, clock, password } = options;
     const seat = seatOf(options);

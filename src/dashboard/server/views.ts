@@ -33,7 +33,7 @@ export async function groups(call: SiteCall): Promise<Listing<GroupRow>> {
   return { ...listing(input, input.filtered(all.map(groupRow)), sort), missing: named(missing) };
 }
 
-/** Sorts names upwards and numbers downwards. */
+/** Sorts names in ascending order, and numbers in descending order. */
 function listing<Row extends TopicRow | GroupRow>(input: Input, rows: Row[], sort: keyof Row): Listing<Row> {
   const figure = (row: Row): number => (sort === 'name' ? 0 : Number(row[sort]));
   return input.pageOf(rows.sort((a, b) => figure(b) - figure(a) || (a.name < b.name ? -1 : 1)));
@@ -102,8 +102,8 @@ function queueRows({ brokers, seat }: SiteCall, { brokerName, groups }: BrokerGr
   const broker = brokers.labelOf(brokerName);
   const queues = groups[0]?.topics.find((part) => part.topic === topic)?.queues ?? [];
   return queues.map(({ queueId: queue, consumerOffset, maxOffset: max, lag, inFlight, lagMs }) => {
-    // The first offset on another broker is not known here. But if the group has no offset there, all messages of the
-    // queue are lag, so the first offset follows from that.
+    // A group without an offset is shown at the queue's first offset. For another broker, that offset is not known
+    // here. But such a group's lag covers the whole queue, so the first offset is `max - lag`.
     const offset =
       broker === undefined
         ? Math.max(consumerOffset ?? 0, seat.broker!.context.store.minOffsetInQueue(topic, queue))
@@ -112,7 +112,9 @@ function queueRows({ brokers, seat }: SiteCall, { brokerName, groups }: BrokerGr
   });
 }
 
-/** Returns the groups that the visitor may see, with their figures summed over all brokers but the `missing` ones. */
+/**
+ * Returns the groups that the visitor may see, with their figures summed over all brokers except the `missing` ones.
+ */
 export async function visibleGroups(
   { brokers, roll, snapshots, visitor }: SiteCall,
   state: ClusterState,

@@ -1,4 +1,4 @@
-// Takes out of groups and findings what a visitor may not see.
+// Filters groups and findings down to what a visitor may see.
 
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { deadLetterTopic } from '../../client/index.ts';

@@ -29,8 +29,8 @@ export class Visitor {
   readonly #via: string | undefined;
 
   /**
-   * `via` is set if another process has passed on the visitor's address, and is not a trusted proxy. It is the address
-   * of that process. The rules must then allow both addresses.
+   * If the visitor's address was passed on by a process that is not a trusted proxy, `via` is the address of that
+   * process. The rules must then allow both addresses.
    */
   constructor(
     access: AccessControl,
@@ -57,7 +57,7 @@ export class Visitor {
     return this.#has(needOf(type, name, SEE));
   }
 
-  /** A delayed or half message needs the permission for the topic that it was sent to. */
+  /** Reading a delayed or half message needs the permission for the topic that it was sent to. */
   reads({ topic, properties }: StoredMessage): boolean {
     const name = (WAITING_TOPICS.has(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
     return this.#has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
@@ -99,7 +99,7 @@ export class Visitor {
   }
 }
 
-/** With a `group`, its pop retry topics count as the topics whose messages they hold. */
+/** If `group` is given, a pop retry topic of that group needs the same permission as the original topic. */
 function needOf(type: Need['type'], name: string, actions: Action[], group?: string): Need {
   return type === 'Topic' ? topicNeed(name, actions, group) : { type, name, actions };
 }

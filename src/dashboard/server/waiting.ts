@@ -40,7 +40,10 @@ export async function waiting(call: Call): Promise<Waiting> {
   };
 }
 
-/** Returns the earliest of the messages at some places. `timeOf` returns undefined for one that does not wait. */
+/**
+ * Reads the messages at `places`, and returns those with the earliest times. `timeOf` returns undefined for a message
+ * that is not waiting.
+ */
 async function rowsAt(
   { context, visitor }: Call,
   places: Iterable<Place>,

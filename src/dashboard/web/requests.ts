@@ -47,7 +47,7 @@ export interface Loaded<T> {
 }
 
 /**
- * Loads data at once, and again when `key` changes, after each change by the visitor, and every `intervalMs` unless
+ * Loads data immediately, and again when `key` changes, after each change by the visitor, and every `intervalMs` unless
  * that is 0. After a failure the old data stays, unless the server has refused the request.
  */
 export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, intervalMs: number): Loaded<T> {
@@ -68,8 +68,9 @@ export function usePolling<T>(key: string, load: (last?: T) => Promise<T>, inter
       if (own !== newest) return;
       last.current = next.data;
       setState(next);
-      // Slow answers suggest a loaded broker, so the next request waits longer. It takes two slow answers in a row: a
-      // single one is usual when a broker has just stopped answering, which is when the page should update quickly.
+      // Slow answers suggest a busy broker, so the next request waits longer. This happens only after two slow answers
+      // in a row: a single one is usual when a broker has just stopped answering, which is when the page should update
+      // quickly.
       const took = performance.now() - start;
       const restMs = Math.min(MAX_INTERVAL_MS, Math.max(intervalMs, 10 * Math.min(took, tookBefore)));
       tookBefore = took;

@@ -19,6 +19,7 @@ export const link = (page: string, values: Values = {}): string => withQuery(`#/
 export function refine(values: Values): void {
   const { page, query } = currentRoute();
   location.replace(link(page, { ...query, page: undefined, ...values }));
-  // The browser's own event comes later. A redraw before it would put the old text back into a field.
+  // Fire the event now, because the browser's own comes later. A redraw in between would put the old text back into a
+  // field.
   dispatchEvent(new Event('hashchange'));
 }

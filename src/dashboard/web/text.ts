@@ -45,7 +45,7 @@ export function dateTime(ms: number | undefined): string {
   return Number.isNaN(local.getTime()) ? '–' : local.toISOString().slice(0, 19).replace('T', ' ');
 }
 
-/** Makes control characters visible, and those that reverse the direction of text. */
+/** Shows control characters, and characters that change the direction of text, as escape sequences. */
 export function visible(text: string): string {
   return text.replace(/(?![\n\t]|\r\n)[\p{Cc}\p{Bidi_Control}]/gu, (character) => {
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;

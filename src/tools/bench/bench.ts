@@ -25,7 +25,7 @@ const PULL_MESSAGES = 32;
 
 interface Run {
   options: BenchOptions;
-  /** The names of all topics and of the group begin with this, which no other run has. */
+  /** The names of all topics and of the group begin with this prefix, which is unique to the run. */
   name: string;
   isStopped(): boolean;
 }
@@ -38,7 +38,7 @@ export async function bench(options: BenchOptions): Promise<number> {
     isStopped = true;
   });
   const run = { options, name: `gantry-bench-${randomBytes(4).toString('hex')}`, isStopped: () => isStopped };
-  // NAMESRV_ADDR alone doesn't choose a cluster, so that nobody loads one by accident.
+  // NAMESRV_ADDR alone doesn't choose a cluster, so that nobody puts load on a cluster by accident.
   if ((options.namesrvAddr ?? options.broker ?? options.cluster) === undefined) return onOwnBroker(run);
   return withHints(clientAddress(options.namesrvAddr), () => onCluster(run));
 }

@@ -6,7 +6,9 @@ import { dial, splitAddress, type TlsDialer } from '../../remoting/index.ts';
 
 /** Gets the frames of one connection. */
 export interface FrameHandler {
-  /** The header lies between `headerStart` and `headerEnd`, and the body behind it. Both are valid during the call. */
+  /**
+   * The header runs from `headerStart` to `headerEnd`, and the body follows it. Both are valid only during the call.
+   */
   frame(bytes: Buffer, headerStart: number, headerEnd: number, end: number): void;
   /** Is called after the last frame of a read, which is the time to send again. */
   chunk(): void;
@@ -25,13 +27,13 @@ export class Connection {
   readonly #socket: Socket;
   readonly #handler: FrameHandler;
   readonly #pauseBelow: number;
-  /** Holds the first `#kept` bytes of an incomplete frame. The next read continues behind them. */
+  /** Holds the first `#kept` bytes of an incomplete frame. The next read continues after them. */
   #partial = Buffer.alloc(0);
   #kept = 0;
   #ended = false;
 
   /**
-   * After a read that brings fewer than `pauseBelow` frames, reading pauses for a millisecond. Without the pause, a
+   * After a read that returns fewer than `pauseBelow` frames, reading pauses for a millisecond. Without the pause, a
    * broker that writes its responses one by one would wake the generator for each of them. On a shared machine, that
    * takes CPU time away from the broker.
    */
@@ -53,7 +55,7 @@ export class Connection {
     return this.#socket.writableLength === 0;
   }
 
-  /** The bytes must not change until they have left. */
+  /** The bytes must not change until the socket has sent them. */
   write(bytes: Buffer): void {
     this.#socket.write(bytes);
   }

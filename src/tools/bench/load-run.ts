@@ -37,7 +37,10 @@ export class LoadRun {
   #serverCpuMicros = 0;
   #clientCpuMicros = 0;
 
-  /** An answer after the measured part still counts for the latency. Otherwise a stall at the end would be hidden. */
+  /**
+   * An answer that arrives after the measured part is still included in the latency. Otherwise a stall at the end would
+   * be hidden.
+   */
   took(messages: number, ms: number): void {
     if (this.#phase === 'measuring') this.#messages += messages;
     if (this.#phase !== 'warm-up') this.latency.add(ms);

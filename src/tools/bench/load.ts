@@ -38,8 +38,8 @@ const PACE_MS = 1;
 const CHECK_MS = 10;
 const TIMEOUT_MS = 10_000;
 /**
- * At most this many connections are opened at once. More could overflow the server's accept queue, and TCP repeats a
- * dropped attempt only after a second.
+ * At most this many connections are being opened at the same time. More could overflow the server's accept queue, and
+ * TCP repeats a dropped attempt only after a second.
  */
 const MAX_CONNECTING = 100;
 
@@ -149,7 +149,7 @@ class RunningLoad {
     return sends.accepted >= (send?.count ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Waits until nothing is left. The load fails if the number stands still for too long. */
+  /** Waits until `left` returns 0. The load fails if that number does not change for too long. */
   async #untilNone(left: () => number, noun: string, fault: string): Promise<void> {
     const { timeoutMs = TIMEOUT_MS } = this.#deps;
     let last = left();

@@ -37,7 +37,7 @@ export async function withOwnBroker<T>(use: (broker: OwnBroker) => Promise<T>): 
     child.kill('SIGKILL');
     rmSync(store, { recursive: true, force: true, maxRetries: 5 });
   };
-  // A second Ctrl-C exits at once.
+  // A second Ctrl-C exits immediately.
   process.once('exit', remove);
   let log = '';
   child.stderr!.setEncoding('utf8').on('data', (text: string) => {

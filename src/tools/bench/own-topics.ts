@@ -37,7 +37,7 @@ export class OwnTopics {
 
   /**
    * Removes all that was created, and returns a line for each server on which that failed. Name servers keep a topic
-   * until they are told to delete it. If none are given, the brokers are asked for theirs.
+   * until they are told to delete it. If `nameServers` is undefined, the brokers are asked which name servers they use.
    */
   async remove(nameServers: readonly string[] | undefined): Promise<string[]> {
     const failures = new Map<string, string>();

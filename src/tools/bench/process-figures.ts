@@ -13,7 +13,7 @@ export function cpuMicros(pid: number): number {
   return ((Number(fields[11]) + Number(fields[12])) * 1_000_000) / TICKS_PER_SECOND;
 }
 
-/** Resident memory is given in MB (10⁶ bytes): all of it, and what is the process's own (heap, stacks, buffers). */
+/** Resident memory is given in MB (10⁶ bytes): the total, and the anonymous part (heap, stacks, buffers). */
 export interface Memory {
   rssMb: number;
   anonMb: number;

@@ -41,7 +41,7 @@ interface Queue extends QueueName {
 
 export interface ReaderDependencies {
   run: LoadRun;
-  /** Is called when `start` may be called. */
+  /** Is called once the reader is ready for `start`. */
   connected(): void;
   failed(error: Error): void;
 }

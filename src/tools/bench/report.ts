@@ -32,13 +32,19 @@ export interface BenchReport {
   /** Its latency is measured from the send to the consumer. */
   consumed: Flow | undefined;
   errors: Array<{ request: 'send' | 'pull'; code: number; name: string; count: number; remark: string }>;
-  /** The CPU time is given for one sent message. The broker's is known only if the command started it, on Linux. */
+  /**
+   * The CPU time is given for one sent message. The broker's CPU time is known only on Linux, and only if the command
+   * started the broker.
+   */
   cpuMicros: { generator: number | undefined; broker: number | undefined };
   /** These say why the figures may not mean what they seem to. */
   warnings: string[];
 }
 
-/** The generator has one thread. If that is busier than this, the broker may have had to wait for it. */
+/**
+ * The generator has one thread. If that thread is busy for more than this share of the time, the broker may have had to
+ * wait for it.
+ */
 const MAX_GENERATOR_SHARE = 0.9;
 const MIN_SHARE_OF_RATE = 0.95;
 const BAR_WIDTH = 30;

@@ -23,14 +23,14 @@ import {
  */
 const MIN_WINDOW_TO_PAUSE = 32;
 const MIN_IN_FLIGHT_TO_PAUSE = 256;
-/** A member of a batch has its size, magic, CRC, flag and the length of its body before the body. */
+/** In each message of a batch, the body comes after five fields: size, magic, CRC, flag and body length. */
 const MEMBER_BODY_AT = 20;
 const TIME_ORIGIN = performance.timeOrigin;
 
 /** Makes the requests of all senders of a load, so that keys are unique and the queues take turns. */
 export class SendRequests {
   readonly shape: SendShape;
-  /** Every request has this length. A copy of these bytes becomes a request by `fill`. */
+  /** Every request has this length. `fill` turns a copy of these bytes into a request. */
   readonly template: Buffer;
   readonly #credentials: Credentials | undefined;
   readonly #holes: Record<'opaque' | 'born' | 'queue', Hole> &
@@ -113,8 +113,9 @@ export class Sender implements FrameHandler {
   readonly #freeSlots: number[];
   /**
    * This ring has room for the requests of one window. Each place holds a copy of the template, in which only the holes
-   * are filled anew, so no body is copied for a send. A place can be reused safely: the requests that the socket has
-   * not written yet are the newest ones, and a free slot means that they do not fill the ring.
+   * are filled anew, so no body is copied for a send. Reusing the oldest place is safe. A request is made only when the
+   * window has a free slot, so the requests that the socket has not written yet can't fill the ring, and they occupy
+   * its newest places.
    */
   readonly #ring: Buffer;
   readonly #frames: Buffer[] = [];
@@ -191,9 +192,9 @@ export class Sender implements FrameHandler {
   }
 
   /**
-   * Sends requests until the window is full. With a rate, it sends only those that are due, and their latency counts
-   * from the time at which they were due. Otherwise a stall of the broker would go unseen, because the requests that it
-   * holds back would start their clocks late.
+   * Sends requests until the window is full. With a rate, it sends only those that are due, and their latency is
+   * measured from the time at which they were due. Otherwise a stall of the broker would go unseen, because the
+   * requests that it holds back would start their clocks late.
    */
   send(now: number): void {
     const { rate, window, count: enough = Number.POSITIVE_INFINITY } = this.#shape;

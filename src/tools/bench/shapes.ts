@@ -20,7 +20,7 @@ export interface SendShape extends Topics {
   window: number;
   /** A body has this many bytes, at least STAMP_BYTES. */
   size: number;
-  /** A request carries this many messages. They are counted one by one. */
+  /** A request carries this many messages. The results count each of them. */
   batch: number;
   /** Adds KEYS, UNIQ_KEY and WAIT, as a Java client does. */
   keys: boolean;

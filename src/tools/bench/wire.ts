@@ -76,7 +76,9 @@ export function remarkOf(bytes: Buffer, start: number, end: number): string {
 const OPAQUE_KEY = Buffer.from('"opaque":');
 const CODE_KEY = Buffer.from('"code":');
 
-/** Reads code and opaque of JSON response headers, guessing that they lie where they lay before. */
+/**
+ * Reads code and opaque of JSON response headers, looking first at the positions that they had in the previous header.
+ */
 export class ResponseScanner {
   code = 0;
   slot = 0;
@@ -105,7 +107,7 @@ export class ResponseScanner {
   }
 }
 
-/** Reads a field of response headers that holds a number, guessing that it lies where it lay before. */
+/** Reads a numeric field of response headers, looking first at the position that it had in the previous header. */
 export class NumberField {
   readonly #key: Buffer;
   #fromStart = 0;

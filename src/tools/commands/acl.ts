@@ -143,7 +143,8 @@ async function set(cluster: Cluster, username: string, resources: string[], opti
   const actions = options.allow ?? options.deny ?? usage('name the actions with --allow or --deny');
   const sourceIps = options.from ?? [];
   for (const range of sourceIps) if (!auth.isAddressRange(range)) usage(`${range} is not an IP address or range`);
-  // mqadmin takes resources with commas. A broker would save such a list as one name, which matches nothing.
+  // mqadmin separates resources with commas, so users may try that here. A broker would save such a list as one name,
+  // which matches nothing.
   for (const text of resources) if (text.includes(',')) usage(`${text} has a comma; put spaces between resources`);
   const decision = options.allow === undefined ? 'Deny' : 'Allow';
   const entries = resources.map((text) => ({ resource: resourceIn(auth, text), actions, sourceIps, decision }));
@@ -174,7 +175,8 @@ async function remove(
   await expectUser(cluster, addresses, username);
   const has = (entries: readonly PolicyEntry[], resource: string): boolean =>
     entries.some((entry) => entry.policyType === policyType && auth.resourceKey(entry.resource) === resource);
-  // Brokers report success for an entry that they don't have, so a misspelt name would leave a permission in force.
+  // Check that the entries exist. Brokers report success when asked to delete an entry that they don't have, so a
+  // misspelt name would leave a permission in force.
   const { answers, failed } = await askAll(cluster, addresses, (address) => entriesAt(cluster, address, username));
   const unknown = resources.find((resource) => !answers.some(({ value }) => has(value, resource)));
   if (unknown !== undefined && failed.length === 0) {
@@ -230,7 +232,7 @@ async function explain(
   ]);
 }
 
-/** A retry topic counts as its group here, as it does for a request. */
+/** A retry topic needs the permission of its group here, as it does in a real request. */
 function needOf(auth: Auth, text: string, action: Action): Need {
   const { name = '', pattern, type } = auth.parseResource(text) ?? {};
   if (pattern === 'LITERAL' && type === 'Topic') return auth.topicNeed(name, [action]);

@@ -28,7 +28,10 @@ export interface Forecast {
   /** Undefined if retention keeps the store below the limit. */
   readonly daysUntilFull: number | undefined;
   readonly hoursThatFit: number | undefined;
-  /** For a log in several folders, this lists the partitions that get new files, and their bytes below the limit. */
+  /**
+   * For a log in several folders, this lists the partitions that get new files, and how many bytes each has free below
+   * the limit.
+   */
   readonly disks?: ReadonlyArray<{ folders: string[]; freeBytes: number }> | undefined;
   /** Only a master with `gantryBucket` has this. */
   readonly bucket?: BucketForecast | undefined;
@@ -116,8 +119,8 @@ function bucketForecast({ bucket, atMs, bootMs }: BrokerSnapshot, bytesPerDay: n
 }
 
 /**
- * Returns the bytes that are free below the limit. `share` is the fraction of the log that lies in writable folders,
- * since only that space is used again when files expire. Folders on the same partition count once.
+ * Returns the bytes that are free below the limit. `share` is the fraction of the log that is stored in writable
+ * folders, since only that space is used again when files expire. Folders on the same partition count once.
  */
 function spaceOf(
   { folders, files }: BrokerSnapshot['log'],

@@ -22,7 +22,9 @@ export function clusterCommand(
     .addHelpText('after', helpText({ failsIf: 'a name is unknown, or a server refused or did not answer', ...help }));
 }
 
-/** Wraps a command's action, so that it gets the cluster before its arguments and options. */
+/**
+ * Wraps a command's action, so that it gets the cluster as its first parameter, followed by the arguments and options.
+ */
 export function onCluster<Args extends unknown[]>(act: (cluster: Cluster, ...args: Args) => Promise<void>) {
   return async function (this: Command, ...args: Args): Promise<void> {
     const { Cluster } = await import('../cluster.ts');

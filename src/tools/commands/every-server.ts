@@ -1,5 +1,5 @@
-// These helpers serve the commands for things of which each server keeps its own copy, such as users. A server that
-// fails does not keep the others from being asked. Each failure is named, and the command then ends with exit code 1.
+// These helpers serve the commands for data that each server stores separately, such as users. A server that fails does
+// not keep the others from being asked. Each failure is named, and the command then ends with exit code 1.
 
 import { clientAddress, withHint } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
@@ -11,7 +11,7 @@ export interface Answers<T> {
   readonly failed: ReadonlyArray<{ address: string; error: string }>;
 }
 
-/** Asks all servers at once. */
+/** Asks all servers in parallel. */
 export async function askAll<T>(
   cluster: Cluster,
   addresses: readonly string[],

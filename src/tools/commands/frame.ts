@@ -1,5 +1,6 @@
-// These helpers serve all files of commands. Each such file exports `addName(parent, ends)`, which states options, help
-// and examples. All of them are loaded for every run, so an action imports what it needs with `await import()`.
+// These helpers are shared by all files that define commands. Each such file exports `addName(parent, ends)`, which
+// states options, help and examples. All these files are loaded for every run, so an action imports what it needs with
+// `await import()`.
 
 import { type Command, InvalidArgumentError } from 'commander';
 
@@ -21,7 +22,7 @@ export function clientCommand(parent: Command, name: string, description: string
 
 export interface Help {
   readonly notes?: string;
-  /** When the exit code is 1. */
+  /** Says in which cases the exit code is 1. */
   readonly failsIf: string;
   readonly examples: readonly string[];
 }

@@ -52,7 +52,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   );
 }
 
-/** Chooses one broker of each name, and says on stderr where the figures are late or missing. */
+/** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
 async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
   const address = cluster.onlyAddress;
   if (address !== undefined)

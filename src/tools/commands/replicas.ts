@@ -71,7 +71,7 @@ function replicaRows(brokerName: string, set: ReplicaSet) {
     .sort((a, b) => a.brokerId - b.brokerId);
 }
 
-/** Returns the sync state sets of one name or of all, each with the address of the controller that decides on it. */
+/** Returns the sync state sets of one name or of all, each with the address of the controller that manages it. */
 async function setsOf(cluster: Cluster, only: string | undefined, { controller }: ControllerOption) {
   const { findControllers, leaderOf } = await import('../controllers.ts');
   const groups = await findControllers(cluster, controller, only === undefined ? undefined : [only]);
@@ -86,7 +86,10 @@ async function setsOf(cluster: Cluster, only: string | undefined, { controller }
   return found.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-/** Returns the leader that decides on these replicas. @throws CommandFailure if it does not know one of them. */
+/**
+ * Returns the leading controller that manages these replicas.
+ * @throws CommandFailure if it does not know one of them.
+ */
 async function leaderFor(cluster: Cluster, name: string, ids: number[], options: ControllerOption): Promise<string> {
   const [set, other] = await setsOf(cluster, name, options);
   if (other !== undefined) throw new CommandFailure(`several groups of controllers know ${name}; choose one with -a`);
@@ -185,8 +188,9 @@ async function elect(cluster: Cluster, brokerName: string, id: number, options: 
 }
 
 /**
- * Returns the cluster of a broker group, or '' if no name server tells it. RocketMQ's controller needs the cluster's
- * name to look up heartbeats. Gantry's controller does not, so with it the commands also work without a name server.
+ * Returns the cluster of a broker group, or '' if no name server reports it. RocketMQ's controller needs the cluster's
+ * name to look up heartbeats. Gantry's controller does not need it, so there the commands also work without a name
+ * server.
  */
 async function clusterOf(cluster: Cluster, name: string): Promise<string> {
   if (cluster.options.cluster !== undefined) return cluster.options.cluster;

@@ -30,7 +30,7 @@ const HANDED_DOWN = [
 const MAX_FILE_BYTES = 1024 * 1024;
 const MAX_WAITING_REQUESTS = 16;
 
-/** Splits the value of brokerConfigPaths. On Windows, the colon behind the letter of a drive separates nothing. */
+/** Splits the value of brokerConfigPaths. On Windows, the colon after a drive letter is not a separator. */
 export function configPaths(list: string, platform: string = process.platform): string[] {
   const colon = platform === 'win32' ? /(?<!(?:^|:)\s*[a-z]):/i : ':';
   return list.split(colon).flatMap((path) => path.trim() || []);
@@ -78,7 +78,7 @@ export class BrokerContainer {
     for (const [name, settings] of added) this.#brokers.set(name, settings);
   }
 
-  /** Stops a broker in order. Its store stays as it is. @throws GantryError */
+  /** Stops a broker cleanly. Its store stays as it is. @throws GantryError */
   async remove(name: string): Promise<void> {
     if (!this.#brokers.delete(name)) {
       const known = [...this.#brokers.keys()].join(', ') || 'none';
@@ -132,7 +132,7 @@ export class BrokerContainer {
   /**
    * Refuses a request if a broker of the container has access control and the container's file does not mention
    * gantrySignatureRequired. Otherwise anybody who reaches the container's port could stop that broker. An operator who
-   * accepts that sets it to false.
+   * accepts that risk sets gantrySignatureRequired=false.
    */
   #expectGuard(): void {
     if (this.#settings.isGiven('gantrySignatureRequired')) return;

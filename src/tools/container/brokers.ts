@@ -13,9 +13,7 @@ import { MIN_PROCESS_BYTES, memoryLimit } from './member-settings.ts';
 import type { MemberSpec } from './messages.ts';
 
 const MAX_BROKERS = 64;
-/**
- * The ports of two neighbouring brokers are this far apart. Each uses ports from two below its listenPort to one above.
- */
+/** The ports of two neighbouring brokers are this far apart. Each uses ports from listenPort - 2 to listenPort + 1. */
 const PORT_STEP = 10;
 const PORTS = ['listenPort', 'haListenPort', 'gantryAdvertisedPort'];
 /** These settings name a place or a peer that only one broker can have. */
@@ -52,7 +50,10 @@ function automaticCount(stored: number, replicas: number): number {
   return Math.max(1, stored, Math.min(Math.floor(processes / replicas), MAX_BROKERS));
 }
 
-/** Node 20 does not count a container's limit of CPU time. Linux states it as "QUOTA PERIOD" or "max PERIOD". */
+/**
+ * Node 20 ignores a container's CPU limit, so it is read here. Linux states the limit as "QUOTA PERIOD" or "max
+ * PERIOD".
+ */
 function coresOfControlGroup(): number {
   try {
     const [quota, period] = fs.readFileSync('/sys/fs/cgroup/cpu.max', 'utf8').split(' ').map(Number);
@@ -79,7 +80,7 @@ export function brokerSpecs(
     const advice = 'remove it, or give each broker its own file and use gantry container';
     throw new GantryError('CONFIG_VALUE', `${key} (${settings.origin(key)}) fits only one broker: ${advice}`);
   }
-  // Giving a value to haListenPort opens that port, so its default stays untouched.
+  // Giving a value to haListenPort opens that port, so it is moved only if the user has set it.
   const isMoved = (key: string): boolean => settings.number(key) > 0 && (key === 'listenPort' || settings.isGiven(key));
   const bucket = settings.text('gantryBucket')?.replace(/\/+$/, '');
   return names.map((name, i) => {
@@ -94,7 +95,7 @@ export function brokerSpecs(
       bindAddress: host,
       ...Object.fromEntries(ports),
       ...(hasUsualLog && { storePathCommitLog: '' }),
-      // The backups lie in the bucket as the folders do in the store.
+      // The backups are laid out in the bucket the same way as the folders in the store.
       ...(bucket !== undefined && { gantryBucket: folderOf(bucket, name, i) }),
     };
     const overrides = Object.entries(own).map(([key, value]) => ({ key, value, from: '--brokers' }));
@@ -120,7 +121,10 @@ export function innerUser(settings: Settings): Override[] {
 /** Users and groups belong to the whole cluster, but each broker keeps its own copy. */
 const INHERITED = ['users', 'acls', 'subscriptionGroup.json'];
 
-/** Gives the folder of a new broker the users, permissions and consumer groups of the first one. Neither may run. */
+/**
+ * Gives the folder of a new broker the users, permissions and consumer groups of the first one. Both brokers must be
+ * stopped.
+ */
 export function inherit(first: string, folder: string): void {
   const names = INHERITED.filter((name) => fs.existsSync(`${first}/config/${name}`));
   if (names.length === 0) return;
@@ -135,7 +139,7 @@ export function inherit(first: string, folder: string): void {
 function copyDurably(from: string, to: string): void {
   if (fs.statSync(from).isDirectory()) {
     for (const name of fs.readdirSync(from)) copyDurably(`${from}/${name}`, `${to}/${name}`);
-    // The folders of users are closed to others, because they hold passwords.
+    // Copy the mode too: the folders that store users hold passwords, and must stay private.
     if (fs.existsSync(to)) fs.chmodSync(to, fs.statSync(from).mode);
     return;
   }

@@ -1,4 +1,5 @@
-// Knows how several brokers share one store directory, and refuses a start that would leave messages out of sight.
+// Knows how several brokers share one store directory, and refuses a start that would leave stored messages without a
+// broker to serve them.
 //
 //   STORE/                     the first broker, laid out as a single broker's store
 //   STORE/brokers/NAME/        each further broker
@@ -57,8 +58,8 @@ export function removeLayout(store: string): void {
 }
 
 /**
- * Names the brokers: broker-a is followed by broker-b, and any other NAME by NAME-2. Those of an earlier start keep
- * their names, even if the first one has another by now.
+ * Names the brokers: broker-a is followed by broker-b, and any other NAME by NAME-2. The additional brokers of an
+ * earlier start keep their names, even if the first broker has been renamed since.
  * @throws GantryError CONFIG_VALUE
  */
 export function brokerNames(first: string, count: number, before: Layout | undefined): string[] {
@@ -81,8 +82,8 @@ export function brokerNames(first: string, count: number, before: Layout | undef
  */
 export function checkLayout(store: string, wanted: Layout): string[] {
   const before = readLayout(store);
-  // Adding replicas is safe, since the new ones copy the log. Fewer are refused, because a replica that is left out
-  // could be the only one with the newest messages.
+  // Adding replicas is safe, since the new ones copy the log. Reducing their number is refused, because a replica that
+  // is left out could be the only one with the newest messages.
   const copies = foldersIn(`${store}/replicas`).filter(holdsMessages);
   const replicas = Math.max(before?.replicas ?? 1, ...copies.map((path) => Number(/-(\d)$/.exec(path)?.[1] ?? 0) + 1));
   if (replicas > wanted.replicas) {

@@ -2,8 +2,8 @@
 // names, and runs until it is told to stop.
 //
 // A member is a process and not a thread, so that a full heap, a fault in a native library or a kill ends only that
-// member, and the system then frees its store's lock, its mapped files and its RocksDB. Nor does it share Node's pool
-// of threads for the disk with the others.
+// member, and the system then frees its store's lock, its mapped files and its RocksDB. A process also has its own pool
+// of threads for disk work, which threads would have to share.
 
 import { errorText, type Logger, loadKoffi, reportBroken, systemClock, withFailStop } from '../../common/index.ts';
 import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metrics/index.ts';
@@ -24,7 +24,7 @@ const SIGKILL = 9;
 
 type Opened = Omit<MemberFacts, 'name' | 'pid'>;
 
-/** Resolves when the message has left, or can't leave any more. */
+/** Resolves when the message has been sent, or can no longer be sent. */
 function tell(message: FromMember): Promise<void> {
   return new Promise((resolve) => process.send!(message, undefined, undefined, () => resolve()));
 }

@@ -8,7 +8,7 @@ import type { FromMember, Household, LogLine, MemberFacts, MemberMetrics, Member
 
 /** What a supervisor needs of a member's process. */
 export interface MemberLife {
-  /** Resolves once the member serves, or with undefined if it has ended before. */
+  /** Resolves once the member serves, or with undefined if it ends before that. */
   readonly ready: Promise<MemberFacts | undefined>;
   /** Resolves with the reason once the process is gone, or with undefined after an orderly stop. */
   readonly ended: Promise<string | undefined>;
@@ -107,7 +107,7 @@ export class MemberProcess implements MemberLife {
     this.#send(message);
   }
 
-  /** A message to a process that has just ended is lost, and `ended` tells the rest. */
+  /** A message to a process that has just ended is lost, which is harmless, since `ended` reports the end. */
   #send(message: ToMember): void {
     this.#child.send(message, () => {});
   }

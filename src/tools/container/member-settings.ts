@@ -11,7 +11,10 @@ import { haPortOption } from '../start-replication.ts';
 import { lockStore } from '../store-lock.ts';
 import type { MemberSpec } from './messages.ts';
 
-/** A process is given at least this much memory. An idle broker takes less, and one under load needs its buffers. */
+/**
+ * This much memory is budgeted for each process. An idle broker uses less, but under load it needs more for its
+ * buffers.
+ */
 export const MIN_PROCESS_BYTES: number = 128 * 1024 * 1024;
 
 /** @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
@@ -29,7 +32,10 @@ export function memoryLimit(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
 }
 
-/** Refuses more members than the machine has memory for, beside their supervisor. @throws GantryError CONFIG_VALUE */
+/**
+ * Refuses more members than the machine has memory for, counting their supervisor too.
+ * @throws GantryError CONFIG_VALUE
+ */
 export function checkMemory(members: number, limit: number = memoryLimit()): void {
   const needed = (members + 1) * MIN_PROCESS_BYTES;
   if (needed <= limit) return;

@@ -9,10 +9,10 @@ import type { StopState } from '../stop-watch.ts';
 
 /** A broker that runs in a process of its own. */
 export interface MemberSpec {
-  /** No two members have the same name. It stands before each line that the member logs. */
+  /** No two members have the same name. It is put before each line that the member logs. */
   readonly name: string;
   readonly configFile?: string | undefined;
-  /** These take precedence over the file. Of two with the same key, the later one counts. */
+  /** These take precedence over the file. Of two with the same key, the later one wins. */
   readonly overrides: readonly Override[];
 }
 
@@ -31,7 +31,7 @@ export interface Household {
 /** What a member reports once it serves. */
 export interface MemberFacts extends MemberLine {
   readonly broker?: BrokerFacts;
-  /** The ports that the system has chosen. A restart uses them again, because clients have them. */
+  /** The ports that the system has chosen. A restart uses them again, because clients already know them. */
   readonly chosenPorts: readonly Override[];
 }
 

@@ -26,9 +26,12 @@ import type { MemberSpec } from './messages.ts';
 import type { Supervisor } from './supervisor.ts';
 
 const MAX_REPLICAS = 5;
-/** The replicas of one broker are this many ports apart. Brokers are ten apart, so there is room for a hundred. */
+/**
+ * The replicas of one broker are this many ports apart. Brokers are ten apart, so a hundred brokers fit between two
+ * replicas.
+ */
 const PORT_STEP = 1000;
-/** The controller's port lies this far above the name server's, as RocketMQ's defaults 9878 and 9876 do. */
+/** The controller's port is this far above the name server's, as RocketMQ's defaults 9878 and 9876 do. */
 const CONTROLLER_PORT_OFFSET = 2;
 /** Only the members need the controller, and they run on this machine. */
 const CONTROLLER_HOST = '127.0.0.1';
@@ -54,7 +57,10 @@ const MEMBERSHIP_FILES = [IDENTITY_FILE, 'epochFileCheckpoint'].flatMap((name) =
 ]);
 
 export interface ReplicaPlan {
-  /** The replicas of each broker. The first has the name, the ports and the folder that the broker alone would have. */
+  /**
+   * The replicas of each broker. The first replica has the name, ports and folder that the broker would have without
+   * `--replicas`.
+   */
   readonly groups: ReadonlyArray<readonly MemberSpec[]>;
   readonly replicas: number;
   readonly controllerPort: number;
@@ -231,7 +237,7 @@ function controllerSettings({ controllerPort, replicas, settings, store }: Repli
   return readNamesrvSettings({ file: undefined, overrides });
 }
 
-/** Asks controller and name server how far the groups have come. */
+/** Asks the controller and the name server how close the groups are to being ready. */
 class GroupWatch {
   readonly #controller: string;
   readonly #deps: Pick<Dependencies, 'namesrvAddr' | 'logger'>;
@@ -254,8 +260,8 @@ class GroupWatch {
   }
 
   /**
-   * Waits until a group has a master, and as many replicas in sync as `wanted` says for the time that has passed. If
-   * that takes too long, `lack` says what is missing.
+   * Waits until a group has a master, and enough replicas in sync. `wanted` gets the ms waited so far, and returns how
+   * many replicas are enough. If that takes too long, `lack` says what is missing.
    */
   async until(name: string, wanted: (ms: number) => number): Promise<{ master?: string | undefined; lack?: string }> {
     const began = systemClock.monotonic();

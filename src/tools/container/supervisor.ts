@@ -38,13 +38,13 @@ interface Member extends MemberState {
   isLeaving: boolean;
 }
 
-/** The pause before a restart begins at this, and doubles with each end that comes soon after a start. */
+/** The pause before a restart begins at this, and doubles each time the member ends soon after starting. */
 const MIN_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 30_000;
 /** After a member has served for this long, its next pause is the shortest again. */
 const STABLE_MS = 10_000;
 const MAX_HELD_LINES = 1_000;
-/** Metrics are published without a member that has not answered after this time. */
+/** If a member has not answered within this time, the metrics are published without it. */
 const METRICS_MS = 5_000;
 
 export class Supervisor {
@@ -78,8 +78,8 @@ export class Supervisor {
   }
 
   /**
-   * Starts members side by side, and resolves when all of them serve.
-   * @throws GantryError with the reason of the first that fails. None of them runs then.
+   * Starts members in parallel, and resolves when all of them serve.
+   * @throws GantryError with the reason of the first that fails. In that case, all of them are stopped.
    */
   async start(specs: readonly MemberSpec[]): Promise<MemberFacts[]> {
     const members = specs.map((spec) => this.#add(spec));
@@ -97,14 +97,14 @@ export class Supervisor {
     }
   }
 
-  /** Stops one member in order. @throws GantryError IO if it ends in another way; it is gone then, too */
+  /** Stops one member cleanly. @throws GantryError IO if the stop was not clean. The member is removed either way. */
   async remove(name: string): Promise<void> {
     const member = this.#members.get(name);
     const reason = member && (await this.#stop(member));
     if (reason !== undefined) throw new GantryError('IO', `${name} has not stopped in order: ${reason}`);
   }
 
-  /** Stops all members side by side. @throws as `remove` */
+  /** Stops all members in parallel. @throws as `remove` */
   async stop(): Promise<void> {
     const outcomes = await Promise.allSettled([...this.#members.keys()].map((name) => this.remove(name)));
     for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
@@ -139,7 +139,10 @@ export class Supervisor {
     return member;
   }
 
-  /** Resolves with the facts of a member that serves and is watched from now on, or with the reason why it does not. */
+  /**
+   * Starts a member's process. Once it serves, this resolves with its facts and watches it from then on. If the start
+   * fails, it resolves with the reason.
+   */
   async #launch(member: Member, log: (line: LogLine) => void): Promise<MemberFacts | string> {
     const { clock, launch = (...args) => new MemberProcess(...args) } = this.#deps;
     const life = launch(member.spec, this.#household, log);
@@ -149,7 +152,7 @@ export class Supervisor {
       member.life = undefined;
       const reason = (await life.ended) ?? 'it was stopped';
       // A member that Ctrl-C has ended while it was loading has not failed, so it is launched again. The supervisor got
-      // the same signal, and stops all members in order once the start is complete.
+      // the same signal, and stops all members cleanly once the start is complete.
       return reason === INTERRUPTED && !member.isLeaving ? this.#launch(member, log) : reason;
     }
     const readyAt = clock.monotonic();
@@ -177,7 +180,8 @@ export class Supervisor {
   async #restart(member: Member): Promise<void> {
     const { logger } = this.#deps;
     const { name } = member.spec;
-    // After a failed start, the lines of the next one are held back, and dropped if it fails in the same way.
+    // After a failed start, the log lines of the next attempt are held back, and dropped if that attempt fails in the
+    // same way.
     let held: LogLine[] | undefined = member.failure === undefined ? undefined : [];
     const outcome = await this.#launch(member, (line) => {
       if (held === undefined || held.length >= MAX_HELD_LINES) this.#log(member, line);
@@ -199,7 +203,7 @@ export class Supervisor {
     this.#restartLater(member);
   }
 
-  /** Resolves when the member is gone, with the reason if that was no orderly stop. */
+  /** Resolves when the member is gone, with the reason if it did not stop cleanly. */
   async #stop(member: Member): Promise<string | undefined> {
     const { life, spec, timer } = member;
     member.isLeaving = true;

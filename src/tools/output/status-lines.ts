@@ -1,4 +1,4 @@
-// Tells on stderr what a command waits for, in cases where there is no total for a progress bar.
+// Reports on stderr what a command waits for, in cases where there is no total for a progress bar.
 
 import { systemClock } from '../../common/index.ts';
 import { safeText } from './text.ts';
@@ -10,7 +10,7 @@ export class StatusLines {
   #text = '';
   #shownMs = 0;
 
-  /** A new stage is shown at once. Within a stage, a changed text is shown every few seconds. */
+  /** A new stage is shown immediately. Within a stage, a changed text is shown every few seconds. */
   show(stage: string, text: string): void {
     const now = systemClock.monotonic();
     if (stage === this.#stage && (text === this.#text || now - this.#shownMs < PERIOD_MS)) return;

@@ -49,7 +49,7 @@ export function Failure({ error }: { error: string | undefined }) {
   );
 }
 
-/** Shows that data is on its way, why it did not come, or whose part of it is missing. */
+/** Shows that data is on its way, why it did not come, or which brokers' parts are missing. */
 export function Progress({ of }: { of: Loaded<unknown> }) {
   if (of.data === undefined && of.error === undefined) return <p class="empty">{t('Loading…')}</p>;
   const { missing } = (of.data ?? {}) as Joined;

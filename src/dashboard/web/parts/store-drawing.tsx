@@ -64,7 +64,7 @@ export function StoreDrawing({ overview, whose }: { overview: Overview; whose: s
   );
 }
 
-/** The bucket is always some seconds behind, so it does not count when the enlarged range is chosen. */
+/** The bucket is always some seconds behind, so it is ignored when the enlarged range is chosen. */
 function BucketLane({
   overview,
   bucket,
@@ -105,7 +105,7 @@ function BucketLane({
   );
 }
 
-/** Says why a watermark is held up: it has a problem of its own, or it waits behind an earlier one that has. */
+/** Says why a watermark is held up: it has a problem of its own, or it is waiting for an earlier stage that has one. */
 function whyHeldUp({ marks, problems }: Overview, mark: Mark): string | undefined {
   const problemOf = (name: Mark) => problems.find(({ watermark }) => watermark === name);
   const own = problemOf(mark);
