@@ -1,9 +1,9 @@
 // Decides who may become the master of a replica set.
 //
 // The sync state set names the brokers that have every acknowledged message. That holds only while a broker keeps
-// running, since a restarted one may be on a restored disk. Its heartbeats show the restart until it has caught up with
-// a master. Until then, it is elected only after its log was compared with the others'. This is unlike RocketMQ, which
-// elects the first member that returns.
+// running, since a restarted one may be on a restored disk. A restarted broker says so in its heartbeats until it has
+// caught up with a master. During that time it can be elected only after its log has been compared with the others'.
+// This is unlike RocketMQ, which elects the first member that returns.
 
 import type { Liveness } from './liveness.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
@@ -32,8 +32,7 @@ export class Candidates {
   }
 
   /**
-   * Returns the replica that is elected without the loss of an acknowledged message, or undefined if that can't be told
-   * yet.
+   * Returns a replica that can be elected without losing an acknowledged message, or undefined if none is known yet.
    */
   get clean(): number | undefined {
     const current = this.#inSync.find(isCurrent);
@@ -62,7 +61,7 @@ export class Candidates {
 
   /**
    * Whether an election compares all replicas. If the sync state set has a single member, only the replicas that left
-   * the set can show whether it has lost older messages.
+   * the set can show whether that member has lost older messages.
    */
   get #asksAll(): boolean {
     return this.#set.syncStateSet.length === 1;

@@ -1,6 +1,6 @@
 // Makes the controller's decisions, without sockets, files or timers. A method only decides. The caller makes the
 // decision's change durable, calls `apply`, and only then answers or asks for the next decision on the same replica
-// set. Only `liveness`, which is not durable, is changed at once.
+// set. Only `liveness`, which is not durable, is changed immediately.
 
 import type { Clock } from '../common/index.ts';
 import { type ExtFields, ResponseCode } from '../remoting/index.ts';
@@ -112,7 +112,7 @@ export class ControllerCore {
     } else if (replica.address !== brokerAddress) set = withReplica(set, { ...replica, address: brokerAddress });
     this.liveness.restarted(brokerName, brokerId);
     // A master that registers has restarted, and may have lost the end of its log. Its epoch ends here. This is unlike
-    // RocketMQ, which lets it continue if it is back before its heartbeat expires.
+    // RocketMQ, which lets the master continue if it is back before its heartbeat expires.
     if (set.masterBrokerId === brokerId) set = elected(set, this.#winner(set));
     return {
       code: SUCCESS,
@@ -208,8 +208,8 @@ export class ControllerCore {
     }
     if (!ids.includes(masterBrokerId)) return failed('the sync state set must contain the master');
     for (const id of ids) if (!set.syncStateSet.includes(id)) this.liveness.caughtUp(brokerName, id);
-    // A broker whose store was emptied never uses its old id again. That id is dropped, so that nobody takes it for a
-    // missing replica.
+    // A broker whose store was emptied never uses its old id again. That id is dropped, so that it is not mistaken for
+    // a missing replica.
     const replicas = set.replicas.filter(({ id }) => !isReplaced(set, id) || !this.liveness.isDead(brokerName, id));
     const next = withSyncStateSet({ ...set, replicas }, ids);
     const header = { newSyncStateSetEpoch: next.syncStateSetEpoch };
@@ -237,8 +237,8 @@ export class ControllerCore {
   }
 
   /**
-   * Removes replicas from a set. Unlike RocketMQ, it heeds the ids with `isCleanLivingBroker` too, and does not remove
-   * the whole set.
+   * Removes replicas from a set. If ids are given, only those replicas are removed, even with `isCleanLivingBroker`.
+   * With that flag, RocketMQ ignores the ids and removes the whole set.
    */
   cleanBrokerData({ brokerName, brokerControllerIdsToClean, isCleanLivingBroker }: CleanBrokerDataRequest): Decision {
     const refuse = (remark: string) => refusal('CONTROLLER_INVALID_CLEAN_BROKER_METADATA', remark);
@@ -274,14 +274,17 @@ export class ControllerCore {
     return candidates.clean ?? (this.#rules.enableElectUncleanMaster ? candidates.unclean : undefined);
   }
 
-  /** In the first election of a set, the broker that asks wins. Later ones may name a master, too. */
+  /**
+   * In the first election of a set, the broker that asks wins. In a later election, a request can name the replica that
+   * it wants as master.
+   */
   #named(set: ReplicaSet, id: number, isFirst: boolean): number | undefined {
     const isUnclean = this.#rules.enableElectUncleanMaster && this.liveness.isAlive(set.brokerName, id);
     const isAllowed = isFirst || isUnclean || new Candidates(set, this.liveness).allows(id, this.#hasMaster(set));
     return isAllowed ? replicaOf(set, id)?.id : undefined;
   }
 
-  /** Returns the living brokers of this name, as far as they could be replicas of the set. */
+  /** Returns those living brokers of this name that could be replicas of the set. */
   #heardOf(brokerName: string): Array<{ heartbeat: BrokerHeartbeat; forMs: number }> {
     const heard = this.liveness.alive(brokerName);
     return heard.filter(({ heartbeat }) => this.#mayLearn(heartbeat.clusterName, brokerName, heartbeat.brokerId));

@@ -49,13 +49,16 @@ export interface ControllerOptions {
   readonly storePath: string;
   /** The address to listen on. The default is the controller's own address in the list of peers. */
   readonly host?: string | undefined;
-  /** Is told of requests, appends and elections. */
+  /** A listener for requests, appends and elections. */
   readonly events?: ControllerEvents | undefined;
   readonly deps: { readonly fs: FileSystem; readonly clock: Clock; readonly logger: Logger; readonly random: Random };
 }
 
 const MAX_BODY_BYTES = 1 << 20;
-/** With more than this unsent, messages to a peer are dropped. Raft sends them again. */
+/**
+ * While more than this many bytes are waiting to be sent to a peer, new messages to it are dropped. Raft sends them
+ * again.
+ */
 const MAX_UNSENT_BYTES = 1 << 20;
 const STOP_GRACE_MS = 1_000;
 /** These answers to a request for an election change nothing. The other results come with a new epoch. */
@@ -75,9 +78,12 @@ export class Controller {
   readonly #core: ControllerCore;
   readonly #member: GroupMember;
   readonly #queue: DecisionQueue;
-  /** The connection on which each peer has sent last. */
+  /** The connection on which each peer's latest message arrived. */
   readonly #peerChannels = new Map<string, Channel>();
-  /** The times at which groups have lost their master, by broker name, until the loss is logged or over. */
+  /**
+   * When each group lost its master, by broker name. An entry is removed after PASSING_TROUBLE_MS, with a warning if
+   * the group still has no master.
+   */
   readonly #masterlessSince = new Map<string, number>();
   readonly #timer: Timer;
   #stopped: Promise<void> | undefined;

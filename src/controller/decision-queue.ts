@@ -1,4 +1,4 @@
-// Makes the leader's decisions one after the other, each on a state that holds all earlier ones.
+// Makes the leader's decisions one after the other, each based on a state that includes all earlier decisions.
 
 import { errorText, type Logger, reportBroken } from '../common/index.ts';
 import { ResponseCode } from '../remoting/index.ts';

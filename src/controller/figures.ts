@@ -1,4 +1,4 @@
-// Defines what a controller tells its metrics.
+// Defines what a controller reports to its metrics.
 
 /** The names that RocketMQ's metrics use. */
 export type ElectionResult = 'new_master_elected' | 'keep_current_master' | 'no_master_elected';
@@ -6,13 +6,15 @@ export type ElectionResult = 'new_master_elected' | 'keep_current_master' | 'no_
 export interface ControllerEvents {
   /** As in RocketMQ, a request counts as a success even if it is answered with a refusal. */
   requestHandled(code: number, succeeded: boolean, ms: number): void;
-  /** A decision was given to the log. It has succeeded if a majority has it on disk. */
+  /**
+   * Called when the append of a decision to the Raft log ends. It has succeeded if a majority has the decision on disk.
+   */
   appended(succeeded: boolean, ms: number): void;
   electionEnded(cluster: string, brokerName: string, result: ElectionResult): void;
 }
 
 export interface ControllerFigures {
-  /** A controller has ended after its stop, or a failure of its disk. */
+  /** The role is `ended` once the controller has stopped or its disk has failed. */
   readonly role: 'follower' | 'pre-candidate' | 'candidate' | 'leader' | 'ended';
   readonly storeBytes: number;
   /** The number of brokers of each name whose heartbeats this controller gets. */

@@ -100,7 +100,10 @@ export class GroupMember {
     return read !== undefined && this.#until((confirmed) => confirmed >= read);
   }
 
-  /** Resolves with true once the command is applied. After false, the next leader may still commit it. */
+  /**
+   * Resolves with true once the command is applied. Even if the result is false, the next leader may still commit the
+   * command.
+   */
   commit(command: string): Promise<boolean> {
     return this.#untilCommitted(this.#node.propose(command));
   }

@@ -30,8 +30,8 @@ export function folderOf(storePath: string, { selfId }: GroupPlan): string {
 }
 
 /**
- * The log says who the members are. Refuses settings that add so many new members that these could elect a leader among
- * themselves.
+ * The log says who the members are. Refuses settings that add so many new members that the newcomers could elect a
+ * leader among themselves.
  */
 export function checkMembers({ peers }: GroupPlan, members: Members, logger: Logger): void {
   const differing = differingMembers(peers, members);

@@ -1,5 +1,5 @@
 // Takes over the log of RocketMQ's controller, so that brokers keep their ids and epochs. Each of its entries becomes
-// one of ours with the same place and term. Where the members' logs differ, Raft settles that as usual.
+// one of ours with the corresponding index and term. Where the members' logs differ, Raft settles that as usual.
 
 import { errorText, GantryError, viewOf } from '../common/index.ts';
 import { BallotFile } from '../dledger/index.ts';
@@ -49,7 +49,7 @@ export function importJavaLog(fs: FileSystem, storePath: string, { selfId, peers
   try {
     for (const { index, term, body } of entriesIn(fs, `${folder}/data`)) {
       if (index !== entries.length) throw new Error(`entry ${index} is in its place`);
-      // Java counts both from 0.
+      // Java numbers both indexes and terms from 0, so add 1.
       entries.push({
         index: index + 1,
         term: term + 1,

@@ -4,7 +4,7 @@ import type { Clock } from '../common/index.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
 
 /**
- * This applies to a heartbeat that names no timeout. It is also how long a controller waits for a broker's first
+ * The timeout for a heartbeat that doesn't specify one. It is also how long a controller waits for a broker's first
  * heartbeat.
  */
 export const HEARTBEAT_TIMEOUT_MS = 10_000;
@@ -69,7 +69,10 @@ export class Liveness {
     return this.#heard.keys();
   }
 
-  /** Returns the latest heartbeat of each living broker of this name, and for how many ms the broker has been heard. */
+  /**
+   * Returns the latest heartbeat of each living broker of this name, and for how many ms the broker has been alive
+   * without a break.
+   */
   alive(brokerName: string): Array<{ heartbeat: BrokerHeartbeat; forMs: number }> {
     const now = this.#clock.monotonic();
     return [...(this.#heard.get(brokerName)?.values() ?? [])]

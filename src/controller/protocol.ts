@@ -5,7 +5,10 @@ import type { Trust } from '../store/index.ts';
 /** The header of CONTROLLER_GET_NEXT_BROKER_ID. The answer's header has `nextBrokerId`. */
 export type GetNextBrokerIdRequest = { clusterName: string; brokerName: string };
 
-/** The header of CONTROLLER_APPLY_BROKER_ID. `registerCheckCode` is `address;time`, and makes a repeat succeed. */
+/**
+ * The header of CONTROLLER_APPLY_BROKER_ID. `registerCheckCode` is `address;time`. It lets the controller recognise a
+ * repeated request, which succeeds again.
+ */
 export type ApplyBrokerIdRequest = GetNextBrokerIdRequest & { appliedBrokerId: number; registerCheckCode: string };
 
 /**
@@ -21,7 +24,8 @@ export type RegisterBrokerRequest = GetNextBrokerIdRequest & { brokerId: number;
 export type ElectMasterRequest = GetNextBrokerIdRequest & { brokerId: number; designateElect: boolean };
 
 /**
- * The header of CONTROLLER_ALTER_SYNC_STATE_SET. Its body has the new set and the old epoch, the answer's the new one.
+ * The header of CONTROLLER_ALTER_SYNC_STATE_SET. The request's body has the new set and the old epoch. The answer's
+ * body has the new epoch.
  */
 export type AlterSyncStateSetRequest = { brokerName: string; masterBrokerId: number; masterEpoch: number };
 
@@ -43,7 +47,7 @@ export type BrokerHeartbeat = {
   maxOffset: number;
   confirmOffset: number;
   heartbeatTimeoutMills: number;
-  /** Among equal logs the smallest wins. */
+  /** Among replicas with equal logs, the one with the smallest value is elected. */
   electionPriority: number;
   /** This field and the next ones come only from Gantry brokers. */
   gantryTrust?: Trust | undefined;

@@ -54,7 +54,11 @@ const SHAPES: Record<Message['type'], Check> = {
   'take-over': isObject,
 };
 
-/** Checks commands too: one that cannot be applied would stay in the log for good. @throws for any other body. */
+/**
+ * Decodes a Raft message. The commands in it are checked too, because one that cannot be applied would stay in the log
+ * for good.
+ * @throws if the body is not a valid Raft message.
+ */
 export function decodeRaftMessage(body: Uint8Array): Message {
   const message: Message = JSON.parse(Buffer.from(body).toString());
   const isKnown = fields({ term: count, type: text })(message) && Object.hasOwn(SHAPES, message.type);

@@ -1,11 +1,14 @@
-// Rebuilds what a controller has forgotten, after its store was lost or put back from a backup. The brokers still know
-// it: each heartbeat has an id and an epoch, and that of a Gantry master also has its sync state set. By contrast,
-// RocketMQ's brokers stay without a role then.
+// Rebuilds what a controller has forgotten, after its store was lost or restored from a backup. The brokers still know
+// the state: each heartbeat has an id and an epoch, and that of a Gantry master also has its sync state set. By
+// contrast, RocketMQ's brokers are left without a role after such a loss.
 
 import type { BrokerHeartbeat } from './protocol.ts';
 import { emptySet, MAX_REPLICAS, type ReplicaSet, replicaOf, withReplica } from './replica-set.ts';
 
-/** Replicas that are down may hold ids above the highest that was heard, so new ones get ids further up. */
+/**
+ * Replicas that are down may hold ids above the highest that was heard, so this many ids are skipped before a new one
+ * is assigned.
+ */
 const ID_GAP = 10;
 /**
  * The first election after the loss skips this many epochs. A broker ignores an election unless its epoch is above all
@@ -61,8 +64,8 @@ export function relearned(before: ReplicaSet | undefined, heard: readonly Broker
 }
 
 /**
- * Returns the replica set on which the first election after the loss builds. Both epochs lie above all that brokers may
- * know.
+ * Returns the replica set on which the first election after the loss builds. Both of its epochs are higher than any
+ * that a broker may know.
  */
 export function beyondForgotten(set: ReplicaSet): ReplicaSet {
   const masterEpoch = set.masterEpoch + EPOCH_GAP;

@@ -48,7 +48,10 @@ export function replicaOf(set: ReplicaSet, id: number | undefined): Replica | un
   return set.replicas.find((replica) => replica.id === id);
 }
 
-/** Tells whether a newer replica got its id at this one's address, which means that the store there was emptied. */
+/**
+ * Tells whether a replica with a higher id has applied for that id from this replica's address, which means that the
+ * store there was emptied.
+ */
 export function isReplaced(set: ReplicaSet, id: number): boolean {
   const claim = `${replicaOf(set, id)?.address};`;
   return set.replicas.some((other) => other.id > id && other.registerCheckCode.startsWith(claim));

@@ -1,4 +1,5 @@
-// Reads the requests of brokers and mqadmin. A request's bytes are gone when its turn comes, so all is read at once.
+// Reads the requests of brokers and mqadmin. A request's bytes are no longer available by the time it is decided, so
+// all its fields are read up front.
 
 import { GantryError, parseJson } from '../common/index.ts';
 import { type HeaderView, type Request, RequestCode, ResponseCode } from '../remoting/index.ts';

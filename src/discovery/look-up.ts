@@ -33,8 +33,8 @@ function withPort(ips: readonly string[], port: number): string[] {
 }
 
 /**
- * As in RocketMQ, only the first line counts. An error never quotes the answer, because a wrong URL could make it
- * confidential data of another server.
+ * As in RocketMQ, only the first line is read. An error never quotes the answer, because with a wrong URL the answer
+ * could be another server's confidential data.
  */
 function addressesIn(body: string): string[] {
   const text = body.trim();

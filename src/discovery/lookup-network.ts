@@ -1,4 +1,4 @@
-// The two questions by which name servers are found: one to the DNS, and one to an HTTP server. Tests pass their own.
+// The two queries that find name servers: one to the DNS, and one to an HTTP server. Tests pass their own.
 
 import { lookup } from 'node:dns/promises';
 import { GantryError } from '../common/index.ts';

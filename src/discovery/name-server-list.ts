@@ -3,7 +3,7 @@
 // no timer.
 //
 // A failed look-up never shortens the list: each entry keeps its last good answer. Unlike Gantry, RocketMQ forgets all
-// name servers when their DNS name fails once, and takes any text of an address server as addresses.
+// name servers when their DNS name fails once, and treats any text from an address server as a list of addresses.
 
 import {
   type Clock,
@@ -30,7 +30,7 @@ export interface NameServerListDependencies {
   readonly isQuietWhileEmpty?: boolean;
 }
 
-/** What a client needs of a list, which may be its own or that of the server around it. */
+/** What a client needs of a list, which may be its own or that of the server in which it runs. */
 export interface NameServerSource {
   readonly addresses: readonly string[];
   /** Returns the addresses, after a look-up if there is none yet. @throws GantryError REMOTING_CONNECT */
@@ -75,7 +75,7 @@ export class NameServerList implements NameServerSource {
   readonly #waits = new Set<AbortController>();
   #stopped = false;
 
-  /** Plain addresses are known at once. Nothing is looked up before `refresh` or `known` is called. */
+  /** Plain addresses are available immediately. Nothing is looked up before `refresh` or `known` is called. */
   constructor(entries: readonly string[], deps: NameServerListDependencies) {
     this.#deps = deps;
     this.#take(entries);

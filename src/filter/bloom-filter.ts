@@ -19,7 +19,7 @@ export class BloomFilter {
   /**
    * @param errorRate the setting maxErrorRateOfBloomFilter, in percent
    * @param consumers the setting expectConsumerNumUseFilter
-   * @throws GantryError CONFIG_VALUE outside 1 to 99 % and below one consumer
+   * @throws GantryError CONFIG_VALUE if errorRate is not from 1 to 99, or consumers is below 1
    */
   constructor(errorRate: number, consumers: number) {
     if (errorRate < 1 || errorRate >= 100 || consumers < 1) {
@@ -33,7 +33,7 @@ export class BloomFilter {
     this.bits = 8 * Math.ceil(Math.ceil(consumers * log(2, 1 / rate) * log(2, Math.E)) / 8);
   }
 
-  /** Returns the positions of a group and a topic. */
+  /** Returns the bit positions for a group and a topic. */
   of(group: string, topic: string): BloomFilterData {
     const hash = murmur3Low(Buffer.from(`${group}#${topic}`, 'utf8'));
     const first = Number(BigInt.asIntN(32, hash));
@@ -57,7 +57,7 @@ export function setBits(bits: Uint8Array, positions: readonly number[]): void {
   for (let i = 0; i < positions.length; i++) bits[positions[i]! >> 3]! |= 1 << (positions[i]! & 7);
 }
 
-/** Whether all of a group's bits are set in those at `bytes[at...]`. */
+/** Whether all of a group's bits are set in the filter bits that start at `bytes[at]`. */
 export function hasBits(bytes: Uint8Array, at: number, positions: readonly number[]): boolean {
   for (let i = 0; i < positions.length; i++) {
     const position = positions[i]!;

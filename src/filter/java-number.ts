@@ -44,7 +44,7 @@ export function javaInt(text: string): number | undefined {
   return typeof value === 'number' && isInt(value) ? value : undefined;
 }
 
-/** Java takes the decimal digits of every script that lie in the basic plane. */
+/** Java accepts the decimal digits of any script, as long as they are in Unicode's Basic Multilingual Plane. */
 function asciiDigits(text: string): string | undefined {
   let digits = '';
   for (const char of text) {

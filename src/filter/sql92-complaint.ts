@@ -19,7 +19,7 @@ const { EOF, NOT, AND, OR, BETWEEN, IN, TRUE, FALSE, NULL, IS, CONTAINS, STARTSW
 const { DECIMAL, FLOAT, STRING, ID, EQ, NE, GT, GE, LT, LE, OPEN, COMMA, CLOSE, PLUS, MINUS } = Kind;
 const ORDERS: readonly number[] = [GT, GE, LT, LE];
 const LITERALS = [TRUE, FALSE, NULL, DECIMAL, FLOAT, STRING];
-/** What may stand behind NOT. */
+/** The tokens that may follow NOT. */
 const NEGATED: readonly number[] = [CONTAINS, STARTSWITH, ENDSWITH, BETWEEN, IN];
 const COMPARISONS = [NOT, BETWEEN, IN, CONTAINS, STARTSWITH, ENDSWITH, ...ORDERS];
 

@@ -19,11 +19,13 @@ type Operand = () => JavaValue | typeof FAILED;
 
 const NAME_END = 0x01;
 const PAIR_END = 0x02;
-/** From this many alternatives on, a set is faster for IN. */
+/** If an IN has at least this many alternatives, a set is faster than a linear search. */
 const MANY_TEXTS = 12;
 const EMPTY = new Uint8Array(0);
 
-/** Where the named properties of one record lie. `ends[slot]` is 0 for one that is not there. */
+/**
+ * Where the properties that the expression names are found in one record. `ends[slot]` is 0 for one that is not there.
+ */
 class Properties {
   bytes: Uint8Array = EMPTY;
   readonly names: Uint8Array[] = [];

@@ -59,7 +59,7 @@ const SIGNS = new Map<string, number>([
 ]);
 const NUMBER = /(\d+\.\d*(?:[eE][+-]?\d+)?|\.\d+(?:[eE][+-]?\d+)?|\d+[eE][+-]?\d+)|0|[1-9]\d*[lL]?/y;
 
-// The first ASCII character puts a token into one of these classes. No token starts with another character.
+// A token's first character, which is always ASCII, puts it into one of these classes.
 const BLANK = 1;
 const LETTER = 2;
 const DIGIT = 3;
@@ -87,7 +87,7 @@ export interface Token {
   readonly at: number;
 }
 
-/** Returns the token at or behind a place. */
+/** Returns the first token that starts at or after `from`. */
 export function tokenAt(text: string, from: number): Token {
   const at = skip(text, from);
   if (at >= text.length) return { kind: Kind.EOF, image: '', at: text.length };

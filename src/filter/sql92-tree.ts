@@ -18,7 +18,7 @@ import { sql92Parser } from './sql92-parser.ts';
 export type Order = '>' | '>=' | '<' | '<=';
 export type Part = 'CONTAINS' | 'STARTSWITH' | 'ENDSWITH';
 
-/** An expression whose types are checked. `cast` is a property where a boolean is asked for. */
+/** An expression whose types are checked. `cast` is a property that is used where a boolean is expected. */
 export type Expression =
   | { kind: 'constant'; value: JavaValue }
   | { kind: 'property'; name: string }
@@ -123,7 +123,7 @@ function decimal(text: string): JavaNumber {
   return value;
 }
 
-/** As in RocketMQ, 0.0 is refused, since it lies below Double.MIN_VALUE, the smallest positive double. */
+/** As in RocketMQ, 0.0 is refused, since it is less than Double.MIN_VALUE, the smallest positive double. */
 function float(text: string): JavaNumber {
   const value = floatValue(text);
   if (value.value > Number.MAX_VALUE) throw wrong(`${text} is greater than 1.7976931348623157E308`);

@@ -1,15 +1,16 @@
-// SQL92 as RocketMQ 5.5 reads it (rocketmq-filter, SelectorParser.jj), for peggy; scripts/make-parser.ts makes sql92-parser.ts of it.
-// It reads the letters that sql92-lexer.ts makes of the tokens, and finds their texts in `options.images`. It gives a plain tree;
-// sql92-tree.ts checks what stands on both sides of an operator.
+// The peggy grammar of SQL92 as RocketMQ 5.5 reads it (rocketmq-filter, SelectorParser.jj). scripts/make-parser.ts
+// generates sql92-parser.ts from it. The input has one letter for each token (see sql92-lexer.ts), and the texts of the
+// tokens are in `options.images`. The result is a plain tree, whose operands sql92-tree.ts then checks.
 //
 //   N NOT   A AND   O OR   B BETWEEN   I IN   T TRUE   F FALSE   U NULL   S IS   C CONTAINS   W STARTSWITH   E ENDSWITH
-//   d decimal   f float   s text   i name   = equal   ! unequal   > g < l the orders   ( , ) + -   ? what is no token
+//   d decimal   f float   s text   i name   = equal   ! unequal   > greater   g at least   < less   l at most
+//   ( , ) + - themselves   ? an invalid token
 //
-// RocketMQ's grammar does not ask for the end of the text: whatever follows a whole expression and cannot continue it is passed over, as
-// long as the next token is a token. And it never goes back: an operator that stands where one can stand must be followed by what it asks for,
-// which is what the `!` behind each repetition is for.
+// RocketMQ's grammar does not require the text to end after the expression. Whatever follows a complete expression and
+// cannot continue it is ignored, as long as it begins with a valid token. That grammar also never backtracks: once an
+// operator appears where one is allowed, its operands must follow. The `!` after each repetition enforces that.
 //
-// Start has a name since what is expected within a rule with a name is not noted: nobody asks for it.
+// The rule Start has a display name because peggy then does not collect the expected tokens, which nobody needs.
 
 Start 'expression' = @Or !'?' .*
 

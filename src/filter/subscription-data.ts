@@ -11,14 +11,14 @@ export interface SubscriptionData {
   readonly tagsSet: readonly string[];
   /** The Java string hashes of the tags. */
   readonly codeSet: readonly number[];
-  /** The client's clock showed this when the subscription was made, so a larger one is newer. */
+  /** The client's time when the subscription was made, so a larger value is newer. */
   readonly subVersion: number;
   /** The type is TAG or SQL92. */
   readonly expressionType: string;
   readonly classFilterMode: boolean;
 }
 
-/** Whether an expression type means tags. A missing type does. */
+/** Whether an expression type means filtering by tags. A missing type means tags too. */
 export function isTagType(expressionType: string | undefined): boolean {
   return expressionType === undefined || expressionType === '' || expressionType === 'TAG';
 }

@@ -53,8 +53,8 @@ export class AutoSwitchHAService extends HAService {
   }
 
   /**
-   * Makes this broker the master, or keeps it so in a new epoch. Resolves with false if a newer epoch is known. A
-   * slave's store must refuse messages until this resolves.
+   * Makes this broker the master, or keeps it as master in a new epoch. Resolves with false if a newer epoch is known.
+   * A slave's store must refuse messages until this resolves.
    * @throws GantryError IO, DISK_FULL.
    */
   changeToMaster(masterEpoch: number, brokerId: number, set: SyncStateSet): Promise<boolean> {
@@ -65,7 +65,8 @@ export class AutoSwitchHAService extends HAService {
       await this.follow(undefined);
       if (!wasMaster) await this.store.replication.prepareToLead();
       const { minimum, committed } = this.store.watermarks;
-      // The first epoch covers what was stored before elections were turned on, or a Java slave could not copy it.
+      // The first epoch covers what was stored before elections were turned on. Otherwise a Java slave could not copy
+      // that part.
       const startOffset = this.lastEpoch < 0 ? minimum : committed;
       if (masterEpoch > this.lastEpoch) this.#epochs.begin({ epoch: masterEpoch, startOffset }, minimum);
       this.#state = new SyncState({ ...this.#options, masterEpoch, brokerId, onAnswer: () => this.update() }, set);
@@ -89,7 +90,10 @@ export class AutoSwitchHAService extends HAService {
     if (this.#slaveId !== undefined) void this.follow(address, { epochs: this.#epochs, brokerId: this.#slaveId });
   }
 
-  /** Takes the set as the controller has it. Call this after every answer, also if nothing has changed. */
+  /**
+   * Adopts the controller's sync state set. Call this after every answer from the controller, even if nothing has
+   * changed.
+   */
   setSyncStateSet(set: SyncStateSet): void {
     this.#state?.adopt(set);
     this.update();
@@ -134,7 +138,8 @@ export class AutoSwitchHAService extends HAService {
   protected override async objectToCut(offset: number): Promise<Objection | undefined> {
     const { confirmed } = this.store.watermarks;
     if (!this.store.config.allAckInSyncStateSet || offset >= confirmed) return undefined;
-    // A start counts the filler behind the last confirmed record as confirmed, but a filler holds no message.
+    // After a start, the filler that follows the last confirmed record is treated as confirmed too. A filler holds no
+    // message, so it may be cut.
     const fileSize = this.store.config.mappedFileSizeCommitLog;
     const endsFile = confirmed === offset - (offset % fileSize) + fileSize;
     if (endsFile && (await this.store.recordAt(offset)) === undefined) return undefined;

@@ -2,8 +2,8 @@
 //
 // Here no master confirms anything, so a slave must assume that every byte of its log was acknowledged to a producer.
 // Still, a master can lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group
-// must go on then. So a master remembers the offsets at which it went on after such a loss, which are called forks. A
-// slave cuts its log only at a fork. A master on an empty or restored store has none.
+// must still carry on. So a master remembers the offsets at which it resumed writing after such a loss. These offsets
+// are called forks. A slave cuts its log only at a fork. A master on an empty or restored store has no forks.
 
 import type { Clock } from '../common/index.ts';
 import type { BrokerRole } from '../store/index.ts';
@@ -36,7 +36,7 @@ export class DefaultHAService extends HAService {
   readonly #clock: Clock;
   #forks: readonly number[] = [];
   #lendsUntil = Number.NEGATIVE_INFINITY;
-  /** The role in the settings of a master that has begun as a slave, to copy its log back. */
+  /** The configured role of a master that has started as a slave in order to copy its log back. */
   #borrowerRole: BrokerRole | undefined;
 
   constructor(options: DefaultHAOptions) {
@@ -66,7 +66,7 @@ export class DefaultHAService extends HAService {
     this.store.replication.standing.resume();
   }
 
-  /** Notes where this master goes on. Call it before the first message. */
+  /** Records the offset at which this master resumes writing. Call it before the first message. */
   beginToLead(): void {
     const { standing } = this.store.replication;
     const { origin } = standing;

@@ -16,13 +16,16 @@ export function withEnds(epochs: readonly Epoch[], end: number): EpochEntry[] {
   return epochs.map((entry, i) => ({ ...entry, endOffset: epochs[i + 1]?.startOffset ?? end }));
 }
 
-/** Tells where the last epoch that two logs share ends in the shorter of them; undefined if their epochs don't tell. */
+/**
+ * Finds the last epoch that two logs share, and returns the lower of its two end offsets. Returns undefined if the
+ * epochs don't show how far the logs agree.
+ */
 export function commonEnd(ours: readonly EpochEntry[], theirs: readonly EpochEntry[]): number | undefined {
   const byEpoch = new Map(theirs.map((entry) => [entry.epoch, entry]));
   const own = ours.findLast(({ epoch }) => byEpoch.has(epoch));
   if (own === undefined) return undefined;
   const other = byEpoch.get(own.epoch)!;
-  // A Java broker ignores an epoch that follows an empty one, and counts its bytes for the empty one. If one of our
+  // A Java broker ignores an epoch that follows an empty one, and attributes its bytes to the empty one. If one of our
   // later epochs may be hidden in the other list in this way, the epochs prove nothing.
   const isHidden = (later: Epoch): boolean =>
     later.epoch > own.epoch &&
@@ -38,7 +41,7 @@ export class EpochFile {
   readonly #path: string;
   #epochs: readonly Epoch[] = [];
 
-  /** Reads the file, or else its `.bak`. Epochs that begin behind `logEnd` were lost with the end of the log. */
+  /** Reads the file, or else its `.bak`. Epochs that begin past `logEnd` were lost with the end of the log. */
   constructor(fs: FileSystem, logger: Logger, path: string, logEnd: number) {
     this.#fs = fs;
     this.#logger = logger;
@@ -67,12 +70,12 @@ export class EpochFile {
     return this.#epochs.at(-1)?.epoch ?? -1;
   }
 
-  /** Returns the epoch of the byte at `offset`. Bytes from before the first election count for the first epoch. */
+  /** Returns the epoch of the byte at `offset`. Bytes from before the first election belong to the first epoch. */
   at(offset: number): Epoch | undefined {
     return this.#epochs.findLast(({ startOffset }) => startOffset <= offset) ?? this.#epochs[0];
   }
 
-  /** Returns the start of the first epoch behind `offset`. */
+  /** Returns the start of the first epoch that begins after `offset`. */
   nextStart(offset: number): number {
     return this.#epochs.find(({ startOffset }) => startOffset > offset)?.startOffset ?? Number.POSITIVE_INFINITY;
   }

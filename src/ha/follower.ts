@@ -2,9 +2,10 @@
 //
 //   connect ─► with elections: cut by epoch ─► ask for our last record ─► compare ─► append what follows
 //
-// By contrast, a RocketMQ slave asks for the end of its log, and so appends to a log that may not be the master's. A
-// record holds its place, its store time and its id, so one equal record shows that both logs have the same history. If
-// the first record differs, the next connection asks for an earlier place. That works with a Java master, too.
+// By contrast, a RocketMQ slave asks only for what follows the end of its own log, and so appends to a log that may not
+// be the master's. A record contains its offset, its store time and its id, so one matching record shows that both logs
+// have the same history. If the first record differs, the next connection asks for an earlier place. That works with a
+// Java master, too.
 
 import { type Clock, GantryError, type Logger, SeldomWarning } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -29,7 +30,10 @@ export interface FollowerOptions {
   clock: Clock;
   logger: Logger;
   network: HANetwork;
-  /** Tells why the log must not be cut at `offset` for this master; undefined if it may. @throws GantryError */
+  /**
+   * Returns why the log must not be cut at `offset` to follow this master, or undefined if the cut is allowed.
+   * @throws GantryError
+   */
   objectToCut(offset: number): Promise<Objection | undefined>;
   /** This exists only with elections. */
   election: { epochs: EpochFile; brokerId: number } | undefined;
@@ -55,14 +59,20 @@ export class Follower {
   #isStopped = false;
   /** The time at which the present connection began to append. It is undefined before that. */
   #appendsSince: number | undefined;
-  /** The time of the first try to connect, or else the end of the last connection that appended for a while. */
+  /**
+   * When the current trouble began: at the end of the last connection that appended for a while or, if there was none,
+   * at the first attempt to connect.
+   */
   #troubleSince: number;
   #pauseMs = FIRST_PAUSE_MS;
   #endPause: () => void = () => {};
   #masterEpochs: Epoch[] = [];
   /** Up to here both logs have the same epochs; -1 if that is not known. */
   #commonEnd = -1;
-  /** With elections, this is where the master's log ended at the handshake, until this log has come so far. */
+  /**
+   * With elections, this is where the master's log ended at the handshake. It is reset once this log has reached that
+   * offset.
+   */
   #goal = Number.POSITIVE_INFINITY;
   /** The number of the master's epochs that are in our epoch file; -1 before the first save of a connection. */
   #savedEpochs = -1;
@@ -81,7 +91,7 @@ export class Follower {
     return this.#appendsSince !== undefined;
   }
 
-  /** Resolves when this follower changes the store no more. */
+  /** Resolves when this follower has stopped changing the store. */
   stop(): Promise<void> {
     this.#isStopped = true;
     this.link?.closed('this slave has stopped following');
@@ -133,7 +143,7 @@ export class Follower {
     this.#pauseMs = Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs);
   }
 
-  /** Runs one connection. It ends with an error, or with what the next one should do. */
+  /** Runs one connection. It either throws, or returns what the next connection should do. */
   async #connect(search: Search): Promise<Search> {
     const { network, clock, election } = this.#options;
     const { config, replication } = this.#store;
@@ -212,7 +222,7 @@ export class Follower {
     throw new GantryError('FRAME', `it begins at ${piece.offset}, where no file begins; ${hint}`);
   }
 
-  /** Gets the master to send bytes that this log has, too. */
+  /** Asks the master for bytes that this log already has, so that the two logs can be compared. */
   async #locate(link: MasterLink, { from, differsAt }: Search): Promise<Search> {
     const { minimum, wrote } = this.#store.watermarks;
     if (from === 'where the master likes') {
@@ -227,7 +237,7 @@ export class Follower {
     link.ask(asked);
     const piece = await link.next();
     if (piece.bytes.length === 0) {
-      // The master's log ends before that place, or begins behind it.
+      // The master's log ends before that offset, or begins after it.
       return differsAt === undefined ? { from: 'where the master likes' } : await this.#cut(minimum);
     }
     if (piece.offset !== asked) throw new GantryError('FRAME', `it sends from ${piece.offset} instead of ${asked}`);
@@ -282,7 +292,10 @@ export class Follower {
     this.#store.replication.confirm(Math.min(header.confirmOffset, wrote));
   }
 
-  /** Saves the master's epochs up to `end`. That comes before their bytes, so no byte ever counts for a wrong epoch. */
+  /**
+   * Saves the master's epochs up to `end`. They are saved before their bytes are appended, so no byte is ever
+   * attributed to the wrong epoch.
+   */
   #saveEpochs(named: Epoch, end: number): void {
     const known = this.#masterEpochs;
     if (follows(named, known.at(-1))) known.push(named);

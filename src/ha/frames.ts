@@ -21,7 +21,7 @@ export interface Hello {
   asyncLearner: boolean;
 }
 
-/** What stands before each piece of the log. A size of 0 makes a heartbeat. */
+/** The header that precedes each piece of the log. A size of 0 means a heartbeat. */
 export interface Header {
   offset: number;
   size: number;

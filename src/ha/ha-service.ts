@@ -1,4 +1,5 @@
-// What replication with and without elections shares: the port for slaves, the connection to a master, and the timer.
+// The parts that are common to replication with and without elections: the port for slaves, the connection to a master,
+// and the timer.
 
 import { type Clock, type Logger, SeldomWarning, type Timer, wallTimeOf } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -53,7 +54,7 @@ export abstract class HAService {
 
   protected abstract get isMaster(): boolean;
   protected abstract isInSync(slave: SlaveFeed): boolean;
-  /** Tells the store what follows from the state of the slaves. */
+  /** Updates the store's replication state from the current state of the slaves. */
   protected abstract update(): void;
 
   protected abstract objectToCut(offset: number): Promise<Objection | undefined>;
@@ -123,7 +124,7 @@ export abstract class HAService {
     this.update();
   }
 
-  /** Follows another master, or none. Resolves when the earlier one changes the store no more. */
+  /** Follows another master, or none. Resolves when the previous follower has stopped changing the store. */
   protected follow(address: string | undefined, election?: FollowerOptions['election']): Promise<void> {
     if (address === this.#follower?.address) return this.#followersEnded;
     this.#followersEnded = this.#follower?.stop() ?? this.#followersEnded;

@@ -20,14 +20,15 @@ export class LogComparer {
   }
 
   /**
-   * Takes the master's next bytes, which must end within this log. False if the record at `agreed` differs.
+   * Compares the master's next bytes, which must not go past the end of this log. Returns false if the record at
+   * `agreed` differs.
    * @throws GantryError IO, REMOVED.
    */
   async matches(offset: number, theirs: Uint8Array): Promise<boolean> {
     const end = offset + theirs.length;
     if (end <= this.from) return true;
     const start = this.#recordEnd === this.agreed ? this.agreed : offset;
-    // The size of a record may reach beyond the master's piece.
+    // A record's size field may extend past the master's piece, so read 4 more bytes.
     const ours = await this.#read(start, end + 4);
     for (let at = Math.max(offset, this.from); at < end; at = this.#recordEnd) {
       if (this.#recordEnd === this.agreed) {
@@ -35,7 +36,8 @@ export class LogComparer {
         if (size < BLANK_BYTES) return false;
         this.#recordEnd += size;
       }
-      // Only a filler reaches the end of a file. Java leaves arbitrary bytes behind its head.
+      // Only a filler reaches the end of a file. Java leaves arbitrary bytes after a filler's head, so only the head is
+      // compared.
       const isFiller = this.#recordEnd % this.#store.config.mappedFileSizeCommitLog === 0;
       const to = Math.min(end, isFiller ? this.agreed + BLANK_BYTES : this.#recordEnd);
       if (to > at && ours.compare(theirs, at - offset, to - offset, at - start, to - start) !== 0) return false;
@@ -45,7 +47,7 @@ export class LogComparer {
   }
 
   /**
-   * Bytes behind the end of the log read as zeros. Bytes that fail their checksum are compared as they are, or else
+   * Bytes past the end of the log read as zeros. Bytes that fail their checksum are compared as they are, or else
    * damage near the end of this log would keep the slave from following a master that cannot mend it.
    */
   async #read(start: number, end: number): Promise<Buffer> {

@@ -1,8 +1,8 @@
 // Runs a slave's end of one connection to its master: the socket, its frames, and the reports. follower.ts decides what
 // the bytes mean.
 //
-// At first the follower awaits one piece after the other. Once its log is known to fit, `stream` hands it the rest
-// straight from the socket's buffer.
+// At first the follower awaits one piece after the other. Once the slave's log is known to match, `stream` hands the
+// follower the rest straight from the socket's buffer.
 
 import { type Clock, GantryError } from '../common/index.ts';
 import type { MessageStoreConfig } from '../store/index.ts';
@@ -24,7 +24,7 @@ import type { HANetwork, HAReceiver, HASocket } from './network.ts';
 
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-/** Some bytes of the master's log, with the header of their frame. A heartbeat has none. */
+/** Some bytes of the master's log, with the header of their frame. A heartbeat has no bytes. */
 export interface Piece {
   offset: number;
   bytes: Uint8Array;
@@ -34,7 +34,7 @@ export interface Piece {
 export interface PieceSink {
   /** The bytes are reused after the call. A GantryError ends the connection. */
   take(piece: Piece): void;
-  /** Is called after all pieces of one read from the socket. */
+  /** Called after all pieces of one read from the socket. */
   endRead(): void;
 }
 
@@ -57,7 +57,7 @@ export class MasterLink implements HAReceiver {
   #header: Header | undefined;
   /** The offset of the next byte of the log. */
   #position = 0;
-  /** This is -1 until the slave has asked for a place. */
+  /** This is -1 until the slave has asked for an offset. */
   #acked = -1;
   #sink: PieceSink | undefined;
   #failure: GantryError | undefined;

@@ -1,4 +1,4 @@
-// The network as replication sees it. It is passed in, so that a simulation can delay, split and drop.
+// The network as replication sees it. It is passed in, so that a simulation can delay, split and drop data.
 
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { type ReplicaAccess, ReplicaLogin } from '../auth/index.ts';
@@ -10,7 +10,7 @@ const READ_BYTES = 1024 * 1024;
 export interface HASocket {
   /** The peer's address. */
   readonly address: string;
-  /** The bytes must not change until `done`. It is never called before `write` returns. */
+  /** The bytes must not change until `done` is called. `done` is never called before `write` returns. */
   write(bytes: Uint8Array, done?: () => void): void;
   /** Asks the peer to wait. Some bytes may still arrive. */
   pause(): void;
@@ -37,7 +37,10 @@ export interface HANetwork {
     port: number,
     accept: (socket: HASocket) => HAReceiver | undefined,
   ): Promise<HAListener>;
-  /** The socket takes writes at once. A failure to connect is reported through `closed`. */
+  /**
+   * The socket accepts writes immediately, even before it is connected. A failure to connect is reported through
+   * `closed`.
+   */
   connect(address: string, receiver: HAReceiver): HASocket;
 }
 
@@ -86,7 +89,7 @@ export const guardedNetwork = (access?: ReplicaAccess, open: Dial = dial): HANet
 
 export const tcpNetwork: HANetwork = guardedNetwork();
 
-/** `explain` tells why the connection has ended, if it knows. */
+/** `explain` returns why the connection has ended, if that is known. */
 function report(
   socket: Socket,
   receiver: HAReceiver,

@@ -1,5 +1,5 @@
-// Runs a master's end of the connection to one slave: sends the log, and reads how far the slave has it. RocketMQ calls
-// this DefaultHAConnection and AutoSwitchHAConnection.
+// Runs a master's end of the connection to one slave: sends the log, and reads the slave's reports of how much it has.
+// RocketMQ calls this DefaultHAConnection and AutoSwitchHAConnection.
 //
 // One read of the log or one write to the socket runs at a time, so a slow slave holds a single buffer.
 
@@ -31,7 +31,7 @@ export interface FeedOptions {
   clock: Clock;
   /** This exists only with elections. */
   epochs: EpochFile | undefined;
-  /** Is called when the transfer begins, and for each report. */
+  /** Called when the transfer begins, and for each report. */
   onReport(feed: SlaveFeed, isFirst: boolean): void;
   /** `isRefused` says that the slave has asked for something impossible. */
   onClosed(feed: SlaveFeed, reason: string, isRefused: boolean): void;
@@ -45,7 +45,9 @@ export class SlaveFeed implements HAReceiver {
   next = -1;
   /** The slave's highest report. */
   reported = 0;
-  /** The slave has this master's log up to here. The first report only asks for a place, and proves nothing. */
+  /**
+   * The slave has this master's log up to here. The first report only asks for a starting offset, and proves nothing.
+   */
   acked = 0;
   readonly #options: FeedOptions;
   readonly #socket: HASocket;
@@ -161,7 +163,7 @@ export class SlaveFeed implements HAReceiver {
     this.#heartbeat(offset, () => this.closed(reason, true));
   }
 
-  /** The log is read to this place in the buffer, which leaves room for the headers. */
+  /** Log bytes are read into the buffer from this position on, which leaves room for the headers. */
   get #headroom(): number {
     return WRITE_FRAMES * headerBytes(this.#elected);
   }

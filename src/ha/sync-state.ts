@@ -26,7 +26,8 @@ export interface SyncStateSet {
 }
 
 /**
- * Asks the controller for a change. Resolves with the new set, or undefined if it refused. Rejects without an answer.
+ * Asks the controller for a change. Resolves with the new set, or with undefined if the controller refused. Rejects if
+ * there is no answer.
  */
 export type AlterSyncStateSet = (
   masterEpoch: number,
@@ -55,7 +56,7 @@ class Replica {
   goalAt = Number.NEGATIVE_INFINITY;
   /** While the slave joins, this is where the log ended when the master began to wait for it. */
   joinsAt: number | undefined;
-  /** At this time a proposal that named the slave got no answer. The controller may have taken it. */
+  /** At this time a proposal that named the slave got no answer. The controller may have accepted that proposal. */
   doubtfulSince: number | undefined;
 }
 
@@ -67,7 +68,7 @@ export class SyncState {
   /** The members in the request that is under way. */
   #proposed: readonly number[] | undefined;
   #retryAt = Number.NEGATIVE_INFINITY;
-  /** The time of the first proposal of those that have failed in a row. */
+  /** When the current run of failed proposals began. */
   #failingSince: number | undefined;
 
   constructor(options: SyncStateOptions, set: SyncStateSet) {
@@ -93,7 +94,7 @@ export class SyncState {
     return this.#set.members.includes(id) || mayBeMember || joinsAt !== undefined;
   }
 
-  /** Takes the set as the controller has it. */
+  /** Adopts the controller's version of the set. */
   adopt(set: SyncStateSet): void {
     const { clock, store, logger, brokerId } = this.#options;
     if (set.epoch < this.#set.epoch) return;
@@ -113,7 +114,7 @@ export class SyncState {
     for (const id of set.members) if (id !== brokerId && !this.#replicas.has(id)) this.#add(id).caughtUpAt = now;
   }
 
-  /** Notes how far the slaves are, and proposes a change if one is due. */
+  /** Records the progress of the slaves, and proposes a change if one is due. */
   update(slaves: readonly SlaveFeed[]): void {
     const { clock, store, brokerId } = this.#options;
     const now = clock.monotonic();

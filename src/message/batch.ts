@@ -1,4 +1,4 @@
-// The wire body of a batch send: member after member, each with sizes in front (docs/formats/commit-log.md).
+// The wire body of a batch send: member after member, each starting with its sizes (docs/formats/commit-log.md).
 //
 //   0 TOTALSIZE i32 | 4 MAGIC i32 (0) | 8 BODYCRC i32 (0) | 12 FLAG i32 | 16 BODYLEN i32 | 20 BODY
 //   PROPLEN i16 | PROPERTIES

@@ -1,4 +1,4 @@
-// Defines where each field of a CommitLog record lies. docs/formats/commit-log.md describes the format.
+// Defines the position of each field of a CommitLog record. docs/formats/commit-log.md describes the format.
 //
 //   0  TOTALSIZE i32 | 4 MAGIC i32 | 8 BODYCRC i32 | 12 QUEUEID i32 | 16 FLAG i32 | 20 QUEUEOFFSET i64
 //   28 PHYSICALOFFSET i64 | 36 SYSFLAG i32 | 40 BORNTIMESTAMP i64 | 48 BORNHOST 8 or 20 | STORETIMESTAMP i64

@@ -13,8 +13,8 @@ export const ENTRY_HEAD_BYTES = 48;
 export const ENTRY_MAGIC = 1;
 const ENTRY_FILLER = -1;
 /**
- * The fields lie at these positions in the head of an entry. Bytes 32 to 43 hold DLedger's channel and two CRCs, which
- * are always 0.
+ * The positions of the fields in the head of an entry. Bytes 32 to 43 hold DLedger's channel and two CRCs, which are
+ * always 0.
  */
 const EntryAt = { SIZE: 4, INDEX: 8, TERM: 16, POS: 24, BODY_SIZE: 44 } as const;
 
@@ -64,7 +64,7 @@ export function frameSizeAt(view: DataView, at: number): number {
   return view.getInt32(isOfLedger(view, at) ? at + EntryAt.SIZE : at);
 }
 
-/** Returns how far behind the start of a frame its record begins. Reads eight bytes. */
+/** Returns the number of bytes from the start of a frame to its record. Reads eight bytes. */
 export function headBytesAt(view: DataView, at: number): number {
   return view.getInt32(at) === ENTRY_MAGIC && isOfLedger(view, at) ? ENTRY_HEAD_BYTES : 0;
 }

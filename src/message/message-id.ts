@@ -1,5 +1,5 @@
-// There are two kinds of message id (docs/formats/commit-log.md). One says where a record lies, and the other is chosen
-// by the client.
+// There are two kinds of message id (docs/formats/commit-log.md). One says where a record is stored, and the other is
+// chosen by the client.
 
 import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewOf } from '../common/index.ts';
 

@@ -29,7 +29,7 @@ const TYPE_PROPERTIES = [...BIT_OF_PROPERTY.keys()].map((name) => ({ name, bytes
 
 /**
  * Returns the bit of the type that a property indicates, or 0. Only TRAN_MSG depends on its value, which must be
- * "true". If no value is given, it is taken to be that.
+ * "true". If no value is given, "true" is assumed.
  */
 export function typeBitOf(name: string, value: { toString(): string } = 'true'): number {
   const bit = BIT_OF_PROPERTY.get(name) ?? 0;

@@ -16,7 +16,7 @@ const NAME_END = 0x01;
 const PAIR_END = 0x02;
 /** A Java broker reads properties into a HashMap of this capacity. */
 const BROKER_CAPACITY = 128;
-/** From this many properties on, a hash table and a full sort replace the linear search and the insertion sort. */
+/** With this many properties or more, a hash table and a full sort replace the linear search and the insertion sort. */
 const MANY = 48;
 const INDEX_SLOTS = 256;
 
@@ -111,8 +111,8 @@ export class PropertyTable {
   }
 
   /**
-   * Does the same as `put` without a copy, for a name and a value that lie side by side in `pair[0, end)` (name 0x01
-   * value).
+   * Does the same as `put` without a copy, for a name and a value that are stored side by side in `pair[0, end)` (name
+   * 0x01 value).
    */
   putPair(name: NameBytes, pair: Uint8Array, end: number = pair.length): void {
     const index = this.find(name);
@@ -121,7 +121,7 @@ export class PropertyTable {
     else this.#append(pair, name.hash, 0, nameLength, nameLength + 1, end);
   }
 
-  /** Takes entry `index` out; those behind it move up. */
+  /** Removes entry `index`; the entries after it move up. */
   remove(index: number): void {
     const range = this.#range;
     for (let i = index + 1; i < this.count; i++) {
@@ -243,7 +243,7 @@ export class PropertyTable {
     return p;
   }
 
-  /** Where the value of entry `index` lies in the text that `write` has just written. */
+  /** Returns where the value of entry `index` starts in the text that `write` has just written. */
   placeOf(index: number): number {
     const range = this.#range;
     let at = 0;

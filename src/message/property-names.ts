@@ -1,4 +1,4 @@
-// Brokers and clients set the properties with these names. RocketMQ has them in MessageConst.
+// The names of the properties that brokers and clients set. RocketMQ has them in MessageConst.
 
 export const PropertyName = {
   KEYS: 'KEYS',

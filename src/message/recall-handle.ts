@@ -8,7 +8,7 @@ import { PropertyName } from './property-names.ts';
 export interface RecallHandle {
   readonly topic: string;
   readonly brokerName: string;
-  /** TIME as the handle has it. It is not checked to be a number. */
+  /** TIME as it appears in the handle. It is not checked to be a number. */
   readonly timestamp: string;
   readonly messageId: string;
 }
@@ -18,7 +18,7 @@ export function encodeRecallHandle({ topic, brokerName, timestamp, messageId }: 
   return text + '='.repeat((4 - (text.length % 4)) % 4);
 }
 
-/** Returns undefined if the text is no handle. */
+/** Returns undefined if the text is not a handle. */
 export function decodeRecallHandle(text: string): RecallHandle | undefined {
   if (!/^[\w-]+={0,2}$/.test(text)) return undefined;
   const items = Buffer.from(text, 'base64url').toString('utf8').split(' ');

@@ -92,7 +92,7 @@ export class RecordView {
 }
 
 /**
- * Reads what lies at `bytes[start, end)`.
+ * Reads the record or filler at the start of `bytes[start, end)`.
  * @param view a DataView over exactly `bytes`.
  */
 export function readRecord(
@@ -128,7 +128,7 @@ export function readRecord(
   const bodyStart = afterHosts + 16;
   if (bodyStart > limit) return bad(out, 'fields run past the size');
   const bodyLength = view.getInt32(afterHosts + 12);
-  // Unlike Gantry, RocketMQ takes a negative length for an empty body, and looks for the topic in it.
+  // Unlike Gantry, RocketMQ treats a negative length as an empty body, and then reads the topic from the body's bytes.
   if (bodyLength < 0) return bad(out, `a body of ${bodyLength} bytes`);
   const bodyEnd = bodyStart + bodyLength;
   if (bodyEnd + version + 2 > limit) return bad(out, 'the body runs past the size');

@@ -184,7 +184,7 @@ export function writeRecord(
   }
 }
 
-/** Gives a record that `writeRecord` wrote, at `target[at, at + totalSize)`, new offsets and a new store time. */
+/** Sets new offsets and a new store time in the record that `writeRecord` wrote at `target[at, at + totalSize)`. */
 export function placeRecord(
   target: Uint8Array,
   view: DataView,

@@ -1,5 +1,5 @@
-// Remembers the brokers that have left. Routes forget them at once, so without this list `gantry doctor` could
-// not tell a cluster that has lost a whole broker group from one that never had it.
+// Remembers the brokers that have left. They disappear from the routes immediately, so without this list `gantry
+// doctor` could not tell a cluster that has lost a whole broker group from one that never had it.
 
 export interface LostBroker {
   readonly cluster: string;
@@ -21,7 +21,7 @@ export class LostBrokers {
   }
 
   /**
-   * Notes that a broker has registered that was not registered before. If its address is new, it counts as the
+   * Notes the registration of a broker that was not registered before. If its address is new, it counts as the
    * replacement of a lost broker of the same name.
    */
   arrived(brokerName: string, address: string): void {

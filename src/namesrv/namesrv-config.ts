@@ -28,7 +28,10 @@ export function defaultNamesrvConfig(): NamesrvConfig {
 /** Keys that can never be changed at run time. */
 const ALWAYS_FIXED = ['configBlackList', 'configStorePath', 'kvConfigPath', 'rocketmqHome'];
 
-/** The groups of settings that RocketMQ shows too. The file may also have those of a controller in the same process. */
+/**
+ * The groups of settings that RocketMQ shows too. The file may also have the settings of a controller in the same
+ * process.
+ */
 const OWN_PARTS = ['name server', 'listening side', 'signatures'];
 
 /** Why an update was not made. */
@@ -37,7 +40,10 @@ export interface UpdateRefused {
   remark: string;
 }
 
-/** The answer to an update. Its remark gives the reason of a refusal, or names what doesn't count at once. */
+/**
+ * The answer to an update. Its remark gives the reason of a refusal, or names the changes that don't take effect
+ * immediately.
+ */
 interface UpdateAnswer {
   code: number;
   remark?: string;
@@ -93,8 +99,8 @@ export class NamesrvSettings {
 
   /**
    * Changes settings, given as properties text, and their lines in the configuration file. If one is refused, none is
-   * changed. Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't write all settings over the
-   * file.
+   * changed. Unlike RocketMQ, we don't ignore unknown keys and unreadable values, and don't overwrite the file with all
+   * settings.
    */
   change(properties: string): UpdateAnswer {
     let entries: ReadonlyArray<{ key: string; value: string }>;

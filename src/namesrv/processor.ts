@@ -1,11 +1,11 @@
 // Answers the requests to a name server, with Java's codes and remarks.
 // RocketMQ does this in DefaultRequestProcessor and ClientRequestProcessor. There are two differences:
 //
-// Unlike RocketMQ, we put quotes around all JSON keys, which every client can read. It writes numeric keys without them
-// to clients before V4_9_4 and in a few other answers.
+// Unlike RocketMQ, we put quotes around all JSON keys, which every client can read. RocketMQ leaves numeric keys
+// unquoted for clients before V4_9_4 and in a few other answers.
 //
 // Unlike RocketMQ, we answer a request that lacks its broker or topic with SYSTEM_ERROR and the name of the missing
-// field. It answers some of them with success, although nothing was done.
+// field. RocketMQ answers some such requests with success, although nothing was done.
 
 import { type Clock, crc32, type Logger } from '../common/index.ts';
 import { ZONE_MODE, ZONE_NAME } from '../protocol/index.ts';
@@ -43,7 +43,7 @@ const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(
 export interface ProcessorDependencies {
   readonly routes: RouteInfo;
   readonly kvConfig: KvConfig;
-  /** It is there with clusterTest, and is closed with the processor. */
+  /** Present only with clusterTest. It is closed together with the processor. */
   readonly productRoutes?: ProductRoutes | undefined;
   readonly settings: NamesrvSettings;
   readonly clock: Clock;

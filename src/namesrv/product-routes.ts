@@ -1,5 +1,5 @@
-// With clusterTest, a name server of a test environment asks those of another environment for the routes that it lacks.
-// RocketMQ calls this ClusterTestRequestProcessor.
+// With clusterTest, a name server of a test environment asks the name servers of another environment for the routes
+// that it lacks. RocketMQ calls this ClusterTestRequestProcessor.
 
 import { addressServerUrl, errorText, SeldomWarning, splitEntries } from '../common/index.ts';
 import { NameServerList } from '../discovery/index.ts';
@@ -13,7 +13,7 @@ export const PASSED_ON = 'gantryPassedOn';
 const DEFAULT_ADDRESS_SERVER = 'jmenv.tbsite.net';
 /** Clients wait 3 s for their answer. */
 const TIMEOUT_MS = 1000;
-/** Further requests are answered as if the other environment had no such topic. */
+/** Requests beyond this limit are answered as if the other environment had no such topic. */
 const MAX_OPEN_REQUESTS = 1000;
 
 /** Returns the entries of the list of the other environment's name servers. */

@@ -1,5 +1,5 @@
-// Reads the body of REGISTER_BROKER, which lists the topics of a broker. It is the JSON of RegisterBrokerBody, or of
-// old brokers only the topic table. Brokers with `compressedRegister` may send this instead, compressed with zlib:
+// Reads the body of REGISTER_BROKER, which lists the topics of a broker. It is the JSON of RegisterBrokerBody; old
+// brokers send only the topic table. Brokers with `compressedRegister` may send this instead, compressed with zlib:
 //
 //   i32 n + n bytes   DataVersion, JSON
 //   i32               number of topics, and for each
@@ -8,8 +8,7 @@
 //   i32               number of queue mappings (peers from V5_0_0 on only), and for each
 //     i32 n + n bytes   TopicQueueMappingInfo, JSON
 //
-// The short text of a topic has no topicSysFlag. Numbers may come as strings, and fields may be missing, as Java reads
-// them.
+// The short text of a topic has no topicSysFlag. As in Java, numbers may come as strings, and fields may be missing.
 
 import { inflateSync } from 'node:zlib';
 import { errorText, GantryError, viewOf } from '../common/index.ts';
@@ -30,7 +29,7 @@ const DEFAULT_QUEUES = 16;
 const DEFAULT_PERM = 6;
 
 /**
- * Reads a body; none at all is an empty table.
+ * Reads a body. An empty body gives an empty table.
  * @throws GantryError BODY (responseCode SYSTEM_ERROR) if it cannot be read.
  */
 export function readRegisterBody(body: Uint8Array, compressed: boolean, peerVersion: number): RegisteredTables {
@@ -115,7 +114,7 @@ function object(value: JsonValue | undefined, what: string): Record<string, Json
   throw new Error(`${what} is not an object`);
 }
 
-/** Returns a whole number, also one that is written as a string. */
+/** Returns a whole number, even if it is written as a string. */
 function integer(value: JsonValue | undefined, fallback: number, what: string): number {
   if (value === undefined || value === null) return fallback;
   const number = typeof value === 'string' && /^-?\d+$/.test(value) ? Number(value) : value;
@@ -213,7 +212,7 @@ function shortTopic(line: string): RegisteredTopic {
   return topicConfig(name!, { readQueueNums: readQueueNums!, writeQueueNums: writeQueueNums!, perm: perm! });
 }
 
-/** Reads length-prefixed blocks and never past the end. */
+/** Reads length-prefixed blocks, and never reads past the end. */
 class Cursor {
   readonly #bytes: Buffer;
   readonly #view: DataView;

@@ -121,8 +121,8 @@ export class RouteInfo {
   }
 
   /**
-   * Takes in a registration at `now`, in ms of the monotonic clock: a wall clock that is set ahead must not make every
-   * broker expire.
+   * Records a registration. `now` is in ms of the monotonic clock, so that setting the wall clock ahead doesn't make
+   * every broker expire.
    */
   registerBroker(r: Registration, now: number): RegisterResult {
     const result: RegisterResult = {
@@ -231,8 +231,8 @@ export class RouteInfo {
   }
 
   /**
-   * Removes the brokers that registered over a connection that ended. Unlike RocketMQ, we remove all of them at once.
-   * It removes one, and the others when they have been silent for too long.
+   * Removes the brokers that registered over a connection that ended. Gantry removes all of them immediately. RocketMQ
+   * removes only one, and the others when they have been silent for too long.
    */
   channelClosed(channelId: number): ExpiredBroker[] {
     const gone: ExpiredBroker[] = [];
@@ -340,8 +340,8 @@ export class RouteInfo {
   }
 
   /**
-   * Takes the write permission from all topics of a broker, until it is given back or the master restarts. Returns
-   * their number. Unlike in RocketMQ, a change of a topic at the broker does not give it back.
+   * Takes the write permission from all topics of a broker, until it is given back or the master restarts. Returns the
+   * number of topics. Unlike in RocketMQ, changing a topic at the broker does not restore the permission.
    */
   wipeWritePerm(brokerName: string): number {
     const count = this.#topicsWhere((queues) => queues.has(brokerName)).length;
@@ -350,8 +350,9 @@ export class RouteInfo {
   }
 
   /**
-   * Gives the topics of a broker their own permissions back, or read and write if nothing was taken. Returns their
-   * number. Unlike RocketMQ, we don't always grant read and write, which would let producers write to read-only topics.
+   * Gives the topics of a broker their own permissions back, or read and write if no permission had been wiped. Returns
+   * the number of topics. Unlike RocketMQ, we don't always grant read and write, which would let producers write to
+   * read-only topics.
    */
   addWritePerm(brokerName: string): number {
     if (!this.#writeWiped.delete(brokerName)) return this.#changePerm(brokerName, () => Perm.READ | Perm.WRITE);
@@ -434,8 +435,8 @@ export class RouteInfo {
         return this.unregisterBroker({ clusterName, brokerName: group.brokerName, brokerAddr, brokerId });
       }
     }
-    // Another broker has taken over the address. Unlike RocketMQ, we drop the entry, instead of finding it expired at
-    // each scan.
+    // The address is no longer in any group, because another broker has taken over its id. Unlike RocketMQ, we drop the
+    // entry, instead of finding it expired at each scan.
     this.#live.delete(liveKey(live.clusterName, live.brokerAddr));
     return undefined;
   }

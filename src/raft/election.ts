@@ -85,7 +85,7 @@ export class Election {
     this.#count();
   }
 
-  /** §5.1: whoever sees a newer term follows. */
+  /** §5.1: a member that sees a newer term becomes a follower. */
   observe(term: number): void {
     if (term <= this.term) return;
     this.ballot = { term };
@@ -110,7 +110,10 @@ export class Election {
     if (this.role === 'leader') this.#supporters.add(id);
   }
 
-  /** The connection from `id` has closed. If it leads, the others campaign at once, two ticks apart. */
+  /**
+   * The connection from `id` has closed. If `id` is the leader, the others campaign without waiting for the usual
+   * timeout, two ticks apart.
+   */
   suspect(id: string): void {
     if (this.leader !== id) return;
     this.stepDown();

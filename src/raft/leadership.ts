@@ -11,7 +11,7 @@ interface Follower {
   /** The last entry that was sent, or the one that the next probe asks about. */
   sent: number;
   matched: number;
-  /** It is not known where the logs part, so only one append is on its way. */
+  /** True while it is not known where the logs diverge. Only one append is in flight during that time. */
   probing: boolean;
   read: number;
 }
@@ -70,7 +70,7 @@ export class Leadership {
     this.#handOver(to);
   }
 
-  /** Is called after an entry was added. */
+  /** Called after an entry has been added. */
   replicate(): void {
     const { members } = this.#log.membership();
     for (const id of this.#followers.keys()) if (!Object.hasOwn(members, id)) this.#followers.delete(id);
@@ -109,7 +109,8 @@ export class Leadership {
 
   advanceCommit(): void {
     const log = this.#log;
-    // Thesis §10.2.1: the leader writes while it sends, and counts itself only for what is on its disk.
+    // Thesis §10.2.1: the leader writes while it sends, and counts toward a majority only for entries that are on its
+    // own disk.
     const index = this.#majority('matched', log.durable);
     // §5.4.2: a majority of copies commits an entry only if it is of the leader's own term.
     if (index > log.commit && log.termAt(index) === this.#options.term) log.commit = index;

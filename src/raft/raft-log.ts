@@ -46,7 +46,7 @@ export class RaftLog {
     return this.#entries.at(-1) ?? this.snapshot;
   }
 
-  /** Thesis §4.1: the newest members in the log count, committed or not. */
+  /** Thesis §4.1: the newest list of members in the log is in effect, whether it is committed or not. */
   membership(upTo: number = this.last.index): { readonly index: number; readonly members: Members } {
     const entry = this.#entries.findLast(({ index, members }) => index <= upTo && members !== undefined);
     return entry?.members === undefined ? this.snapshot : { index: entry.index, members: entry.members };

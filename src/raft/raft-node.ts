@@ -11,8 +11,8 @@ export interface RaftOptions {
   readonly id: string;
   readonly random: Pick<Random, 'int'>;
   /**
-   * A leader sends a heartbeat at every tick. A follower campaigns after this many ticks without a heartbeat, or by
-   * chance up to twice as many.
+   * A leader sends a heartbeat at every tick. A follower campaigns after a random number of ticks without a heartbeat,
+   * between this many and twice as many.
    */
   readonly electionTicks: number;
   readonly entriesPerAppend: number;
@@ -173,7 +173,8 @@ export class RaftNode {
     const { id, entriesPerAppend } = this.#options;
     const send = (to: string, message: Message) => this.#outbox.push({ from: id, to, message });
     this.#leadership = new Leadership({ id, term: this.election.term, log: this.log, entriesPerAppend, send });
-    // §8: the first entry of a term changes nothing. As a list of members it also blocks changes until it commits.
+    // §8: the first entry of a term changes nothing. Since it is a list of members, it also blocks membership changes
+    // until it is committed.
     this.#add({ members: this.members });
   }
 

@@ -1,9 +1,12 @@
-// "§" names a section of the Raft paper (extended version), "thesis §" one of Ongaro's dissertation.
+// "§" refers to a section of the Raft paper (extended version), and "thesis §" to a section of Ongaro's dissertation.
 
 /** The address of each voting member, by its id. */
 export type Members = Readonly<Record<string, string>>;
 
-/** An entry holds either a command or the members from here on. The first entry has the index 1. */
+/**
+ * An entry holds either a command, or the list of members that applies from this entry on. The first entry has the
+ * index 1.
+ */
 export interface Entry {
   readonly index: number;
   readonly term: number;
@@ -24,7 +27,9 @@ export interface Ballot {
   readonly votedFor?: string | undefined;
 }
 
-/** One atomic write. A snapshot replaces the whole log. Entries replace all from the index of the first one on. */
+/**
+ * One atomic write. A snapshot replaces the whole log. `entries` replaces everything from its first entry's index on.
+ */
 export interface Write {
   readonly ballot: Ballot;
   readonly snapshot?: Snapshot | undefined;

@@ -81,7 +81,7 @@ function getAllProducers(context: Context, request: Request): void {
         clientId: client.clientId,
         language: client.language,
         lastUpdateTimestamp: wallTimeOf(context.peerClock, client.lastUpdateMs),
-        // As in RocketMQ, Java's text of a socket address begins with a slash.
+        // As in RocketMQ, the address begins with a slash, because Java formats socket addresses that way.
         remoteIP: `/${client.channel.remoteAddress}`,
         version: client.version,
       })),

@@ -25,7 +25,7 @@ export function registerColdDataAdmin(registry: HandlerRegistry, context: Contex
   registry.register(RequestCode.SET_COMMITLOG_READ_MODE, (request) => setReadMode(context, request));
 }
 
-/** The body has one `group=bytes` a line. RocketMQ skips values that are not numbers, and only logs that. */
+/** Each line of the body is `group=bytes`. As in RocketMQ, a value that is not a number is logged and skipped. */
 function setThresholds(context: Context, request: Request): void {
   const from = request.channel.remoteAddress;
   for (const { key, value } of parseProperties(decodeProperties(request.bodyCopy()).text, 'the request')) {

@@ -21,7 +21,7 @@ export interface DoubleWriteReport {
    */
   readonly fill?: { queuesLeft: number; unitsLeft: number; isComplete: boolean } | undefined;
   readonly comparison?: Comparison | undefined;
-  /** Whether this request has begun that comparison. */
+  /** Whether this request started `comparison`. */
   readonly hasBegun: boolean;
   /** Why the broker would refuse to switch to the other copy of the queues. */
   readonly objection?: string | undefined;
@@ -59,7 +59,8 @@ export function registerDoubleWriteAdmin(registry: HandlerRegistry, context: Dou
 }
 
 /**
- * Checks the values that an UPDATE_BROKER_CONFIG leaves for the next start, if one of its `keys` says where queues lie.
+ * Checks the settings that the next start would use after an UPDATE_BROKER_CONFIG, if one of the request's `keys`
+ * affects where queues are stored.
  * @throws GantryError if that start would rely on queues that are not known to be complete, or would fail.
  */
 export function checkQueueLayout(

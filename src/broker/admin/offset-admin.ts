@@ -40,8 +40,8 @@ function cloneGroupOffset(context: Context, request: Request): void {
 const LONG_MAX = 9_223_372_036_854_775_807n;
 
 /**
- * Responds with each queue's lowest offset among all groups, or with the largest possible value if the compared group
- * is further behind.
+ * Responds with each queue's lowest offset among all groups, or with the largest possible value if the offset of
+ * `compareGroup` is lower still.
  */
 function queryCorrectionOffset(context: Context, request: Request): void {
   const { header } = request;

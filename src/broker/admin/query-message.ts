@@ -21,8 +21,8 @@ function queryMessage(context: Context, request: Request): void {
   const asked = header.long('beginTimestamp');
   const end = header.long('endTimestamp');
   const { rows, config } = context.store;
-  // An index in RocksDB is searched for a limited number of days. Unlike Gantry, RocketMQ finds nothing in a longer
-  // range.
+  // An index in RocksDB is searched for a limited number of days. Gantry shortens a longer range to its most recent
+  // days. RocketMQ returns nothing for such a range.
   const earliest = Math.min(end, context.clock.now()) - Math.max(1, config.maxRocksDBIndexQueryDays) * DAY_MS;
   const begin = rows?.answersQueries ? Math.max(asked, earliest) : asked;
   const lastKey = header.get('lastKey');

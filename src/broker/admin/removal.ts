@@ -53,8 +53,8 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
     logger.warn(remark);
     return remark;
   }
-  // The retry topics of pops are deleted with their topic. If another group shares one, it stays, and this group only
-  // skips what is in it.
+  // The retry topics of pops are deleted with their topic. A retry topic that another group shares is kept. The deleted
+  // topic's group then just skips the messages in it.
   const unwanted = [topic];
   for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
@@ -133,8 +133,8 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
     offsets.topicDeleted(name, consumers.groupsOfTopic(name));
   }
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
-  // The deletion must be on disk. Otherwise a group could come back after a crash with its old offsets, or count as
-  // new, and would skip what is sent to the topic from now on.
+  // The deletion must be on disk. Otherwise, after a crash, a group could get its old offsets back or be treated as
+  // new. Either way it would skip messages that are sent to the topic from now on.
   for (const table of [topics, offsets.starts, offsets]) await table.saved();
 }
 
@@ -151,8 +151,8 @@ function isRetryOf(context: TopicRemovalContext, topic: string, group: string): 
 
 /**
  * Tells whether a group other than `group` uses a retry topic. The name `%RETRY%a_b` can belong to the group `a_b`, or
- * to the pops of group `a` on topic `b`. The first counts if that group exists. The second counts if group `a` exists
- * and has offsets in the retry topic or in `b`.
+ * to the pops of group `a` on topic `b`. Group `a_b` is taken to use the topic if that group exists. Group `a` is taken
+ * to use it if that group exists and has offsets in the retry topic or in `b`.
  */
 function isUsedByOthers({ groups, offsets }: TopicRemovalContext, retry: string, group: string): boolean {
   const name = retry.slice(RETRY_GROUP_TOPIC_PREFIX.length);

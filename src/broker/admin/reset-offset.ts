@@ -80,7 +80,7 @@ async function resetTargets(context: Context, wish: ResetWish): Promise<Map<numb
   if (offset < min || offset > max + 1) {
     return `Target offset ${offset} not in consume queue range [${min}-${max}]`;
   }
-  // Unlike Gantry, RocketMQ also accepts max + 1, which the next pull finds to be outside the queue.
+  // Unlike Gantry, RocketMQ stores max + 1 unchanged, and the next pull finds that offset outside the queue.
   targets.set(queueId, Math.min(offset, max));
   return targets;
 }
@@ -91,8 +91,8 @@ function offsetByTime({ store }: Context, topic: string, queueId: number, timest
 }
 
 /**
- * Resets the offsets on the broker. Each reset is kept until the next pull of its queue has learned of it. So no client
- * needs to be connected, and a commit that arrives in between can't undo it.
+ * Resets the offsets on the broker. Each reset is kept until it has been reported to the next pull of its queue. So no
+ * client needs to be connected, and a commit that arrives in between can't undo it.
  */
 function resetHere(context: Context, request: Request): void {
   const { header } = request;
@@ -132,7 +132,7 @@ function resetHere(context: Context, request: Request): void {
     }
     if (!dryRun) {
       context.logger.info(`offsets of group ${group} on topic ${topic} are reset`, { queues: moves.join(', ') });
-      // Unlike in RocketMQ, waiting pops see the reset at once, and not only when they time out.
+      // Unlike in RocketMQ, waiting pops see the reset immediately instead of when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }
     const remark = wantsRemark ? `${dryRun ? 'dry run, ' : ''}queues ${movesText(moves)}` : null;
@@ -179,7 +179,7 @@ function resetAtClients(context: Context, request: Request): void {
       responder.respond(ResponseCode.CONSUMER_NOT_ONLINE, remark);
       return;
     }
-    // Nobody is notified if one client is outdated. Unlike Gantry, RocketMQ still notifies those that come before it.
+    // If any client is too old, no client is notified. RocketMQ still notifies the clients that precede it in the list.
     const old = clients.find(isTooOld);
     if (old !== undefined) {
       responder.respond(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
@@ -214,7 +214,7 @@ function consumerStatus(context: Context, request: Request): void {
   const topic = header.required('topic');
   const group = header.required('group');
   const wanted = header.get('clientAddr') ?? '';
-  // Unlike Gantry, RocketMQ ends in a NullPointerException if the group is not online.
+  // Unlike Gantry, RocketMQ throws a NullPointerException if the group is not online.
   const all = [...(context.consumers.find(group)?.channels.values() ?? [])];
   if (all.length === 0) {
     const remark = `No Any Consumer online in the consumer group: [${group}]`;
@@ -237,7 +237,7 @@ function consumerStatus(context: Context, request: Request): void {
   });
 }
 
-/** Returns one client's table, or undefined if it gives none. */
+/** Returns one client's offset table, or undefined if the client does not send one. */
 async function statusOf(
   { logger }: Context,
   client: ClientChannelInfo,

@@ -27,7 +27,7 @@ const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 
 type Lines = Record<string, string | undefined>;
 
-/** With the field `gantryReport` the answer is a BrokerReport in place of the table. */
+/** If the request has the field `gantryReport`, the answer is a BrokerReport instead of RocketMQ's table. */
 export function getRuntimeInfo(context: Context, request: Request): void {
   const wantsReport = request.header.bool('gantryReport', false);
   const group = request.header.get('consumerGroup');
@@ -104,7 +104,7 @@ function diskInfo({ disk, log }: BrokerSnapshot): Lines {
   if (disk === undefined) return {};
   const { used, totalBytes: bytes } = disk;
   const folders = log.folders ?? [{ path: log.folder, isWritable: true, used }];
-  // As in RocketMQ, the emptiest disk of the log gives its ratio.
+  // As in RocketMQ, commitLogDiskRatio is the usage of the log's emptiest writable disk.
   const writable = folders.flatMap(({ isWritable, used }) => (isWritable && used !== undefined ? used : []));
   return {
     commitLogDirCapacity:

@@ -1,4 +1,5 @@
-// These admin requests tell the sizes of queues and the progress of groups. RocketMQ has them in AdminBrokerProcessor.
+// These admin requests report the sizes of queues and the progress of groups. RocketMQ has them in
+// AdminBrokerProcessor.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
@@ -74,8 +75,8 @@ function getTopicStats(context: Context, request: Request): void {
 }
 
 /**
- * Returns the store time of a message, or -1 if it lies in a bucket that can't be reached. The offsets are still worth
- * showing then, and `gantry doctor` reports the bucket.
+ * Returns the store time of a message, or -1 if the message is in a bucket that can't be reached. The offsets are still
+ * worth showing then, and `gantry doctor` reports the bucket.
  */
 function timeIfKnown({ store }: Context, topic: string, queueId: number, offset: number): Promise<number> {
   return store.messageStoreTimestamp(topic, queueId, offset).catch((error: unknown) => {

@@ -34,8 +34,8 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
   registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, request));
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
-    // The group stays deleted. Unlike Gantry, RocketMQ looks the group up afterwards, which creates it again, unless
-    // cleanOffset is set.
+    // The group stays deleted. Unlike Gantry, RocketMQ looks the group up after deleting it (unless cleanOffset is
+    // set), and that look-up creates the group again.
     const group = request.header.required('groupName');
     const cleanOffset = request.header.bool('cleanOffset', false);
     answerLater(request, async (responder) => {
@@ -44,7 +44,7 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
   registry.register(RequestCode.GET_SUBSCRIPTIONGROUP_CONFIG, (request) => {
     // An unknown group gets the defaults, which Java's proxy needs. Unlike Gantry, RocketMQ also creates the group,
-    // typos included.
+    // even if its name is just a typo.
     const group = context.groups.findOrDefault(request.header.required('group'));
     if (group === undefined) {
       request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker');

@@ -6,7 +6,7 @@ import type { HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'settings' | 'store' | 'timer'>;
 
-/** RocketMQ gives the field of SWITCH_TIMER_ENGINE this name, and the values below. */
+/** RocketMQ's name for the header field of SWITCH_TIMER_ENGINE. The field's two values follow. */
 const ENGINE_FIELD = 'E_T';
 const FILE_ENGINE = 'F';
 const ROCKSDB_ENGINE = 'R';

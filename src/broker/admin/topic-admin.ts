@@ -112,8 +112,8 @@ function updateTopicList(context: Context, request: Request): void {
       return;
     }
     names.push(topic.topicName);
-    // Unlike Gantry, RocketMQ ends the whole request with success at an unchanged topic, and does not create the
-    // others.
+    // Unlike Gantry, RocketMQ reports success as soon as it meets an unchanged topic, and does not create the other
+    // topics.
     if (context.topics.select(topic.topicName)?.equals(topic)) continue;
     wishes.push({ topic, attributes: topic.attributes });
   }

@@ -1,6 +1,6 @@
-// Records which groups each client connection belongs to, so that a closed connection leaves all of them. The tables of
-// consumers and of producers have one each. RocketMQ has this in ConsumerManager#doChannelCloseEvent and
-// ProducerManager#doChannelCloseEvent.
+// Records which groups each client connection belongs to, so that a closed connection leaves all of them. The consumer
+// table and the producer table each have their own instance. RocketMQ has this in ConsumerManager#doChannelCloseEvent
+// and ProducerManager#doChannelCloseEvent.
 
 import type { Logger } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
@@ -54,7 +54,7 @@ export class ChannelGroups {
     return (this.#groups.get(channel)?.size ?? 0) > 0;
   }
 
-  /** Closes a connection and removes it from its groups at once, since its close event may come later. */
+  /** Closes a connection and removes it from its groups immediately, since its close event may come later. */
   close(channel: Channel, reason: string): void {
     channel.close(reason);
     this.#closed(channel);

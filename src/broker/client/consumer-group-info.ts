@@ -104,8 +104,8 @@ export class ConsumerGroupInfo {
    * Applies the subscriptions of a member: adds new topics, and replaces subscriptions by newer versions. Drops topics
    * that no member subscribes to any more. Returns true if the set of topics has changed.
    *
-   * Unlike in Gantry, the last heartbeat replaces the group's topics in RocketMQ, so members with different topics keep
-   * removing each other's.
+   * In RocketMQ, by contrast, each heartbeat replaces all topics of the group. So members with different topics keep
+   * removing each other's subscriptions.
    */
   updateSubscriptions(channel: Channel, subscriptions: readonly SubscriptionData[]): boolean {
     let changed = false;

@@ -14,11 +14,11 @@ export interface ConsumerData {
   readonly subscriptions: readonly SubscriptionData[];
 }
 
-/** A client may describe itself with 4 KiB, so a proxy never sends more than this. */
+/** A client's description of itself is limited to 4 KiB, so a proxy never sends more than this. */
 const MAX_PROPERTY_CHARS = 4096;
 
 export interface HeartbeatData {
-  /** Gantry's proxy passes on how a gRPC client describes itself. */
+  /** A gRPC client's description of itself, which Gantry's proxy passes on. */
   readonly properties?: ReadonlyMap<string, string>;
   readonly clientId: string;
   /** This is 0 in version 1 of the heartbeat. */

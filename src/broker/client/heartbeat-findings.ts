@@ -3,7 +3,7 @@
 import { type Logger, raiseFinding } from '../../common/index.ts';
 import type { Request } from '../../remoting/index.ts';
 
-/** A finding is kept for three periods of heartbeats. */
+/** A finding is kept for three heartbeat intervals. */
 const KEPT_MS = 90_000;
 const MAX_FINDINGS = 20;
 const MAX_TEXT_LENGTH = 1000;
@@ -30,10 +30,10 @@ function reportNamespace(logger: Logger, namespace: string): void {
 }
 
 /**
- * `gantry doctor` can't ask a proxy that runs in its own process, so that proxy sends its findings with its heartbeats,
- * as a JSON `list`. Any client could send such a list. Therefore all these findings get the same id, since the number
- * of findings with one id is limited, and each names its sender. Invalid items are ignored, because the heartbeat
- * itself is still good.
+ * `gantry doctor` can't query a proxy that runs as a separate process, so that proxy sends its findings with its
+ * heartbeats, as a JSON `list`. Any client could send such a list. To stop a flood, all these findings get the same id:
+ * the number of findings per id is limited. Each finding also names its sender. Invalid items are ignored, because the
+ * heartbeat itself is still good.
  */
 function takeProxyFindings(logger: Logger, list: string, remoteAddress: string): void {
   const host = remoteAddress.slice(0, remoteAddress.lastIndexOf(':'));

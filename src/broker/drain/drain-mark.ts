@@ -1,9 +1,9 @@
-// Keeps whether this broker is being drained, in the file gantry/drain.json. A slave takes the mark of its master, so a
-// drain outlasts a failover as well as a restart.
+// Records whether this broker is being drained, in the file gantry/drain.json. A slave copies this mark from its
+// master, so a drain outlasts a failover as well as a restart.
 //
 // A drained broker registers its queues without the permission to write, so that producers choose other brokers. It
-// still takes sends until their routes have expired, and only then refuses them. Unlike brokerPermission=4, a drain lets
-// consumers hand messages back for a retry.
+// still accepts sends until the producers' cached routes have expired, and refuses sends only after that. Unlike
+// brokerPermission=4, a drain lets consumers hand messages back for a retry.
 
 import { clearFinding, errorText, GantryError, type Logger, raiseFinding, timeText } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
@@ -14,7 +14,7 @@ export interface DrainMarkDependencies {
   readonly logger: Logger;
   readonly config: { readonly brokerPermission: number };
   readonly root: string;
-  /** Makes the name servers hear of the new permission. */
+  /** Announces the new permission to the name servers. */
   changed(): void;
 }
 

@@ -17,7 +17,7 @@ export interface DrainState {
   readonly address: string;
   readonly isMaster: boolean;
   readonly isDraining: boolean;
-  /** Sends are taken for this much longer. It is undefined unless the broker is being drained. */
+  /** How much longer sends are accepted. It is undefined unless the broker is being drained. */
   readonly closesInMs: number | undefined;
   readonly remains: readonly Remainder[];
   /**
@@ -56,7 +56,10 @@ export function registerDrain(registry: HandlerRegistry, deps: Dependencies): vo
   });
 }
 
-/** A queue of a static topic takes sends on one broker only, so such a topic always counts. */
+/**
+ * Returns the topics for which no other broker accepts sends. Static topics are always included, because each of their
+ * queues accepts sends on one broker only.
+ */
 async function topicsOnlyHere({ config, mappings, reach, topics }: Dependencies): Promise<string[]> {
   const names = [...topics.all()]
     .filter(({ perm }) => isWriteable(perm))

@@ -17,7 +17,7 @@ export interface Remainder {
   /** The name of the group or the topic. For the other kinds it is the kind. */
   readonly name: string;
   readonly count: number;
-  /** Says what it waits for. */
+  /** Says what these messages are waiting for. */
   readonly text: string;
   /** True if these messages will not go away with time, as far as the broker can tell. */
   readonly isStuck: boolean;
@@ -25,7 +25,7 @@ export interface Remainder {
   readonly untilMs?: number;
 }
 
-/** The latest time of delivery is looked for among this many of the newest timed messages, within this many bytes. */
+/** The search for the latest delivery time reads only the newest timed messages, up to this count and size. */
 const MAX_TIMED_READ = 256;
 const MAX_TIMED_BYTES = 4 * 1024 * 1024;
 const MAX_POP_ROWS = 1000;
@@ -82,8 +82,8 @@ async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnaps
 }
 
 /**
- * The check points of pops are counted, because they survive a restart and a group's count of messages in flight does
- * not.
+ * Counts the check points of pops rather than the groups' messages in flight, because only the check points survive a
+ * restart.
  */
 async function ofPops({ pop, revive, timer }: RemainsSource): Promise<Remainder> {
   let count = await pop.openInRows(MAX_POP_ROWS);

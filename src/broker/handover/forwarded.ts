@@ -1,6 +1,6 @@
 // Serves the requests that a former master forwards (relay.ts). Each of its clients gets a connection within this
-// process, under the client's own address and version. So the handlers treat it as if it had connected here, and a
-// message keeps its bornHost.
+// process, under the client's own address and version. So the handlers treat the client as if it had connected here,
+// and a message keeps its bornHost.
 
 import {
   type Channel,
@@ -25,7 +25,7 @@ export class Forwarded {
    */
   open = 0;
   readonly #server: RemotingServer;
-  /** For each connection of another broker, this holds its clients by the ids that they have there. */
+  /** Maps each connection from another broker to that broker's clients, keyed by their ids on that broker. */
   readonly #brokers = new WeakMap<Channel, Map<number, LoopbackChannel>>();
 
   constructor(server: RemotingServer) {

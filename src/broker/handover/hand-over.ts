@@ -42,7 +42,7 @@ export interface HandOverParts {
 /** Clients give a send 3 s by default. This leaves half of that for the election. */
 export const DEFAULT_HOLD_MS = 1500;
 const PREPARE_MS = 10_000;
-/** A step's answer may come this much later than the end of its time. */
+/** The answer to a step may arrive this long after the step's time limit. */
 const ANSWER_MS = 250;
 
 export class HandOver {
@@ -59,7 +59,9 @@ export class HandOver {
     return this.attempt !== undefined && this.attempt.phase !== 'done' && this.attempt.phase !== 'failed';
   }
 
-  /** Gives up if the successor does not have everything after requests were held for `holdMs`. */
+  /**
+   * Begins a handover. It fails if the successor has not caught up by the time requests have been held for `holdMs`.
+   */
   begin(id: number, successor: string, holdMs: number): void {
     const { logger } = this.#deps;
     const attempt: HandoverAttempt = { phase: 'preparing', successor };
@@ -116,7 +118,8 @@ export class HandOver {
   }
 
   /**
-   * Resolves when nothing is stored any more, and the progress of groups and services covers all that has been stored.
+   * Resolves when no more messages are being stored, and the progress of groups and services covers all that has been
+   * stored.
    */
   async #comeToRest(leftMs: () => number): Promise<void> {
     const { lite, offsets, peerClock, pop, role, store } = this.#deps;

@@ -15,7 +15,7 @@ type Dependencies = HandOverDependencies & PlanDependencies & Pick<BrokerContext
 /** This is room for about 100,000 locks. */
 const MAX_LOCKS_BYTES = 15 * 1024 * 1024;
 
-/** Registers the answers of a broker whose settings fix its role. They only say that the role is fixed. */
+/** Registers the handler for a broker whose role is fixed by its settings. Its answer only reports that state. */
 export function registerFixedRole(server: HandOverParts['server'], deps: Dependencies): void {
   server.register(RequestCode.GANTRY_GET_HANDOVER, (request) =>
     request.respond(ResponseCode.SUCCESS, null, null, bytesOf(stateOf(deps))),
@@ -28,7 +28,10 @@ export function registerHandover(deps: Dependencies, parts: Omit<HandOverParts, 
   const handOver = new HandOver(deps, { ...parts, forwarded });
   const takeOver = new TakeOver(deps, relay, elector, registration);
 
-  /** Answers with the state. If `act` is given, a master makes a plan, hands it to `act`, and adds it. */
+  /**
+   * Answers with the state. If `act` is given, a master also makes a plan, passes it to `act`, and includes it in the
+   * answer.
+   */
   const answer = (request: Request, act?: (plan: HandoverPlan) => void): void => {
     const wanted = request.header.get('to');
     answerLater(request, async (responder) => {

@@ -1,4 +1,4 @@
-// Finds out which replica can take over from this master, and what an operator should know before.
+// Finds out which replica can take over from this master, and what an operator should know beforehand.
 
 import { errorText } from '../../common/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -12,7 +12,7 @@ export type PlanDependencies = Pick<BrokerContext, 'config' | 'pop' | 'reach' | 
 const PROBE_MS = 3000;
 const FOREIGN = "it is RocketMQ's broker or an older Gantry, which takes no forwarded requests";
 
-/** `wanted` is the address or the id of a replica. Without it, the fit one with the lowest id is chosen. */
+/** `wanted` is the address or the id of a replica. By default, the eligible replica with the lowest id is chosen. */
 export async function planHandover(deps: PlanDependencies, elector: Elector, wanted?: string): Promise<HandoverPlan> {
   const replicas = (await elector.replicas()).sort((a, b) => a.id - b.id);
   const candidates = await Promise.all(

@@ -1,6 +1,6 @@
-// Stands in front of the handlers of all requests that need the master. During a handover it holds them, and afterwards
-// the former master forwards them to the new one. RocketMQ has nothing like it: its clients keep a route for 30 s, and
-// with a single broker group their sends fail for that long.
+// Intercepts all requests that need the master, before they reach their handlers. During a handover the requests are
+// held. Afterwards the former master forwards them to the new one. RocketMQ has nothing like it: its clients keep a
+// route for 30 s, and with a single broker group their sends fail for that long.
 //
 // A request is forwarded inside GANTRY_FORWARD, which this broker signs with its own key. The client's permissions have
 // been checked here by then. forwarded.ts is the other end.
@@ -54,16 +54,16 @@ export const RELAYED: ReadonlySet<number> = new Set([
  * like any other.
  */
 const FORWARD_MS = 120_000;
-/** An answer may take this much longer than the request wants to wait for messages. */
+/** The timeout of a forwarded request is this long, plus the time that the request asks to wait for messages. */
 const ANSWER_MS = 30_000;
 const MAX_POLL_MS = 600_000;
-/** Beyond this many held or forwarded bytes, connections that bring more are not read for a while. */
+/** Once held and forwarded requests exceed this many bytes, any connection that sends another is paused. */
 const MAX_BYTES = 64 * 1024 * 1024;
-/** Each request counts for this much besides its body. */
+/** Each request is counted as this many bytes plus its body. */
 const REQUEST_BYTES = 1024;
 /**
- * A request is forwarded at most this often, because for a moment two slaves may each believe that the other is the
- * master.
+ * A request is forwarded at most this many times, because for a moment two slaves may each believe that the other is
+ * the master.
  */
 const MAX_HOPS = 3;
 
@@ -84,14 +84,14 @@ export class Relay {
   #target: Target | undefined;
   #forwardedBytes = 0;
   readonly #paused = new Set<Channel>();
-  /** The brokers that have got requests of each client, and so must hear when it has gone. */
+  /** For each client, the brokers to which its requests were forwarded. They must be told when it disconnects. */
   readonly #told = new WeakMap<Channel, Set<string>>();
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
-  /** Returns a registry whose handlers stand behind this relay. */
+  /** Returns a registry whose handlers get their requests through this relay. */
   around(registry: HandlerRegistry): HandlerRegistry {
     return {
       register: (code, handler) => {
@@ -106,7 +106,9 @@ export class Relay {
     };
   }
 
-  /** Whether requests are held or forwarded, so that a client need not give up those that it has sent here. */
+  /**
+   * Whether requests are being held or forwarded. If so, a client need not abandon the requests that it has sent here.
+   */
   get isRelaying(): boolean {
     return this.#held !== undefined || this.#liveTarget() !== undefined;
   }
@@ -212,7 +214,7 @@ export class Relay {
 
   /**
    * Returns the fields that add the consumer's subscription to a forwarded pull. The new master may not know the
-   * subscription, because a consumer with an old route has sent it no heartbeat.
+   * subscription, because a consumer with an old route has not sent a heartbeat to the new master.
    */
   #subscriptionOf({ header }: Request): ExtFields {
     const sysFlag = header.int('sysFlag');
@@ -233,7 +235,8 @@ export class Relay {
     this.#told.set(channel, addresses.add(address));
     channel.onClose(() => {
       const fields = { gantryClient: channel.id, gantryGone: true };
-      // If this fails, the connection between the brokers has ended, and with it all that the master kept for it.
+      // If this fails, the connection between the brokers has ended, and the master has dropped all clients that were
+      // forwarded over it.
       this.#deps.reach.invoke(address, RequestCode.GANTRY_FORWARD, fields, null, ANSWER_MS).catch(() => {});
     });
   }

@@ -32,9 +32,9 @@ export class TakeOver {
   readonly #relay: Relay;
   readonly #elector: Elector;
   readonly #registration: NameServerRegistration;
-  /** Each wait for an election has a number, so that a cancelled one does not end the next. */
+  /** Numbers the waits for an election, so that a cancelled wait does not end the next one. */
   #turn = 0;
-  /** The turn for which requests are held. */
+  /** The number of the wait (`#turn`) for which requests are being held. */
   #holdsFor: number | undefined;
 
   constructor(deps: Dependencies, relay: Relay, elector: Elector, registration: NameServerRegistration) {

@@ -12,7 +12,7 @@ export interface HandoverPlan {
   readonly successor: Candidate | undefined;
   /** Why there can be no handover now. */
   readonly obstacle: string | undefined;
-  /** Whether the obstacle may pass by itself, as when a replica is catching up. */
+  /** Whether the obstacle may go away by itself, as when a replica is catching up. */
   readonly mayPass: boolean;
   readonly warnings: readonly string[];
 }

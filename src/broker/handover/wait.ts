@@ -2,7 +2,8 @@ import type { BrokerContext } from '../broker-context.ts';
 import { pause } from '../role/rounds.ts';
 
 /**
- * The condition is checked this often. That is frequent, because clients' requests are held during most of these waits.
+ * The condition is checked this often. The interval is short because clients' requests are held during most of these
+ * waits.
  */
 const LOOK_MS = 5;
 

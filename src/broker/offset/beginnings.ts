@@ -1,9 +1,9 @@
-// Decides where a group begins in a queue in which it has no offset. A group is new to a topic once, when it first
+// Decides where a group begins in a queue in which it has no offset. A group is new to a topic only once: when it first
 // reads it on any broker. The group gets every message that is stored after that moment, also in queues that are
 // created later.
 //
 // This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
-// sees it. There, a group skips what was sent to a new queue or broker before its client noticed that.
+// sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
 import { type Clock, errorText, type JsonObject, type Logger, SeldomWarning } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
@@ -15,9 +15,15 @@ import { brokerAddresses, brokerNames, type NameServers, refused, topicRoute } f
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
-/** With this field in QUERY_CONSUMER_OFFSET a broker asks how many ms ago the group began. The answer has it too. */
+/**
+ * A broker adds this field to QUERY_CONSUMER_OFFSET to ask how many ms ago the group began. The answer uses the same
+ * field.
+ */
 export const BEGAN_MS_AGO = 'gantryBeganMsAgo';
-/** A client waits while the name server and then the other brokers are asked. Java's gives up after five seconds. */
+/**
+ * A client waits while the name server and then the other brokers are asked. The Java client gives up after five
+ * seconds.
+ */
 const MAX_ASK_MS = 1500;
 
 export interface BeginningDependencies {
@@ -27,7 +33,7 @@ export interface BeginningDependencies {
   readonly store: MessageStore;
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;
-  /** This table has the static topics. */
+  /** The table of static topics. */
   readonly mappings: { find(topic: string): unknown };
   readonly consumers: ConsumerManager;
   readonly offsets: ConsumerOffsetManager;
@@ -66,7 +72,7 @@ export class Beginnings {
   /**
    * Returns the offset of the first message in a queue that was stored after the group began to read the topic. The
    * result is undefined for a group that had not read the topic on any broker before this call.
-   * @param isReading false if the request may come from a tool, which must not fix the group's beginning
+   * @param isReading false if the request may come from a tool, whose query must not be recorded as the group's start
    * @throws GantryError IO
    */
   async firstOffset(group: string, topic: string, queueId: number, isReading: boolean): Promise<number | undefined> {
@@ -89,9 +95,9 @@ export class Beginnings {
   }
 
   /**
-   * Tells whether the group's start in this topic is recorded. That is not needed for retry topics and light queues,
-   * which are read from their first message, nor for static topics, whose queues keep their groups' offsets when they
-   * move. The groups of tools and of the broker itself are left out too.
+   * Tells whether a start should be recorded for this group and topic. None is needed for retry topics and light
+   * queues, which are read from their first message, nor for static topics, whose queues keep their groups' offsets
+   * when they move. The groups of tools and of the broker itself are left out too.
    */
   #hasBeginning(group: string, topic: string): boolean {
     const { mappings, topics } = this.#deps;
@@ -144,14 +150,14 @@ export class Beginnings {
     if (Number.isSafeInteger(msAgo)) return Math.max(0, askedMs - msAgo);
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;
     if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${address}: `);
-    // A Java broker tells only that the group has an offset there, and not since when. The group may have begun a
-    // moment ago, and must not get a long backlog then. So it gets all messages only if the topic is so new on this
-    // broker that its first message has not expired.
+    // A Java broker says only that the group has an offset there, not when the group began. It may have begun a moment
+    // ago, in which case it must not get a long backlog. So the group gets all messages only if the topic is so new on
+    // this broker that its first message has not expired.
     return store.minOffsetInQueue(topic, 0) === 0 ? 0 : undefined;
   }
 }
 
-/** Returns one address for each broker group in a route but this broker's own: the master's, or else a slave's. */
+/** Returns one address for each broker group in a route, except this broker's own: the master's, or else a slave's. */
 function otherBrokers(route: JsonObject, ownName: string): string[] {
   const others = brokerNames(route).filter((name) => name !== ownName);
   return others.flatMap((name) => [...brokerAddresses(route, name).values()].slice(0, 1));

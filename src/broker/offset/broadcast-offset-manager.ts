@@ -1,7 +1,7 @@
-// Keeps the pull progress of each client in a broadcasting group. Such clients store their offsets themselves.
-// The broker records them too, so that a client that switches between broker and proxy continues where it was, and a
-// new client behind a proxy starts at the slowest one. Every five seconds the lowest offset of a group's live clients
-// is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
+// Keeps the pull progress of each client in a broadcasting group. Such clients store their offsets themselves. The
+// broker records them too, so that a client that switches between broker and proxy continues where it was, and a new
+// client behind a proxy starts at the offset of the slowest client. Every five seconds the lowest offset of a group's
+// live clients is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';

@@ -1,4 +1,4 @@
-// Consumers ask with these requests for the members of their group, their offsets, and the bounds of queues. RocketMQ
+// Consumers use these requests to ask for the members of their group, their offsets, and the bounds of queues. RocketMQ
 // has them in ConsumerManageProcessor and AdminBrokerProcessor.
 
 import { isRetryTopic, lightQueueOf } from '../../protocol/index.ts';
@@ -44,7 +44,7 @@ export function registerConsumerManage(registry: HandlerRegistry, context: Conte
   });
 }
 
-/** As in RocketMQ, a batch queue that has never had a message answers -1, where other queues answer 0. */
+/** As in RocketMQ, the result is -1 for a batch queue that has never had a message, but 0 for any other such queue. */
 function minOffset({ store, topics }: Context, topic: string, queueId: number): number {
   const isUnused = topics.select(topic)?.isBatchQueue === true && store.maxOffsetInQueue(topic, queueId) === 0;
   return isUnused ? -1 : store.minOffsetInQueue(topic, queueId);
@@ -123,9 +123,9 @@ function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, r
   answerLater(request, async (responder) => {
     const first = await beginnings.firstOffset(group, topic, queueId, consumers.find(group) !== undefined);
     const min = store.minOffsetInQueue(topic, queueId);
-    // The broker names the offset itself in two cases. Either all messages of the queue were stored after the group
-    // began, so it gets them all. Or this is a retry topic, and the messages before `first` belong to a deleted group
-    // of the same name.
+    // In two cases the broker chooses the offset instead of leaving that to the client. Either all messages of the
+    // queue were stored after the group began, so it gets them all. Or this is a retry topic, and the messages before
+    // `first` belong to a deleted group of the same name.
     const isDecided = first !== undefined && end > min && (first <= min || isRetryTopic(topic));
     if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
     // As in RocketMQ, a new group gets all of a queue whose first message is recent.

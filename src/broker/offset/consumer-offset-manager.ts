@@ -26,15 +26,15 @@ import { GroupStarts } from './group-starts.ts';
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
 /**
- * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true it
- * no longer counts.
+ * The offsets of one group in one topic, by queue id. Callers may keep the object; once `removed` is true, it is no
+ * longer part of the table.
  */
 export class GroupOffsets {
   readonly topic: string;
   readonly group: string;
-  /** Each queue is consumed next from this offset. */
+  /** The next offset to consume in each queue. */
   readonly committed: Map<number, number> = new Map();
-  /** Each queue is pulled next from this offset. */
+  /** The next offset to pull in each queue. */
   readonly pulled: Map<number, number> = new Map();
   /**
    * If a committed offset is ahead of what is durable, the lower offset from this map is saved in its place (I5). The
@@ -194,7 +194,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     return this.find(group, topic)?.pulled.get(queueId) ?? this.query(group, topic, queueId);
   }
 
-  /** Stores a reset for the next pull. The committed offset changes at once. */
+  /** Stores a reset for the next pull. The committed offset changes immediately. */
   assignReset(group: string, topic: string, queueId: number, offset: number): void {
     if (queueId < 0 || offset < 0) return;
     const offsets = this.of(group, topic);
@@ -282,7 +282,8 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /**
    * Some clients may still know the offsets of a deleted topic. This resets them to the start of its queues. Resets are
-   * not saved, so a new master must call this too. A queue that has got an offset since the deletion needs no reset.
+   * not saved, so a new master must call this too. A queue needs no reset if an offset has been committed for it since
+   * the deletion.
    */
   resetStaleClients(only?: string): void {
     for (const { group, topic, queueId } of this.starts.staleQueues()) {
@@ -304,8 +305,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   /**
-   * Lowers offsets that lie beyond the end of their queue, after a start. Their messages were lost with the unsynced
-   * end of the log, and new messages would be skipped. Logs each one, and returns how many.
+   * Called after a start, to lower offsets that are past the end of their queue. Their messages were lost with the
+   * unsynced end of the log, and new messages would be skipped. Logs each one, and returns how many.
    */
   clampTo(store: QueueEnds): number {
     let lowered = 0;
@@ -369,7 +370,10 @@ export class ConsumerOffsetManager extends ConfigManager {
     };
   }
 
-  /** Takes the offsets of another broker of the group, but none beyond its queue's end. @throws on invalid content. */
+  /**
+   * Takes the offsets of another broker of the group, each capped at the end of its queue here.
+   * @throws on invalid content.
+   */
   adopt(json: JsonObject, store: QueueEnds, what: Adoption): void {
     const loaded = this.#read(json);
     const version = readDataVersion(json);

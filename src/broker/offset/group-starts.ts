@@ -1,7 +1,7 @@
 // Records when each consumer group began to read each topic, and which groups were deleted lately
 // (config/gantryGroupStarts.json). In a queue where a group has no offset, it begins with the first message that was
-// stored since then. RocketMQ has no such table and ignores the file: it treats a group as new in every queue where the
-// group has no offset.
+// stored after the recorded time. RocketMQ has no such table and ignores the file: it treats a group as new in every
+// queue where the group has no offset.
 
 import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
@@ -43,7 +43,7 @@ export class GroupStarts extends ConfigManager {
     return this.#table.get(group)?.topics.get(topic)?.sinceMs;
   }
 
-  /** Notes when a group began. Of two times, the earlier one counts. */
+  /** Notes when a group began. If a time is already noted, the earlier of the two is kept. */
   began(group: string, topic: string, sinceMs: number): void {
     const { topics } = this.#of(group);
     const known = topics.get(topic);
@@ -74,7 +74,7 @@ export class GroupStarts extends ConfigManager {
     this.#changed(group);
   }
 
-  /** Makes the group a new one in all topics. */
+  /** Forgets the group's starts, so that it is treated as new in every topic. */
   forgetStarts(group: string): void {
     const topics = this.#table.get(group)?.topics;
     if (topics === undefined || topics.size === 0) return;
@@ -148,7 +148,10 @@ export class GroupStarts extends ConfigManager {
     return entry;
   }
 
-  /** The save begins at once, because a group whose start is lost in a crash would be new a second time. */
+  /**
+   * Starts a save without waiting for the periodic one. If a crash lost a group's start, the group would be treated as
+   * new a second time.
+   */
   #changed(group: string): void {
     this.markChanged();
     for (const listener of this.#changeListeners) listener(group);

@@ -1,4 +1,4 @@
-// Suspends groups that read too far behind the end of the log (consumeEnable=false), if
+// Suspends groups (consumeEnable=false) that lag too far behind the end of the log, if
 // `disableConsumeIfConsumerReadSlowly` is on. An administrator has to resume them. RocketMQ calls this protectBroker.
 
 import type { Clock, Logger, Timer } from '../../common/index.ts';

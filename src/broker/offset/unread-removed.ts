@@ -11,7 +11,7 @@ import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-mana
 const NAMED = 5;
 
 export class UnreadRemoved {
-  /** The number of messages since startup, by group. */
+  /** The number of unread messages removed since startup, by group. */
   readonly byGroup: Map<string, number> = new Map();
   total = 0;
   readonly #offsets: ConsumerOffsetManager;

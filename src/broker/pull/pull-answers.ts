@@ -41,8 +41,8 @@ export class PullAnswers {
   }
 
   /**
-   * Answers a pull whose processing has broken an invariant. The pull has taken its request over, so the server would
-   * not answer it. Any other error is thrown again.
+   * Answers a pull whose processing has broken an invariant. The pull has taken over the request from the server, so
+   * nobody else would answer it. Any other error is thrown again.
    */
   answerBroken(pull: Pull, error: unknown): void {
     const { logger } = this.#context;

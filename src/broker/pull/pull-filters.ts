@@ -1,5 +1,5 @@
-// Finds the filter of a pull: the expression in the request, or else the group's subscription. A waiting pull looks it
-// up again when it is woken. RocketMQ calls this PullMessageProcessor.
+// Finds the filter of a pull: the expression in the request, or else the group's subscription. When a waiting pull is
+// woken, the filter is looked up again. RocketMQ calls this PullMessageProcessor.
 
 import { isTagType, MATCH_ALL } from '../../filter/index.ts';
 import { SUB_ALL } from '../../protocol/index.ts';

@@ -1,8 +1,8 @@
 // Answers PULL_MESSAGE (11) and LITE_PULL_MESSAGE (361). RocketMQ calls this PullMessageProcessor.
 //
 //   checks ─► select (positions) ─► answer's header ─► copyRecords, straight into the answer
-//                │ nothing there, and the client may wait ─► held until an arrival or its time (longpolling/)
-//                └ bytes must come from disk first ─► the same pull again when they are there
+//                │ nothing there, and the client may wait ─► held until a message arrives or time is up (longpolling/)
+//                └ bytes must come from disk first ─► the pull runs again once they are read
 //
 // A pull allocates a few objects, and none for each message.
 
@@ -243,7 +243,7 @@ export class PullMessageProcessor {
 
   /**
    * Returns the offset at which a broadcasting client starts, or -1 for the one that it asked for. The result is
-   * undefined if the pull runs again after a disk read.
+   * undefined if a disk read is needed first; the pull is run again after that read.
    */
   #initialOffset(pull: Pull): number | undefined {
     const { wants } = pull;
@@ -289,9 +289,9 @@ export class PullMessageProcessor {
     const reset = config.useServerSideResetOffset ? taken : -1;
     const moved = reset >= 0 || wants.broadcaster === undefined ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
-    // The pull's offset is committed before any wait for the disk. Afterwards it could overwrite a newer one that the
-    // client has committed meanwhile. After a reset it is not committed at all, because it is outdated. Unlike Gantry,
-    // RocketMQ commits it then, which undoes the reset for a while.
+    // The pull's offset is committed before any wait for the disk. A later commit could overwrite a newer offset that
+    // the client has committed meanwhile. After a reset, the pull's offset is outdated and is not committed at all.
+    // Unlike Gantry, RocketMQ commits it even after a reset, which undoes the reset for a while.
     if (mayHold && wants.commitOffset >= 0 && reset < 0) {
       offsets.commit(pull.channel.remoteAddress, wants.group, wants.askedTopic, wants.queueId, wants.commitOffset);
       wants.commitOffset = -1;
@@ -352,7 +352,8 @@ export class PullMessageProcessor {
   }
 
   /**
-   * Refuses a pull of old data, or lets it wait, if its group has read too much of it. Returns true if it did either.
+   * Refuses a pull of old data, or lets it wait, if its group has read too much old data. Returns true if it did
+   * either.
    */
   #isHeldUp(pull: Pull, result: GetResult): boolean {
     const { coldData, consumers, store } = this.#context;

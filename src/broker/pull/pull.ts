@@ -14,7 +14,7 @@ export interface PullWants extends GetRequest {
   askedTopic: string;
   /** True if the pull uses the group's subscription instead of its own. */
   ofGroup: boolean;
-  /** The subscription's version that its client knows. */
+  /** The version of the subscription that the client knows. */
   subVersion: number;
   /**
    * With `slaveReadEnable`, the answer suggests the broker for the next pull. It names `slowBrokerId` if the messages
@@ -22,7 +22,7 @@ export interface PullWants extends GetRequest {
    */
   brokerId: number;
   slowBrokerId: number;
-  /** The client of a broadcasting group whose offsets are kept. It is undefined for all others. */
+  /** The client's id, if it is in a broadcasting group and the broker tracks its offsets. Otherwise undefined. */
   broadcaster: string | undefined;
   fromProxy: boolean;
   /** The pull commits this offset, unless it is -1. */
@@ -35,7 +35,7 @@ export interface PullWants extends GetRequest {
   mapped: MappedPull | undefined;
 }
 
-/** The processor that runs pulls. A pull that has waited goes on through it. */
+/** The processor that runs pulls. A pull calls it to continue after a wait. */
 interface PullRunner {
   step(pull: Pull, mayHold: boolean): void;
   resume(pull: Pull): void;

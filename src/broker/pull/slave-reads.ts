@@ -6,9 +6,9 @@ import type { BrokerContext } from '../broker-context.ts';
 
 /**
  * Returns the code with which a slave answers where a master would answer `code`. A slave may lack the oldest or the
- * newest messages of a queue, so it doesn't correct a consumer's offset. It tells the consumer to pull again at once,
- * which then goes to the master. While there is no master, it answers "not found" instead. Unlike Gantry, RocketMQ asks
- * for an immediate retry even then, so the consumer repeats its pull without a pause.
+ * newest messages of a queue, so it doesn't correct a consumer's offset. It tells the consumer to pull again
+ * immediately, and that pull goes to the master. While there is no master, the slave answers "not found" instead.
+ * Unlike Gantry, RocketMQ asks for an immediate retry even then, so the consumer repeats its pull without a pause.
  */
 export function slaveCode(
   { config, role }: Pick<BrokerContext, 'config' | 'role'>,

@@ -14,8 +14,8 @@ export function createRegistration(
   haAddress: () => string | undefined,
 ): NameServerRegistration {
   const { config, logger, mappings, peerClock, topics } = context;
-  // The broker asks for other brokers in this order and believes the first answer. The name server of its own process
-  // comes last, because the other brokers may not register there.
+  // To find other brokers, the broker asks the name servers in this order and trusts the first answer. The name server
+  // of its own process comes last, because the other brokers may not register there.
   const nameServers = (): string => [...list.addresses, ownNamesrvAddr ?? ''].join(';');
   const registration = new NameServerRegistration(
     {

@@ -56,7 +56,7 @@ type Whole = 'no' | 'if changed' | 'yes';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 5_000;
-/** A stop waits this long for the request in progress, and then for the response to the unregistration. */
+/** How long a stop waits: first for the request in progress, then for the response to the unregistration. */
 const UNDER_WAY_MS = 1_000;
 const UNREGISTER_TIMEOUT_MS = 2_000;
 
@@ -106,7 +106,7 @@ export class NameServerPeer {
     return this.#workAndWait();
   }
 
-  /** Sends changed topics. Resolves after success or failure, or at once if this name server is failing anyway. */
+  /** Sends changed topics. Resolves after success or failure, or immediately if this name server is already failing. */
   registerTopics(names: Iterable<string>): Promise<void> {
     for (const name of names) this.#owed.add(name);
     if (this.#failures > 0) return Promise.resolve();
@@ -114,8 +114,8 @@ export class NameServerPeer {
   }
 
   /**
-   * Tells the name server that the broker is alive. Name servers before version 5.0 (`isOld`) know no heartbeat, and
-   * get a query of the data version instead.
+   * Tells the name server that the broker is alive. Name servers before version 5.0 (`isOld`) don't support heartbeats,
+   * so they get a query of the data version instead.
    */
   heartbeat(isOld: boolean): void {
     if (!this.isRegistered || this.#closed) return;
@@ -223,7 +223,7 @@ export class NameServerPeer {
     if (this.#closed || this.#running !== undefined) return;
     const { clock, logger } = this.#options;
     logger.warn(`the connection to the name server ${this.address} ended; registering again`);
-    // Registers again at once, but waits if the connection lasted only briefly: the peer may close every connection.
+    // Register again immediately, unless the connection lasted only briefly: the peer may close every connection.
     const lasted = clock.monotonic() - this.#connectedAt;
     this.#retryAfter(lasted < FIRST_RETRY_MS ? FIRST_RETRY_MS : 0);
   }
@@ -272,8 +272,8 @@ export class NameServerPeer {
   /**
    * Tells whether the topics may be sent in parts. A name server with deleteTopicWithBrokerRegistration takes each part
    * for the complete list, and deletes all other topics. Unlike RocketMQ, we ask for that setting first. If the name
-   * server does not tell, we assume that it has the setting if this broker has enableSingleTopicRegister, since the two
-   * are used together.
+   * server refuses that request, we go by this broker's enableSingleTopicRegister, since the two settings are used
+   * together.
    */
   async #takesParts(channel: Channel): Promise<boolean> {
     const { logger, requestTimeoutMs, singleTopics } = this.#options;
@@ -351,8 +351,8 @@ export class NameServerPeer {
     const pause = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.min(this.#failures, 10));
     this.#failures++;
     this.#options.failed();
-    // Connecting is tried often, because it costs little, and a restarted name server has no route to this broker until
-    // it succeeds.
+    // A failed connection is retried without back-off. An attempt costs little, and a restarted name server has no
+    // route to this broker until one succeeds.
     this.#retryAfter(this.#channel === undefined ? FIRST_RETRY_MS : pause);
   }
 

@@ -1,10 +1,10 @@
 // Registers the broker and its topics with all name servers, so that clients can find it. All topics are sent at
-// startup, after 10 s and then periodically; new or changed topics are sent at once. A stop begins with the
+// startup, after 10 s and then periodically; new or changed topics are sent immediately. A stop begins with the
 // unregistration. RocketMQ has this in BrokerOuterAPI and BrokerController.
 //
-// Unlike Gantry, RocketMQ registers again only in the next period after a failure or a lost connection, and until then
-// clients find no route. Gantry does so at once when a connection ends, every second while the name server is down, and
-// after 1, 2, 4 and then every 5 s while it refuses.
+// After a failure or a lost connection, RocketMQ registers again only in the next period, and until then clients find
+// no route. Gantry registers again immediately when a connection ends. It retries every second while the name server is
+// down, and after 1, 2, 4 and then every 5 s while the name server refuses.
 
 import { type Clock, errorText, type Logger, splitEntries, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';
@@ -24,7 +24,7 @@ export interface RegistrationDependencies {
 export interface RegistrationOptions {
   readonly identity: BrokerIdentity;
   readonly topics: TopicTable;
-  /** This table has the broker's static topics. By default there are none. */
+  /** The table of the broker's static topics. By default there are none. */
   readonly mappings?: MappingTable;
   /** Addresses as in `a:1;b:2`. If empty, nothing happens until `setNameServers`. */
   readonly nameServers: string;
@@ -56,7 +56,9 @@ export interface RegistrationOptions {
   readonly singleTopicRegister?: boolean;
   /** If true, a registration with all topics is compressed (compressedRegister). The default is false. */
   readonly compressed?: boolean;
-  /** All topics are sent in parts of this many (splitRegistrationSize). By default they are sent in one. */
+  /**
+   * A full registration is split into parts of this many topics (splitRegistrationSize). By default it is not split.
+   */
   readonly partTopics?: number | undefined;
   /** Called after each failure of a name server. */
   readonly onFailure?: () => void;
@@ -77,13 +79,16 @@ export interface NameServerState {
 const SECOND_REGISTRATION_MS = 10_000;
 const MIN_PERIOD_MS = 10_000;
 const MAX_PERIOD_MS = 60_000;
-/** `registerTopics` waits at most this long for a name server, and so does the removal of a replaced one. */
+/** The longest wait for name servers: in `registerTopics`, and before a replaced name server is dropped. */
 const TOPIC_WAIT_MS = 3_000;
 const READ_WRITE = 6;
 
 export class NameServerRegistration {
   readonly #masterListeners: Array<(masterAddr: string, haServerAddr: string) => void> = [];
-  /** The last DLedger term in which this broker was master. Of two masters, a name server believes the later one. */
+  /**
+   * The last DLedger term in which this broker was master. If two brokers claim to be master, a name server trusts the
+   * later term.
+   */
   term: number | undefined;
   readonly #options: RegistrationOptions;
   readonly #deps: RegistrationDependencies;
@@ -91,7 +96,7 @@ export class NameServerRegistration {
   #peers: NameServerPeer[] = [];
   #timers: Timer[] = [];
   #started = false;
-  /** Periodic registrations run from this time of the monotonic clock. */
+  /** Periodic registrations begin at this time, by the monotonic clock. */
   #periodsFrom = 0;
   #stopped = false;
   #pause: Promise<void> | undefined;
@@ -125,7 +130,10 @@ export class NameServerRegistration {
     this.setNameServers(options.nameServers);
   }
 
-  /** Calls `listener` whenever a name server tells this slave where its master serves clients and its log. */
+  /**
+   * Calls `listener` whenever a name server tells this slave its master's address for clients and its address for
+   * replication.
+   */
   whenMasterNamed(listener: (masterAddr: string, haServerAddr: string) => void): void {
     this.#masterListeners.push(listener);
   }
@@ -172,7 +180,8 @@ export class NameServerRegistration {
 
   /**
    * Sends new or changed topics to every name server. Resolves when all that are not failing have confirmed them, at
-   * the latest after 3 s. Unconfirmed topics are sent again. Calls during a request share the next one.
+   * the latest after 3 s. Unconfirmed topics are sent again. Calls made while a request is in progress are combined
+   * into the next request.
    */
   async registerTopics(names: Iterable<string>): Promise<void> {
     if (!this.#started || this.#stopped) return;
@@ -183,7 +192,7 @@ export class NameServerRegistration {
 
   /**
    * Replaces the list of name servers, as in `a:1;b:2`. Resolves when the registration with new ones has succeeded or
-   * failed. The connections to removed ones are closed, so these forget the broker.
+   * failed. The connections to removed ones are closed, so those name servers forget the broker.
    */
   async setNameServers(list: string): Promise<void> {
     const addresses = [...new Set(splitEntries(list))];
@@ -191,8 +200,9 @@ export class NameServerRegistration {
     this.#peers = addresses.map((address) => known.get(address) ?? new NameServerPeer(address, this.#peerOptions));
     const fresh = this.#peers.filter((peer) => !known.has(peer.address));
     const removed = [...known.values()].filter((peer) => !addresses.includes(peer.address));
-    // The new ones come first, so that clients always find the broker somewhere. Also, a new address may lead to the
-    // same server as an old one, and that server forgets a broker when the connection of its last registration ends.
+    // Register with the new name servers before dropping the old ones, so that clients always find the broker
+    // somewhere. Also, a new address may lead to the same server as an old one, and that server forgets a broker when
+    // the connection of its last registration ends.
     const registered = Promise.all(
       fresh.map((peer) => (this.#started && !this.#stopped ? peer.registerWhole(false) : undefined)),
     );
@@ -237,8 +247,8 @@ export class NameServerRegistration {
     const { masterAddr, haServerAddr } = response.ext;
     if (masterAddr && haServerAddr) for (const listener of this.#masterListeners) listener(masterAddr, haServerAddr);
     if (this.#options.onOrderTopics === undefined || response.body.length === 0) return;
-    // Name servers may have different lists. Only the first registered one counts, so that the result doesn't
-    // alternate.
+    // Name servers may have different lists of ordered topics. Only the first one that knows this broker is used, so
+    // that the result doesn't alternate.
     const first = this.#peers.find((other) => other === peer || other.isRegistered);
     if (first !== peer) return;
     try {

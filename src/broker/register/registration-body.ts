@@ -73,9 +73,10 @@ export class RegistrationBodies {
   /**
    * Returns the bodies that together hold all topics at the time of the call. They must be sent in this order.
    *
-   * A name server updates the topics that it knows only if a body has another version than the one before. So if it
-   * doesn't have the present version yet (`confirmed`), each part gets a version of its own, and the last part the true
-   * one. Otherwise all parts have the true version, so that a permission which an operator has wiped there stays wiped.
+   * A name server updates the topics that it already knows only if a body's version differs from that of the previous
+   * body. So if the name server doesn't have the current version yet (see `confirmed`), each part gets a different
+   * version, and the last part gets the real one. Otherwise all parts have the real version, so that a permission that
+   * an operator has wiped on the name server stays wiped.
    */
   whole(format: WholeFormat, confirmed?: string): Promise<RegistrationBody[]> {
     const version = this.dataVersion();
@@ -89,7 +90,10 @@ export class RegistrationBodies {
     return whole;
   }
 
-  /** Returns the body with some topics, under the version of the table. Topics that no longer exist are left out. */
+  /**
+   * Returns a body with only the named topics, and with the table's current version. Topics that no longer exist are
+   * left out.
+   */
   some(names: Iterable<string>): RegistrationBody {
     const parts: string[] = [];
     const mappings: TopicQueueMappingDetail[] = [];

@@ -22,7 +22,7 @@ export type TopicNow = (topic: string) => TopicConfig | undefined;
 const TIMEOUT_MS = 3_000;
 
 export class SpreadPeer {
-  /** The name server has given this `host:port`. */
+  /** The other broker's `host:port`, as reported by the name server. */
   address = '';
   readonly #name: string;
   readonly #select: TopicNow;
@@ -86,7 +86,7 @@ export class SpreadPeer {
     return failed;
   }
 
-  /** If a topic was changed or deleted meanwhile, an administrator decides where it exists. */
+  /** A topic that was changed or deleted meanwhile is not spread, because an administrator has taken charge of it. */
   #isToSpread(topic: TopicConfig): boolean {
     return !this.#stopped && this.#select(topic.topicName) === topic;
   }

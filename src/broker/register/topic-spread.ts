@@ -6,8 +6,8 @@
 //   send ─► topic ─► waiting ─► route of TBW102 ─┬─► SpreadPeer broker-b
 //                    (a round takes them all)    └─► SpreadPeer broker-c
 //
-// The send doesn't wait for this, and succeeds even if it fails. Unlike in Gantry, such a topic stays on one broker in
-// RocketMQ until an administrator creates it on others.
+// The send doesn't wait for the topic to spread, and succeeds even if spreading fails. In RocketMQ, by contrast, such a
+// topic stays on one broker until an administrator creates it on others.
 
 import { errorText, SeldomWarning } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
@@ -95,8 +95,8 @@ export class TopicSpread {
 }
 
 /**
- * Returns a cluster's writable masters in a TopicRouteData, name to address. @throws GantryError CONFIG_FILE if it is
- * invalid.
+ * Returns the addresses of a cluster's writable masters in a TopicRouteData, by broker name.
+ * @throws GantryError CONFIG_FILE if the route is invalid.
  */
 function writableMasters(route: JsonObject, clusterName: string): Map<string, string> {
   const writable = new Set<string>();

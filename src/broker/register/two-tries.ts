@@ -12,7 +12,7 @@ export const SECOND_TRY_MS = 5_000;
 export class TwoTries {
   readonly #clock: Clock;
   readonly #work: (topics: readonly TopicConfig[]) => Promise<readonly TopicConfig[]>;
-  /** These topics wait. The value is true for a second try. */
+  /** The topics for the next round. The value is true for a second try. */
   #waiting = new Map<TopicConfig, boolean>();
   /** The topics that wait for the time of their second try. */
   #failed: TopicConfig[] = [];

@@ -33,7 +33,7 @@ export class BrokerIdentityFile {
     if (this.#id === undefined) this.#wish = this.#read(this.#wishPath);
   }
 
-  /** Returns the saved id, or a new one. @throws GantryError if the controller gives none now; try again then. */
+  /** Returns the saved id, or a new one. @throws GantryError if the controller assigns none; try again later. */
   async obtain(controller: Pick<ControllerClient, 'ask' | 'invoke'>): Promise<number> {
     if (this.#id !== undefined) return this.#id;
     const { brokerAddress, peerClock } = this.#deps;

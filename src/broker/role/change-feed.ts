@@ -1,6 +1,6 @@
 // Tells another Gantry broker what has changed in this broker's progress since it last asked
-// (docs/formats/replica-requests.md). Unlike RocketMQ, which sends whole tables, the cost follows what has changed. So
-// a slave can ask five times a second, however large the tables are.
+// (docs/formats/replica-requests.md). RocketMQ sends whole tables; here the cost depends only on how much has changed.
+// So a slave can ask five times a second, however large the tables are.
 //
 // For each connection that asks, the feed keeps the keys that have changed and were not sent yet. At first these are
 // all keys. An answer carries the present values of the oldest of them, so an entry that changes often is sent only
@@ -19,7 +19,7 @@ type Dependencies = Pick<
   'clock' | 'drain' | 'groups' | 'offsets' | 'orders' | 'role' | 'schedule' | 'store' | 'timer'
 >;
 
-/** An answer takes no more entries of a table once it has this many characters of them. */
+/** Once a table takes up this many characters in an answer, no more of its entries are added. */
 const MAX_TABLE_CHARS = 256 * 1024;
 /**
  * Changes are kept for this many connections. Beyond that, the one that has not asked for the longest time must begin
@@ -77,7 +77,7 @@ export class ChangeFeed {
     });
   }
 
-  /** A peer that asks for another page than the next has missed an answer, and gets everything again. */
+  /** A peer that asks for any page but the next one has missed an answer, and gets everything again. */
   #readerOf(channel: Channel, page: number): Reader {
     const { offsets, orders } = this.#deps;
     const readers = this.#readers;
@@ -95,7 +95,8 @@ export class ChangeFeed {
   }
 
   /**
-   * Other work runs between the pieces. The end of the log comes last, so that it covers all that the answer describes.
+   * Other work runs between the pieces. The end of the log is read last, so that every message that the answer refers
+   * to comes before it.
    */
   *#pieces(reader: Reader, page: number, withMetrics: boolean): Generator<string> {
     const { drain, groups, offsets, orders, role, schedule, store, timer } = this.#deps;
@@ -126,7 +127,9 @@ export class ChangeFeed {
   }
 }
 
-/** Returns the bytes of the log before `end`, by which two brokers see whether their logs are the same up to there. */
+/**
+ * Returns the last bytes of the log before `end`. Two brokers compare them to see whether their logs match up to there.
+ */
 export function logTail(store: Dependencies['store'], end: number): Promise<Buffer> {
   const start = Math.max(end - TAIL_BYTES, end - 1 - ((end - 1) % store.config.mappedFileSizeCommitLog), 0);
   const bytes = Buffer.alloc(end - start);
@@ -141,9 +144,9 @@ export function logTail(store: Dependencies['store'], end: number): Promise<Buff
 /** The value is undefined if the entry was removed. */
 type Entry = readonly [key: string, value: unknown];
 
-/** Takes the oldest changes out of the set, and yields them as a JSON object. Returns whether some had no room. */
+/** Takes the oldest changes out of the set, and yields them as a JSON object. Returns true if some did not fit. */
 function* oldestOf<Key>(changed: Set<Key>, entryOf: (key: Key) => Entry): Generator<string, boolean> {
-  // What changes again meanwhile goes to the end of the set, and waits for the next answer.
+  // A key that changes again meanwhile goes to the end of the set, and waits for the next answer.
   let left = changed.size;
   let chars = 0;
   yield '{';

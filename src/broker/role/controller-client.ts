@@ -64,7 +64,7 @@ export class ControllerClient {
     }
   }
 
-  /** A controller elects another master as soon as the connection of the heartbeats ends. */
+  /** Closes the connections that carry the heartbeats, which makes the controller elect another master immediately. */
   close(): void {
     this.#closed = true;
     for (const address of this.#addresses) this.#client.channel(address)?.close('this broker stops');

@@ -1,6 +1,6 @@
-// A master with a fixed role may start with less than its slaves have: on a new disk, on a backup, or after a power
-// cut. It then copies the rest back from the slave with the longest log, before it registers or takes a message. By
-// contrast, a RocketMQ master writes other messages in those places.
+// A master with a fixed role may start with a shorter log than its slaves: on a new disk, from a backup, or after a
+// power cut. It then copies the rest back from the slave with the longest log, before it registers or takes a message.
+// By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
 import { clearFinding, errorText, GantryError, raiseFinding } from '../../common/index.ts';
 import type { DefaultHAService } from '../../ha/index.ts';
@@ -38,7 +38,7 @@ interface Slave {
 
 /** The start waits no longer than this for each answer. */
 const MAX_WAIT_MS = 2000;
-/** A copy that makes no progress for so long has failed. */
+/** A copy that makes no progress for this long has failed. */
 const MAX_STALL_MS = 10_000;
 const LOOK_MS = 20;
 const RETRY_MS = 1000;
@@ -50,11 +50,11 @@ export class CopyBack {
   readonly #registration: NameServerRegistration;
   readonly #invoke: Invoke;
   #rounds: Rounds | undefined;
-  /** Makes this broker the master that its settings name. It is set while the broker is held back. */
+  /** Gives this broker its configured master role. This function is set only while the broker is held back. */
   #lead: (() => Promise<void>) | undefined;
   /** Where this log ended at the start. */
   readonly #ownEnd: number;
-  /** The end of the longest log that a slave has been seen with. */
+  /** The highest log end that any slave has reported. */
   #goal = 0;
 
   constructor(deps: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
@@ -65,7 +65,7 @@ export class CopyBack {
     this.#invoke = (address, code, ext, body) => deps.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   }
 
-  /** Call this before the broker serves. It holds the broker back if a slave has more, or may have. */
+  /** Call this before the broker serves. It holds the broker back if a slave has, or may have, a longer log. */
   async check(): Promise<void> {
     const { config, role, store } = this.#deps;
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
@@ -88,7 +88,10 @@ export class CopyBack {
     };
   }
 
-  /** Calls `then` at once if the broker is not held back, and otherwise in the background when it has become master. */
+  /**
+   * Calls `then` immediately if the broker is not held back. Otherwise `then` is called in the background, once the
+   * broker has become master.
+   */
   async start(then: () => Promise<void>): Promise<void> {
     const { logger, peerClock: clock } = this.#deps;
     const lead = this.#lead;
@@ -138,8 +141,8 @@ export class CopyBack {
   }
 
   /**
-   * Tells how many slaves this master still waits for. It waits only if its store is a copy. An empty store may belong
-   * to a new group, whose slaves have never run.
+   * Returns how many slaves this master is still waiting for. It waits only if its store is a copy. It does not wait if
+   * the store is empty, because the group may be new and its slaves may never have run.
    */
   #absent(slaves: readonly Slave[]): number {
     const { config, store } = this.#deps;
@@ -148,8 +151,8 @@ export class CopyBack {
   }
 
   /**
-   * Returns the slaves that answer, the longest log first. A Java slave doesn't tell its log's end, and counts as
-   * empty.
+   * Returns the slaves that answer, the longest log first. A Java slave doesn't report the end of its log, so it is
+   * treated as empty.
    */
   async #slaves(): Promise<Slave[]> {
     const { brokerAddress, config } = this.#deps;

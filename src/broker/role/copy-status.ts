@@ -1,5 +1,5 @@
-// Knows for each table that a slave copies when the copy last equalled the master's. A copy that stays behind becomes a
-// finding of `gantry doctor`, because nothing else shows it before a failover.
+// Tracks, for each table that a slave copies, when the copy last matched the master's table. A copy that stays behind
+// becomes a finding of `gantry doctor`, because nothing else shows it before a failover.
 
 import { clearFinding, errorText, GantryError, raiseFinding, type Timer } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -12,10 +12,10 @@ const TABLES = ['topics', 'groups', 'request modes', 'consumer offsets', 'delay 
 export type CopiedTable = (typeof TABLES)[number];
 
 const FINDING = 'table-not-copied';
-/** A copy may be this much older than gantrySlaveSyncInterval. */
+/** A copy is reported once its age exceeds gantrySlaveSyncInterval by this much. */
 const MAX_LATE_MS = 15_000;
 const CHECK_MS = 1000;
-/** A master is away for a moment in every start, stop and election. That gets a warning only after this time. */
+/** A master is away for a moment in every start, stop and election. So its absence is logged only after this time. */
 const QUIET_MS = 5000;
 
 interface TableState {
@@ -31,7 +31,7 @@ export class CopyStatus {
   readonly #masterAddr: string;
   readonly #tables: Map<CopiedTable, TableState>;
   readonly #timer: Timer;
-  /** Until a table is copied, its time is this one. */
+  /** When copying began. This is a table's `currentAtMs` until its first copy. */
   readonly #beganMs: number;
   #stopped = false;
 
@@ -54,7 +54,7 @@ export class CopyStatus {
     return atMs > this.#beganMs && [...this.#tables.values()].every(({ currentAtMs }) => currentAtMs >= atMs);
   }
 
-  /** Notes why tables were not copied. A lasting reason is logged once. */
+  /** Notes why tables were not copied. A reason that persists is logged only once. */
   failed(tables: readonly CopiedTable[], error: unknown): void {
     const failure = errorText(error);
     const now = this.#deps.peerClock.monotonic();

@@ -11,15 +11,15 @@ import { escapeServices } from './escape-services.ts';
 import type { Rounds } from './rounds.ts';
 
 /**
- * The set `acting` has a master's duties, with their messages sent to other brokers. The set `slave` has only the
- * timer, which follows the master's.
+ * `acting` runs a master's duties, but sends the resulting messages to other brokers. `slave` runs only the timer,
+ * which follows the master's timer.
  */
 export type DutySet = 'master' | 'acting' | 'slave';
 
 export type DutyDependencies = EscapeDependencies &
   Pick<BrokerContext, 'logger' | 'store' | 'offsets' | 'schedule' | 'transactions' | 'timer' | 'pop' | 'revive'>;
 
-/** Work that only the master does, and no slave that acts for it. */
+/** Work that only the real master does; an acting master does not. */
 export interface MasterDuty {
   start(): void;
   stop(): void;
@@ -98,8 +98,8 @@ export class Duties {
    */
   logCut(logEnd: number): (() => Promise<void>) | undefined {
     const { offsets, revive, schedule, store, timer, transactions } = this.#deps;
-    // On a master, a cut at or behind the dispatched offset follows a failed write. Nobody has read those records, and
-    // their writers send them again, so no progress needs to change.
+    // On a master, a cut at or past the dispatched offset is the result of a failed write. Nobody has read those
+    // records, and their writers send them again, so no progress needs to change.
     if (this.#set === 'master' && logEnd >= store.watermarks.dispatched) return undefined;
     offsets.clampTo(store);
     schedule.logCut();

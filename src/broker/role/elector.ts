@@ -3,13 +3,13 @@
 /** Whoever chooses the master of a group: a controller, or the members of a DLedger group. */
 export interface Elector {
   readonly kind: 'controller' | 'dledger';
-  /** Returns the other brokers of the group. @throws GantryError if they can't be found out */
+  /** Returns the other brokers of the group. @throws GantryError if they can't be determined */
   replicas(): Promise<Replica[]>;
   /** This many brokers, the master included, must be in sync for a send to succeed. */
   neededReplicas(): number;
   /**
-   * Asks for this replica as master. Resolves with the reason of a refusal, after which the master certainly stays.
-   * Rejects if the outcome is not known.
+   * Asks for the replica `id` to be elected. If that is refused, resolves with the reason, and the current master is
+   * certain to remain master. Rejects if the outcome is not known.
    */
   elect(id: number): Promise<string | undefined>;
   /** Finds out who is master now, in case the news of an election does not come by itself. */

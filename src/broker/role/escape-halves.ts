@@ -38,7 +38,7 @@ export function escapeHalves(deps: Dependencies, sender: EscapeSender): Rounds {
       } catch (error) {
         failed ??= error;
       }
-      // The offset stays before a message that no other broker has taken, so that the returning master finds it.
+      // Never commit past a message that no other broker has accepted, so that the returning master finds that message.
       if (rounds.stopped || failed !== undefined) continue;
       offsets.commit('escape', TRANS_GROUP, TRANS_HALF_TOPIC, QUEUE_ID, half.queueOffset + 1);
     }

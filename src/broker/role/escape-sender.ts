@@ -1,4 +1,4 @@
-// Sends a message of a slave that acts as master to the master of another group. RocketMQ calls this EscapeBridge.
+// Sends a message from an acting master to the master of another broker group. RocketMQ calls this EscapeBridge.
 
 import { GantryError, type JsonObject, javaStringHash } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, propertiesTextInJavaOrder, reviveTopic, SysFlag } from '../../message/index.ts';
@@ -48,7 +48,7 @@ export class EscapeSender {
     const { config } = this.#deps;
     const message = this.#asSent(stored);
     const targets = await this.targetsOf(message.topic, message.properties.get(PropertyName.ORIGIN_GROUP));
-    // A check point and its acknowledgements must meet in one queue. Any other message may go to the next master.
+    // A check point and its acknowledgements must end up in the same queue. Other messages rotate among the masters.
     const isPopRecord = message.topic === reviveTopic(config.brokerClusterName);
     const turn = isPopRecord ? javaStringHash(config.brokerName) >>> 0 : this.#turn++;
     const tries = isPopRecord ? 1 : targets.length;
@@ -91,7 +91,8 @@ export class EscapeSender {
    */
   async targetsOf(topic: string, group?: string): Promise<Target[]> {
     let targets = await this.#route(topic);
-    // A broker creates a retry topic with the first send. So the retries of a pop can go wherever their own topic is.
+    // A broker creates a retry topic with the first send. So the retries of a pop can go to any broker that has their
+    // original topic.
     if (targets.length === 0 && group !== undefined && isRetryTopic(topic)) {
       targets = (await this.#route(normalTopicOf(topic, group))).map((target) => ({ ...target, queues: 1 }));
     }

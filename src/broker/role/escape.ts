@@ -20,7 +20,7 @@ import { Rounds } from './rounds.ts';
 
 /** Positions begin above every real one, so that none is mistaken for a synced part of the store's log. */
 const FIRST_POSITION = 2 ** 52;
-/** These limit the messages that wait for their first try, and also those that are set aside. */
+/** These limits apply separately to the messages that wait for their first try and to those that are set aside. */
 const MAX_MESSAGES = 4096;
 const MAX_BYTES = 32 * 1024 * 1024;
 const SENT_TOGETHER = 32;
@@ -44,7 +44,7 @@ export interface EscapeOptions {
     readonly isRecord: (topic: string) => boolean;
     /** Rejects if there is no other master that could take the records. */
     readonly findMaster: () => Promise<unknown>;
-    /** Called when the messages behind `end` are dropped. */
+    /** Called when the messages from `end` on are dropped. */
     readonly cut: (end: number) => void;
   };
 }
@@ -134,8 +134,8 @@ export class Escape implements MessageSink {
   }
 
   /**
-   * If messages of the same topic are set aside already, this one joins them without a try, so that it doesn't overtake
-   * them.
+   * If messages of the same topic are set aside already, a new message is set aside without being tried, so that it
+   * doesn't overtake them.
    */
   async #tryFirst(entries: readonly Entry[]): Promise<void> {
     const { pops } = this.#options;
@@ -191,7 +191,7 @@ export class Escape implements MessageSink {
   }
 
   async #tryTopicAgain(topic: string): Promise<void> {
-    // One message is sent as a trial, to find out whether a master takes the topic by now.
+    // One message is sent as a trial, to find out whether a master now accepts this topic.
     for (let count = 1; !this.#laterTries.stopped; count = SENT_TOGETHER) {
       const entries = this.#aside.list.filter(({ message }) => message.topic === topic).slice(0, count);
       if (entries.length === 0) return void this.#failures.delete(topic);

@@ -21,7 +21,7 @@ type Dependencies = Pick<
   'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'offsets' | 'schedule' | 'timer' | 'brokerAddress'
 >;
 
-/** Copies the log. Replication implements it. */
+/** The part of the broker that copies the log. The class Replication implements it. */
 interface Streams {
   readonly ha: DefaultHAService | AutoSwitchHAService;
   readonly haAddress: string | undefined;
@@ -32,7 +32,7 @@ const TIMEOUT_MS = 3000;
 /** A start waits at most CONNECT_MS for master and slave to connect, and checks every LOOK_MS. */
 const CONNECT_MS = 10_000;
 const LOOK_MS = 50;
-/** A slave waits this long for a master that has said it is back, before it stands in again. */
+/** After a master has announced its return, a slave waits this long before standing in for it again. */
 const RETURN_MS = 20_000;
 
 export class MemberGroup {

@@ -37,7 +37,7 @@ export const GET_LOG_TAIL = 32_201;
 /** How far consumers and the broker's own services have come. */
 export interface Progress {
   readonly offsets: JsonObject;
-  /** Only a Gantry broker reports the following. */
+  /** Only a Gantry broker reports this field. */
   readonly orderedPops?: JsonObject;
   readonly delays: JsonObject;
   /** Undefined if the broker's timer is off. */
@@ -134,7 +134,7 @@ export class PeerBroker {
     return readChanges(parseJson(this.#accepted(GET_PROGRESS_CHANGES, response).body) as JsonObject);
   }
 
-  /** Fetches all progress at once. */
+  /** Fetches the complete progress. */
   async progress(): Promise<Progress> {
     const offsetTable: JsonObject = Object.create(null);
     const orderedPops: JsonObject = Object.create(null);
@@ -165,7 +165,7 @@ export class PeerBroker {
   }
 
   /**
-   * Returns the end of the master's log. A DLedger broker has no HA status, and tells it only among its other figures.
+   * Returns the end of the master's log. A DLedger broker has no HA status, so its runtime information is used instead.
    */
   async logEnd(): Promise<number> {
     const body = await this.optional(RequestCode.GET_BROKER_HA_STATUS);
@@ -181,13 +181,13 @@ export class PeerBroker {
     return end;
   }
 
-  /** Tells where a Gantry broker's log ends, and its last bytes. */
+  /** Returns the end offset and the last bytes of a Gantry broker's log. */
   async logTail(): Promise<{ logEnd: number; bytes: Uint8Array }> {
     const { body, ext } = await this.ask(GET_LOG_TAIL);
     return { logEnd: readInteger(ext, 'logEnd') ?? 0, bytes: body };
   }
 
-  /** Returns where the master serves its log, or undefined if this broker is no master. */
+  /** Returns where the master serves its log, or undefined if the peer is not a master. */
   async haAddress(): Promise<string | undefined> {
     return (await this.ask(RequestCode.EXCHANGE_BROKER_HA_INFO)).ext['masterHaAddress'];
   }

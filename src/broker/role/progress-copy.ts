@@ -1,10 +1,10 @@
-// Copies from the master how far consumers, delay levels and the timer have come. After a failover, messages are
-// delivered again as far as the slave's copy lags. So the slave asks a Gantry master for the changes five times a
+// Copies from the master how far consumers, delay levels and the timer have come. The more the slave's copy lags, the
+// more messages are delivered again after a failover. So the slave asks a Gantry master for the changes five times a
 // second. Any other master can only send whole tables, and is asked every gantrySlaveSyncInterval.
 //
 // Progress describes messages, so it must not arrive before them. Each answer says where the master's log ended, and
 // waits here until the slave's log is durable up to there. Otherwise the slave would skip messages after a failover.
-// RocketMQ's SlaveSynchronize takes the progress at once.
+// RocketMQ's SlaveSynchronize applies the progress immediately.
 //
 // Progress must not arrive before its consumer group either, because a new master redelivers no popped messages of a
 // group that it doesn't know.
@@ -23,7 +23,7 @@ export type ProgressDependencies = Pick<
   'config' | 'drain' | 'peerClock' | 'logger' | 'store' | 'offsets' | 'orders' | 'schedule' | 'timer'
 >;
 
-/** The progress that was fetched, and waits for the log. */
+/** Progress that has been fetched, and is waiting for the slave's log to catch up. */
 interface Waiting {
   /** When it was asked for, on the monotonic clock. */
   readonly askedAtMs: number;
@@ -37,15 +37,15 @@ interface Waiting {
 /** A table that is copied entry by entry. */
 interface KeyedTable {
   keys(): Iterable<string>;
-  /** Takes the entry of that key from `entries`, or removes it if they lack it. */
+  /** Copies the entry for `key` from `entries`. If `entries` has none, the table's own entry is removed. */
   adopt(key: string, entries: JsonObject): void;
 }
 
 const PROGRESS: readonly CopiedTable[] = ['consumer offsets', 'delay offsets', 'timer'];
 const POLL_MS = 200;
-/** A failure is followed by a copy of everything, so the next try comes later than usual. */
+/** After a failure everything must be copied again, so the pause is longer than usual. */
 const RETRY_MS = 1000;
-/** The time in ms between two checks whether the log has reached the progress that waits. */
+/** How often, in ms, to check whether the log has caught up with the waiting progress. */
 const LOOK_MS = 20;
 /** At most this many answers wait for the log together, which bounds their memory. */
 const MAX_PAGES = 16;
@@ -64,7 +64,10 @@ export class ProgressCopy {
   #hasMore = false;
   #hasFailed = false;
   #groupsVersion = '';
-  /** While everything is being copied, this holds the keys of this slave that the master has not named so far. */
+  /**
+   * While everything is being copied, this holds this slave's keys that the master has not sent so far. Those left at
+   * the end are removed.
+   */
   #unnamed: Map<KeyedTable, Set<string>> | undefined;
   /** When the timer's metrics were last asked for. They are only shown, so they need not be as fresh as the rest. */
   #metricsAtMs = Number.NEGATIVE_INFINITY;
@@ -107,7 +110,7 @@ export class ProgressCopy {
     this.#hasMore = false;
   }
 
-  /** Drops progress that describes more than the master's log holds by now. */
+  /** Drops the waiting progress if it refers to messages that are no longer in the master's log. */
   limitTo(masterEnd: number): void {
     if (this.#waiting !== undefined && this.#waiting.logEnd > masterEnd) this.restart();
   }

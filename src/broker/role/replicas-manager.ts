@@ -63,10 +63,12 @@ export class ReplicasManager implements Elector {
   readonly #controller: ControllerClient;
   readonly #identity: BrokerIdentityFile;
   readonly #polls: Rounds;
-  /** Finds the port on which the present master serves its log. */
+  /** The background search for the port on which the current master serves its log. */
   #search: Rounds | undefined;
   #heartbeats: Timer | undefined;
-  /** The id from the controller, which stays when the broker is master; -1 until it has registered. */
+  /**
+   * The id that the controller assigned, or -1 until the broker has registered. It is kept while the broker is master.
+   */
   #id = -1;
   #election: Election | undefined;
   #changes: Promise<unknown> = Promise.resolve();

@@ -28,7 +28,7 @@ import { watchRoute } from './route-watch.ts';
 
 export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'fs' | 'settings'>;
 
-/** While a slave has no master, it registers with the name servers this often. Each topic adds 1 ms. */
+/** While a slave has no master, it registers with the name servers at this interval, plus 1 ms for each topic. */
 const FIND_MASTER_MS = 1000;
 /** How long a stopping master waits at most for its slaves to catch up, and how often it checks. */
 const DRAIN_MS = 2000;
@@ -90,8 +90,9 @@ export class Replication {
   }
 
   /**
-   * Opens the replication port. A master with a fixed role also finds out whether its slaves have more than itself.
-   * @throws GantryError if that fails in controller mode or on a SYNC_MASTER with inSyncReplicas > 1. Others only warn.
+   * Opens the replication port. A master with a fixed role also finds out whether a slave has a longer log.
+   * @throws GantryError if the port can't be opened, in controller mode or on a SYNC_MASTER with inSyncReplicas > 1.
+   * Any other broker only logs a warning.
    */
   async listen(host: string, port: number): Promise<void> {
     const { config, logger, store } = this.#deps;
@@ -170,7 +171,7 @@ export class Replication {
     this.#replicas?.stop();
   }
 
-  /** Is called when nothing is appended any more, before the store closes. */
+  /** Called once nothing more is being appended, before the store closes. */
   async close(): Promise<void> {
     const { peerClock, store } = this.#deps;
     this.stop();
@@ -181,7 +182,7 @@ export class Replication {
     await this.ha.close();
   }
 
-  /** Tells a master that starts how far this slave's log goes, and serves it if the master asks for that. */
+  /** Tells a starting master where this slave's log ends, and serves the log if the master asks for it. */
   #offerLog({ header }: Request): ExtFields | null {
     if (!(this.ha instanceof DefaultHAService) || this.haAddress === undefined) return null;
     if (header.bool('gantryLend', false)) this.ha.lend();

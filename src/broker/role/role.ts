@@ -1,5 +1,5 @@
-// Keeps what a broker is in its group, master or slave, and what it runs because of that. The settings, a controller or
-// a DLedger election decide; every change goes through this class, one at a time.
+// Holds a broker's role in its group, master or slave, and runs the services that go with that role. The settings, a
+// controller or a DLedger election decide; every change goes through this class, one at a time.
 //
 //   refuse sends ─► stop the duties ─► the caller's step in the store ─► start the new duties ─► tell the name servers
 
@@ -15,7 +15,7 @@ export interface RoleChange {
   readonly brokerId: number;
   /** Tells a slave where its master serves clients, if that is known. */
   readonly masterAddr?: string | undefined;
-  /** The number of the election. Of two brokers that claim to be master, name servers believe the higher one. */
+  /** The number of the election. If two brokers claim to be master, name servers trust the higher epoch. */
   readonly epoch?: number;
 }
 
@@ -83,12 +83,14 @@ export class Role {
     return this.#deps.isFollowing();
   }
 
-  /** Keeps the broker from registering and from a master's work until `become` is called. Call it before `start`. */
+  /**
+   * Keeps the broker from registering and from doing a master's work until `become` is called. Call it before `start`.
+   */
   isolate(): void {
     this.#isOnline = false;
   }
 
-  /** Runs `prepare` whenever a slave has its final log, before it accepts sends as master. */
+  /** Runs `prepare` whenever this slave is promoted: after its log is final, and before it accepts sends as master. */
   beforeLeading(prepare: () => Promise<void>): void {
     this.#beforeLeading.push(prepare);
   }
@@ -141,7 +143,7 @@ export class Role {
     return this.#inTurn(() => this.#duties.change(this.#dutySet));
   }
 
-  /** Lets a slave begin or end to stand in for its master. */
+  /** Makes a slave start or stop standing in for its master. */
   act(isActing: boolean): Promise<void> {
     return this.#inTurn(async () => {
       if (!this.isSlave || this.#isActing === isActing) return;
@@ -172,7 +174,7 @@ export class Role {
     await this.#synchronize?.run();
   }
 
-  /** Tells whether this slave has all tables of its master as they were at a time of the monotonic clock, or later. */
+  /** Tells whether this slave has all tables of its master as they were at `atMs` (by the monotonic clock) or later. */
   hasCopiedSince(atMs: number): boolean {
     return this.#synchronize?.hasCopiedSince(atMs) === true;
   }
@@ -199,7 +201,7 @@ export class Role {
     return done;
   }
 
-  /** Moves the progress of consumers and services back, so that none of it lies behind the new end of the log. */
+  /** Moves the progress of consumers and services back, so that none of it is past the new end of the log. */
   #logCut(logEnd: number): void {
     const { logger } = this.#deps;
     const reloadTimer = this.#duties.logCut(logEnd);

@@ -1,6 +1,6 @@
-// Lets a master notice within a second that a name server doesn't name it. A deposed master can take its place there:
-// Java's name servers know no terms, and any name server that has just started believes the first master that
-// registers. By contrast, RocketMQ's clients then find no master until its next periodic registration.
+// Lets a master notice within a second that a name server doesn't list it as master. A deposed master can take its
+// place there: Java's name servers don't know about terms, and any name server that has just started trusts the first
+// master that registers. In RocketMQ, clients then find no master until the real master's next periodic registration.
 
 import { clearFinding, raiseFinding } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -51,8 +51,9 @@ export function watchRoute(
     const server = { invoke: reach.invoke, nameServers: () => [nameServer] };
     const named = (await registeredMembers(server, config, TIMEOUT_MS)).get(MASTER_ID);
     const count = note(nameServer, named);
-    // This broker displaces another master only at the second check, since by then it knows whether it was deposed
-    // itself. Masters with fixed roles never do so, or two of them would take the route from each other for ever.
+    // This broker displaces another master only at the second check. By then it would know if it had been deposed
+    // itself. Masters with fixed roles never displace one another, or two of them would take the route from each other
+    // for ever.
     if (named === undefined ? count > 0 : isElected && count > 1) await registration.registerAt(nameServer);
   };
 

@@ -1,5 +1,6 @@
-// Copies what is not in the log from the master: topics, groups and request modes here, and progress in ProgressCopy.
-// Each table is copied by itself, so that one that fails holds up no other. RocketMQ's name is SlaveSynchronize too.
+// Copies the master's state that is not in the log: topics, groups and request modes here, and progress in
+// ProgressCopy. Each table is copied separately, so that a failure in one doesn't hold up the others. RocketMQ's name
+// is SlaveSynchronize too.
 
 import { errorText, GantryError, type JsonObject } from '../../common/index.ts';
 import { parseJson, RequestCode } from '../../remoting/index.ts';
@@ -61,7 +62,10 @@ export class SlaveSynchronize {
     return this.#status.isCurrentAt(atMs);
   }
 
-  /** Copies all tables now. The offsets come last, because a topic's settings decide how its queues count. */
+  /**
+   * Copies all tables now. The offsets come last, because a topic's settings decide how the offsets of its queues are
+   * counted.
+   */
   async run(): Promise<void> {
     await this.#fetching.run();
     await this.#progress.run();
@@ -132,8 +136,8 @@ export class SlaveSynchronize {
     const table = await this.#master.whole(TOPICS);
     if (this.#fetching.stopped) return;
     topics.replace(table);
-    // Offsets that were copied earlier were limited to the end of a queue of the wrong kind, so they must be copied
-    // again.
+    // If a topic's queues were built as the wrong kind, the offsets copied so far were capped at the wrong queue ends.
+    // They must be copied again.
     const isWrong = (topic: string) => topics.select(topic)?.isBatchQueue && !store.replication.hasBatchQueues(topic);
     if (stored.some(isWrong)) this.#progress.restart();
     store.replication.correctQueueKinds();
@@ -145,7 +149,7 @@ export class SlaveSynchronize {
     this.#versions.set(TOPICS, version);
   }
 
-  /** ProgressCopy asks for this too. One copy runs at a time, so that an older table can't replace a newer one. */
+  /** ProgressCopy triggers this copy too. One copy runs at a time, so that an older table can't replace a newer one. */
   #copyGroups(): Promise<void> {
     const done = this.#copyingGroups.then(() => this.#replaceGroups());
     this.#copyingGroups = done.catch(() => {});
@@ -185,7 +189,7 @@ export class SlaveSynchronize {
     for (const topic of this.#unlisted.keys()) this.#unlisted.set(topic, false);
   }
 
-  /** Returns the users' topics that have messages here, each with the highest id of such a queue. */
+  /** Returns the users' topics that have messages here, each with the highest id among its non-empty queues. */
   #storedTopics(): Map<string, number> {
     const { store, topics } = this.#deps;
     const found = new Map<string, number>();

@@ -1,6 +1,6 @@
-// A master without elections saves its progress only every few seconds, but its slaves have that of the last second. So
-// after a crash it takes their progress before it serves anyone. RocketMQ does that only with enableSlaveActingMaster,
-// which is MemberGroup's work.
+// A master with a fixed role saves its progress only every few seconds, but its slaves' copies are at most a second
+// old. So after a crash the master takes their progress before it serves anyone. RocketMQ does that only with
+// enableSlaveActingMaster, a case that MemberGroup handles in Gantry.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -20,7 +20,8 @@ type Dependencies = Pick<
 const MAX_WAIT_MS = 2000;
 
 /**
- * Call this before the services start. It never rejects: without a slave's progress, more messages are merely repeated.
+ * Call this before the services start. It never rejects: going without a slave's progress only means that more messages
+ * are repeated.
  */
 export async function takeBackProgress(deps: Dependencies, registration: NameServerRegistration): Promise<void> {
   const { brokerAddress, config, logger, reach, role, store } = deps;
@@ -47,8 +48,8 @@ async function takeFrom({ offsets, orders, schedule, store }: Dependencies, slav
     throw new GantryError('RESPONSE', 'its log has messages that this one lacks');
   }
   const { delays, offsets: table, orderedPops = {} } = await slave.progress();
-  // Only the counters are compared. The time would mislead, because a table that was never saved has the time of this
-  // start.
+  // Only the counters of the two versions are compared. The timestamps would mislead, because a table that was never
+  // saved carries the time of this start.
   const dataVersion = { ...readObject(table, 'dataVersion'), timestamp: offsets.dataVersion.timestamp };
   offsets.adopt({ ...table, dataVersion }, store, 'further');
   schedule.offsets.adopt(delays, 'further');

@@ -1,5 +1,5 @@
 // Copies the properties of a batch to each of its messages; a message's own value wins. Unlike Gantry, RocketMQ drops
-// them.
+// the batch's properties.
 
 import { viewOf } from '../../common/index.ts';
 import {

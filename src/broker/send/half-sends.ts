@@ -26,7 +26,7 @@ const TIMED = [
 const TRUE = Buffer.from('true');
 /** Turns an ASCII capital letter into a small one. */
 const SMALL = 0x20;
-/** A value gets this many bytes of room at first. */
+/** The initial size of the buffer for a property's value. */
 const FIRST_ROOM = 256;
 
 export class HalfSends {
@@ -45,7 +45,7 @@ export class HalfSends {
    * Tells whether a send starts a transaction. The property TRAN_MSG alone doesn't prove that, because clients before
    * 4.6.1 leave it on a failed message that they send back for a retry. Such a message has been consumed before, and
    * either has a delay level or goes to a retry topic. Unlike Gantry, RocketMQ looks only at the delay level. The last
-   * attempt has none, so there it becomes a half message that is never committed.
+   * attempt has no delay level, so in RocketMQ it becomes a half message that is never committed.
    */
   isHalf(table: PropertyTable, isRetry: boolean, reconsumeTimes: number): boolean {
     const index = table.find(TRAN_MSG);

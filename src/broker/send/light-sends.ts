@@ -1,4 +1,4 @@
-// Sends to light queues and to lite topics. These are two features of RocketMQ with similar names:
+// Handles sends to light queues and to lite topics. These are two features of RocketMQ with similar names:
 // - A light queue (LMQ, `%LMQ%name`) is an additional queue that lists a message. The producer names it in the property
 //   INNER_MULTI_DISPATCH.
 // - A lite topic is a small topic below a parent topic. Its messages are listed in one light queue,

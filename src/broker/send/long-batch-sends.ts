@@ -1,5 +1,5 @@
-// Sends of batches that are too large for one loop turn. They are encoded between other work. Later requests of the
-// same connection wait until the batch is stored.
+// Handles batches that are too large for one loop turn. They are encoded between other work. Later requests of the same
+// connection wait until the batch is stored.
 
 import { OffsetMessageIds } from '../../message/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../remoting/index.ts';

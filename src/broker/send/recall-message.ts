@@ -33,7 +33,7 @@ const RECALL_BODY = Buffer.from('0');
  * delay, and delete orders.
  */
 const MAX_RECORDS = 32;
-/** The wait for the index has this limit, because the index stands still while replicas confirm nothing. */
+/** The wait for the index has this limit, because indexing stalls for as long as the replicas confirm nothing. */
 const MAX_INDEX_WAIT_MS = 3000;
 
 export function registerRecallMessage(registry: HandlerRegistry, context: Context): void {
@@ -53,8 +53,8 @@ function recall(context: Context, request: Request): void {
   const refusal = refusalOf(context, topic);
   if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, common);
   const handle = decodeRecallHandle(request.header.get('recallHandle') ?? '');
-  // The broker's own handles name the first ms after the start of the slot. Any later time within the slot names the
-  // same slot.
+  // The time in the broker's own handles is the start of the slot plus 1 ms, hence the `- 1` below. Any later time
+  // within the slot maps to the same slot.
   const { precisionMs } = context.timer;
   const slotMs = handle === undefined ? 0 : Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
   const wrong = wrongHandle(context, topic, handle, slotMs);
@@ -174,7 +174,7 @@ function isOf({ properties }: StoredMessage, handle: RecallHandle, slotMs: numbe
   );
 }
 
-/** Returns the order to delete, as RocketMQ stores it. */
+/** Returns the delete order, in the form in which RocketMQ stores it. */
 function orderOf(
   { clock }: Context,
   handle: RecallHandle,

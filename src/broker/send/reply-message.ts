@@ -27,7 +27,7 @@ type Context = Pick<
 
 /** A client has this long to take its reply. */
 const CLIENT_ANSWER_MS = 10_000;
-/** A client that leaves more than this unread gets no replies: they would fill the memory. */
+/** A client with more than this many unread bytes gets no replies: they would fill the memory. */
 const MAX_UNSENT_BYTES = 8 * 1024 * 1024;
 
 export class ReplyMessageProcessor {
@@ -119,7 +119,7 @@ export class ReplyMessageProcessor {
     if (channel.unsentBytes > MAX_UNSENT_BYTES) {
       return `push reply message to ${clientId} fail. (it has left ${channel.unsentBytes} bytes unread)`;
     }
-    // Only the client's copy gets the time. The message is stored as it arrived.
+    // Only the client's copy gets PUSH_REPLY_TIME. The message is stored as it arrived.
     const properties = new Map(message.properties).set(PropertyName.PUSH_REPLY_TIME, String(clock.now()));
     const ext = { ...fields, properties: propertiesTextInJavaOrder(properties) };
     try {

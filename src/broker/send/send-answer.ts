@@ -36,7 +36,7 @@ const NOT_PLAIN = Uint8Array.from({ length: 256 }, (_, byte) =>
  * Keeps the last frame and overwrites its values. The frame is rebuilt only when a value's length changes.
  */
 export class SendAnswer {
-  /** Holds everything up to the physical offset's digits, with room for the two lengths in front. */
+  /** Holds everything up to the physical offset's digits, starting with room for the two length fields. */
   readonly #head: Uint8Array;
   readonly #offsetAt: number;
   readonly #fixedBytes: number;
@@ -44,10 +44,10 @@ export class SendAnswer {
   #room = new Uint8Array(0);
   #frame: Uint8Array = this.#room;
   #view: DataView = viewOf(this.#room);
-  /** The array that held the last UNIQ_KEY. The next one mostly lies there too. */
+  /** The array that held the last UNIQ_KEY. The next one is usually in the same array. */
   #ids: Uint8Array = this.#room;
   #idsView: DataView = this.#view;
-  /** The frame holds this upper half of a physical offset, or none yet if it is -1. */
+  /** The upper 32 bits of the physical offset that is now in the frame, or -1 if there is none yet. */
   #high = -1;
   #queueIdAt = 0;
   #queueIdEnd = 0;
@@ -168,7 +168,10 @@ function decimal(target: Uint8Array, at: number, value: number): number {
   return p + count;
 }
 
-/** Writes `value` to [at, end), two digits at a time. Returns false if it is negative or has another length. */
+/**
+ * Writes `value` to [at, end), two digits at a time. Returns false if it is negative or does not fill that range
+ * exactly.
+ */
 function fillDecimal(target: DataView, at: number, end: number, value: number): boolean {
   if (value < 0 || value > 0x7fff_ffff) return false;
   let rest = value | 0;

@@ -76,8 +76,8 @@ function sendBack(context: Context, request: Request): void {
     owner: header.get('Owner') ?? null,
     originTopic: header.get('originTopic') ?? null,
   };
-  // Unlike Gantry, RocketMQ picks among the group's retry queues even if the topic is older and has fewer. Nobody reads
-  // the extra queues.
+  // Pick only a queue that the retry topic really has. RocketMQ goes by the group's retryQueueNums even if the topic
+  // was created earlier with fewer queues, and nobody reads the extra ones.
   const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, wish.offset);
@@ -125,7 +125,7 @@ function count(
 }
 
 /**
- * Returns the copy to store: in the dead-letter topic at once, or in the schedule topic on its way to the retry topic.
+ * Returns the copy to store: directly in the dead-letter topic, or in the schedule topic on its way to the retry topic.
  */
 function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId: number): InternalMessage {
   const copy = copyOf(message);

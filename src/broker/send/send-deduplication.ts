@@ -3,9 +3,9 @@
 // message, once that is as durable as the request demands. So a producer can safely repeat a send if it got no
 // response. RocketMQ has no such feature.
 //
-// What is remembered always matches the log: an append adds an entry, a failed write removes it, and a start reads them
-// from the end of the log. Retry and dead-letter topics are excluded, because clients send the same UNIQ_KEY there
-// after each failure.
+// What is remembered always matches the log: an append adds an entry, a failed write removes it, and a start rebuilds
+// the entries from the end of the log. Retry and dead-letter topics are excluded, because clients send the same
+// UNIQ_KEY there after each failure.
 
 import { type Clock, copyBytes, viewOf } from '../../common/index.ts';
 import {

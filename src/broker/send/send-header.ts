@@ -53,7 +53,7 @@ const OFTEN_DIFFERENT = [PRODUCER_GROUP, TOPIC, DEFAULT_TOPIC, QUEUE_ID, BORN_TI
  * describes headers that have the same fields in the same places.
  */
 export class SendNotes {
-  /** The pattern of the last such message, or null if none can be made for this layout. */
+  /** The pattern made from the last message with this layout, or null if none can be made for this layout. */
   pattern: SendPattern | null | undefined = undefined;
   readonly slots: Int32Array;
   readonly sysFlag: number;
@@ -94,7 +94,7 @@ export class SendHeader {
 
   /**
    * Reads the header.
-   * @throws GantryError HEADER (answered with code 1) when a required field is missing or no number.
+   * @throws GantryError HEADER (answered with code 1) when a required field is missing or is not a number.
    */
   read(view: HeaderView, v2: boolean): void {
     this.#view = view;
@@ -163,7 +163,7 @@ export class SendHeader {
     return this.#slots.every((index, slot) => index < 0 || OFTEN_DIFFERENT.includes(slot) || !layout.varies(index));
   }
 
-  /** As in RocketMQ, with short names, all numbers are parsed at once, even unused ones. */
+  /** As in RocketMQ, a header with short names has all its numbers parsed up front, even unused ones. */
   #checkUnused(): void {
     if (this.#has(DEFAULT_TOPIC_QUEUE_NUMS)) this.#int(DEFAULT_TOPIC_QUEUE_NUMS);
     if (this.#has(MAX_RECONSUME_TIMES)) this.#int(MAX_RECONSUME_TIMES);

@@ -7,7 +7,7 @@
 //      ├─ any other message: its properties are completed, and it may be redirected ◄──────────────┤ send-rules.ts
 //      ├─ a batch: stored as it came; above 256 KiB, in steps between other work ◄─────────────────┘
 //      ▼
-//   store.put ─► the answer is encoded at once, and leaves when the message is safe
+//   store.put ─► the answer is encoded immediately, and leaves when the message is safe
 //
 // All kinds of sends pass the same checks before their paths divide, so a check that is added to `#handle` or `#admits`
 // holds for every send. A normal message allocates no objects: the processor reuses its header, properties, request and
@@ -113,7 +113,7 @@ export class SendMessageProcessor {
   /** These answers wait for the flush. */
   readonly #waitingAcks: TurnAnswers;
 
-  /** `held` tells how long requests waited for the store. `once` recognises repeated sends. */
+  /** `held` says how long requests waited for the store. `once` recognises repeated sends. */
   constructor(
     context: Context,
     uniqueIds: UniqueIds,
@@ -479,7 +479,7 @@ export class SendMessageProcessor {
   }
 
   /**
-   * Returns the body with the batch's properties added to each message, or undefined if they have them already, as is
+   * Returns the body with the batch's properties added to each message, or undefined if there is nothing to add, as is
    * usual.
    */
   #bodyWithProperties(request: Request, header: SendHeader): Uint8Array | undefined {
@@ -549,7 +549,7 @@ export class SendMessageProcessor {
     return this.#table.valueText(index).toLowerCase() === 'true';
   }
 
-  /** Returns the place for the answer to the current put. */
+  /** Returns the output to which the answer to the current put is written. */
   #answersOf(channel: Channel): Pick<ConnectionAnswers, 'response' | 'writer'> {
     const { wroteOffset, wroteBytes } = this.#result;
     const acks = this.#put.waitStoreMsgOK ? this.#waitingAcks : this.#acks;

@@ -41,7 +41,7 @@ function common({ config }: Context): ExtFields {
 }
 
 /**
- * Refuses a send that has waited too long, if the store is still behind. Returns true if it did. Unlike Gantry,
+ * Refuses a send that has waited too long, if the store is still lagging. Returns true if it did. Unlike Gantry,
  * RocketMQ refuses it even if the store has caught up.
  */
 export function isTooLate(context: Context, request: Request, held: HeldInput): boolean {

@@ -1,9 +1,9 @@
 // A send pattern saves parsing, completing and sorting the properties of a message that is like an earlier one.
 //
 // The sends of one producer are nearly identical: the same property names in the same places, and values of the same
-// lengths. The server notices that. It keeps a HeaderLayout (src/remoting) for such headers, and marks in it the bytes
-// that it has seen change as free. A header fits the layout if it differs in free bytes only, and a free byte is never
-// a quote, a backslash or a separator. So two headers that fit have the same structure.
+// lengths. The server notices that. It keeps a HeaderLayout (src/remoting) for such headers, in which it marks a byte
+// as "free" once it has seen that byte change. A header fits the layout if it differs in free bytes only, and a free
+// byte is never a quote, a backslash or a separator. So two headers that fit have the same structure.
 //
 // The first send of a layout goes through send-rules.ts. The pattern keeps the outcome, which is the text that the
 // record holds: unescaped, with the broker's own properties added, and in the order of Java's HashMap. It also notes
@@ -17,14 +17,14 @@
 //   text     KEYS=0000A1;MSG_REGION=R;UNIQ_KEY=7F000B2C;CLUSTER=C;        (= and ; stand for the bytes 1 and 2)
 //
 // The text is checked like any other: `fill` returns a PropertyTable that points into it, and so shows the new values.
-// Only the steps of send-rules.ts are left out. That is sound because no pattern is made where these steps could have
-// another outcome for the next send:
+// Only the steps of send-rules.ts are left out. That is sound because no pattern is made if these steps could have a
+// different outcome for the next send:
 //
 //   - the message needed a special step, such as a delay, a transaction or a retry;
-//   - the topic may change, or a free byte lies outside the values that were kept, for example in a name;
+//   - the topic may change, or a free byte is outside the values that were kept, for example in a name;
 //   - the value of WAIT may change, or a value that may change contains an escape.
 //
-// A pattern is dropped when the table of topics changes, and when its layout gets another free byte.
+// A pattern is dropped when the table of topics changes, and when one more byte of its layout becomes free.
 
 import { copy, type NameBytes, nameBytes, PropertyName, PropertyTable, type UniqueIds } from '../../message/index.ts';
 import type { SendHeader } from './send-header.ts';
@@ -42,12 +42,14 @@ export class SendPattern {
   readonly hasShardingKey: boolean;
   /** These bytes go into the record as its properties. */
   readonly text: Uint8Array;
-  /** The value of UNIQ_KEY lies at [idStart, idEnd) in `text`. */
+  /** The value of UNIQ_KEY is at [idStart, idEnd) in `text`. */
   readonly idStart: number;
   readonly idEnd: number;
   readonly #ids: UniqueIds | undefined;
   readonly #table = new PropertyTable();
-  /** Each hole has three numbers: its offset in the header's value, its offset in `text`, and its length. */
+  /**
+   * Each hole is described by three numbers: its offset in the header's value, its offset in `text`, and its length.
+   */
   readonly #holes: readonly number[];
 
   private constructor(
@@ -90,7 +92,7 @@ export class SendPattern {
     const text = new Uint8Array(table.bytes());
     table.write(text, 0);
     const holes: number[] = [];
-    // Every free byte must end up in a hole. This counts those that have not yet.
+    // Every free byte must end up in a hole. `left` counts the free bytes that are not in a hole yet.
     let left = free.reduce((sum, byte) => sum + (byte & 1), 0);
     for (let i = 0; i < table.count; i++) {
       if (table.sourceOf(i) !== header.properties) continue;
@@ -100,7 +102,7 @@ export class SendPattern {
       const part = free.subarray(from, raw[start + length - 1]! + 1);
       const count = part.reduce((sum, byte) => sum + (byte & 1), 0);
       if (count === 0) continue;
-      // The value contains an escape, or the response depends on it.
+      // No pattern is made if the changing value contains an escape, or if it is WAIT, on which the response depends.
       if (part.length !== length || table.nameAt(i) === PropertyName.WAIT) return null;
       const first = part.indexOf(0xff);
       holes.push(from + first, table.placeOf(i) + first, part.lastIndexOf(0xff) + 1 - first);

@@ -1,5 +1,5 @@
-// The broker changes a message before it stores it. Every message that a client sends takes these
-// steps, in this order:
+// The broker changes a message before storing it. Every message that a client sends goes through these steps, in this
+// order:
 //
 //   which messages     what happens
 //   all                MSG_REGION and TRACE_ON are set
@@ -8,8 +8,8 @@
 //   LITE_TOPIC         the name of its light queue is set
 //   PRIORITY           the priority chooses the queue
 //   all                CLUSTER is set
-//   TRAN_MSG           half of a transaction goes to RMQ_SYS_TRANS_HALF_TOPIC
-//   DELAY, TIMER_...   a message for later goes to the schedule topic or the timer's topic
+//   TRAN_MSG           the half message of a transaction goes to RMQ_SYS_TRANS_HALF_TOPIC
+//   DELAY, TIMER_...   a delayed message goes to the schedule topic or the timer's topic
 //
 // Most messages need only the common steps, which allocate nothing. RocketMQ has this in SendMessageProcessor and
 // HookUtils.
@@ -132,8 +132,8 @@ export class SendRules {
   }
 
   /**
-   * Runs all steps on `put` and its properties in `table`. Returns false if the send was refused, or waits for its
-   * topic's save.
+   * Runs all steps on `put` and its properties in `table`. Returns false if the send was refused, or is held until its
+   * topic is saved.
    */
   apply(request: Request, header: SendHeader, topic: SendTopic, put: PutRequest, table: PropertyTable): boolean {
     const special = topic.isRetry || (put.sysFlag & SysFlag.INNER_BATCH) !== 0 || this.#hasSpecialName(table);
@@ -233,7 +233,7 @@ export class SendRules {
     const { groups, topics, locks } = this.#context;
     const groupName = topic.slice(RETRY_GROUP_TOPIC_PREFIX.length);
     // The topic may be %RETRY%group_topic, the retry topic of pops. The message is then stored as it is. Unlike Gantry,
-    // RocketMQ takes such a name for the retry topic of a new group `group_topic`.
+    // RocketMQ treats such a name as the retry topic of a new group `group_topic`.
     const popsIt = (reader: string): boolean => topic.startsWith(`${retryTopic(reader)}_`);
     if (!groups.has(groupName) && this.#context.offsets.groupsOf(topic).some(popsIt)) return true;
     // A slave that acts as master sends the retries of pops here. They must not become dead letters of another group
@@ -297,7 +297,7 @@ export class SendRules {
   }
 }
 
-/** As in RocketMQ, where it is a NumberFormatException, this is answered as a system error. */
+/** An invalid delay level gets a system error, as in RocketMQ, where it causes a NumberFormatException. */
 export function badDelayLevel(text: string | undefined): Refusal {
   return { code: ResponseCode.SYSTEM_ERROR, remark: `the delay level (property DELAY) is no number: "${text}"` };
 }

@@ -71,7 +71,8 @@ export class SendTopics {
   #add(bytes: Uint8Array, start: number, end: number): SendTopic {
     const own = copyBytes(bytes, start, end);
     const name = Buffer.from(own).toString('utf8');
-    // Fields that every send reads come first. With thousands of topics, each further cache line is a miss.
+    // Fields that every send reads come first. With thousands of topics, each extra cache line that a send reads is a
+    // cache miss.
     const topic: SendTopic = {
       version: -1,
       config: undefined,
@@ -87,8 +88,8 @@ export class SendTopics {
       name,
       isRetry: isRetryTopic(name),
     };
-    // Light queues are not cached either. Any name of one counts as an existing topic, so they could fill the memory
-    // too.
+    // Light queues are not cached either. Every light queue name is treated as an existing topic, so these names could
+    // fill the memory too.
     const isKept = topic.fault === undefined && !isLightQueue(name) && this.#context.topics.has(name);
     if (isKept) this.#topics.add(topic, own);
     else this.#topics.lookFirstAt(topic, own);
@@ -97,8 +98,7 @@ export class SendTopics {
 
   /**
    * Returns the bytes of the topic's name in a reused buffer. They are copied from the request, which is in the CPU
-   * cache. With many topics, reading `topic.bytes` instead would usually be a cache miss. The name in the entry usually
-   * is not in that cache.
+   * cache. With many topics, reading `topic.bytes` instead would usually be a cache miss.
    */
   nameOf(header: SendHeader, topic: SendTopic): Uint8Array {
     const start = header.topicStart;

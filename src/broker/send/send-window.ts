@@ -6,9 +6,9 @@
 //   |oooooooo|  |oooooooo|  |ooo     |                each entry ─► the previous one in its bucket
 //   ^ removed as a whole        newest ^
 //
-// Keys are compared completely (long ones by their SHA-256), so an equal hash never makes a duplicate. Invariant:
-// physical offsets increase from entry to entry. There is no file; a start reads the window from the end of the log
-// (send-deduplication.ts).
+// Keys are compared completely (long ones by their SHA-256), so a hash collision is never mistaken for a duplicate.
+// Invariant: physical offsets increase from entry to entry. There is no file; a start reads the window from the end of
+// the log (send-deduplication.ts).
 
 import { createHash } from 'node:crypto';
 import { copyBytes, sameBytes } from '../../common/index.ts';
@@ -73,7 +73,7 @@ export class SendWindow {
    */
   readonly #topics = new Map<string, number>();
   #topicNumbers = 0;
-  /** The key of the last lookup, after the topic number. */
+  /** The topic's number, followed by the key of the last lookup. */
   #key = new Uint8Array(TOPIC_BYTES + LONG_KEY_BYTES);
   #keyEnd = 0;
   #hash = 0;

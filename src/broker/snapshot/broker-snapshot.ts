@@ -75,7 +75,9 @@ async function logState({ store, watch }: SnapshotSource): Promise<LogState> {
   };
 }
 
-/** The store may span several partitions. This describes the one by which the store decides whether to refuse sends. */
+/**
+ * The store may span several partitions. This describes the one whose usage decides whether the store refuses sends.
+ */
 function diskState({ fs, store: { config, figures } }: SnapshotSource): DiskState | undefined {
   const root = config.storePathRootDir;
   const writable = figures.logFolders()?.flatMap(({ path, isWritable }) => (isWritable ? path : []));

@@ -1,11 +1,11 @@
-// Checks of the backup. The uploader raises findings of its own for what fails, and those name the cause.
+// Checks of the backup. When something fails, the uploader raises findings of its own, which name the cause.
 
 import { bytesText, durationText } from '../../common/index.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
 /**
  * One slow request should not raise an alarm. So the backup counts as behind only when it exceeds its allowed lag by a
- * grace period. That period is as long as the allowed lag, and at least this long.
+ * grace period. The grace period equals the allowed lag or this minimum, whichever is longer.
  */
 const MIN_GRACE_MS = 5000;
 

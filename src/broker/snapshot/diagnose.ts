@@ -44,7 +44,10 @@ const CHECKS: readonly Check[] = [
   longRestart,
   openToAll,
 ];
-/** The further checks look at the progress of services and consumers. A slave has only a delayed copy of that. */
+/**
+ * Only a master also checks the progress of services and consumers, because a slave has just a delayed copy of that
+ * progress.
+ */
 const MASTER_CHECKS: readonly Check[] = [
   ...CHECKS,
   delayLevelStuck,

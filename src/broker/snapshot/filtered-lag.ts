@@ -29,7 +29,7 @@ export class FilteredLag {
     this.#context = context;
   }
 
-  /** Returns the groups with estimates in the place of their counts, if `estimateAccumulation` is on. */
+  /** Returns the groups with their counts replaced by estimates, if `estimateAccumulation` is on. */
   async of(groups: readonly GroupSnapshot[]): Promise<readonly GroupSnapshot[]> {
     if (!this.#context.config.estimateAccumulation) return groups;
     const estimated: GroupSnapshot[] = [];

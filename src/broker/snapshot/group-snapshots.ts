@@ -1,10 +1,10 @@
-// Works out how far consumer groups are behind. Unlike Gantry, RocketMQ's ConsumerLagCalculator leaves out groups that
-// are offline.
+// Works out how far consumer groups lag. Unlike Gantry, RocketMQ's ConsumerLagCalculator leaves out groups that are
+// offline.
 //
 //   minOffset ... consumer offset ... next to deliver ... maxOffset
 //                        └── in flight ──┘└──── ready ────┘
 //
-// A pop moves the consumer offset at once, so the messages in flight are counted apart.
+// A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
 
 import { NOT_READ_MS, totalLag } from '../../common/index.ts';
 import {
@@ -41,7 +41,7 @@ export type GroupSource = Pick<
 >;
 
 const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
-/** Groups with this prefix only mark how far `gantry replay` has come. */
+/** Groups with this prefix only record the progress of `gantry replay`. */
 const REPLAY_READER = 'gantry-replay-';
 /** The disk reads of this many groups run together. Then other work gets a turn. */
 const GROUPS_PER_TURN = 32;
@@ -152,7 +152,7 @@ async function wakePops({ clock, pop }: GroupSource, group: string, topic: strin
   if (popped.length > 0) await new Promise<void>((resolve) => clock.soon(resolve));
 }
 
-/** All lite topics of a group count under their parent topic. */
+/** The lag of all of a group's lite topics is reported under their parent topic. */
 async function liteLag(context: GroupSource, group: string, topic: string): Promise<TopicLag> {
   const { total } = await context.lite.lags.byCount(group, 0);
   const { oldest } = context.lite.lags.byTime(group, topic, 1);
@@ -199,7 +199,9 @@ async function queueLag(context: GroupSource, group: string, topic: string, queu
   return { queueId, maxOffset, consumerOffset, lag: ready + inFlight, ready, inFlight, lagMs, readyMs, ...neglect };
 }
 
-/** Where a group without an offset will begin. For one that has never read the topic, all messages count. */
+/**
+ * Returns where a group without an offset will begin. If the group has never read the topic, all messages count as lag.
+ */
 async function beginningOf(context: GroupSource, group: string, topic: string, queueId: number): Promise<number> {
   const sinceMs = context.beginnings.sinceMs(group, topic);
   if (!sinceMs) return 0;

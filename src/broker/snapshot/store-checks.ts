@@ -7,8 +7,8 @@ import type { BrokerSnapshot, Finding } from './types.ts';
 /** A watermark counts as stalled when it has lagged this long. */
 export const STALL_MS = 5000;
 /**
- * Syncs count as slow if they take this long on average. The first value holds when senders wait for them, the second
- * when they don't.
+ * Syncs count as slow if they take this long on average. The first value applies when senders wait for syncs, the
+ * second when they don't.
  */
 const SLOW_SYNC_MS = 100;
 const SLOW_ASYNC_MS = 2000;

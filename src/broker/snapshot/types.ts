@@ -21,7 +21,7 @@ export interface BrokerSnapshot {
   readonly log: LogState;
   readonly disk: DiskState | undefined;
   readonly retention: RetentionState;
-  /** How the backup stands. It is absent without `gantryBucket`. */
+  /** The status of the backup. It is absent without `gantryBucket`. */
   readonly bucket?: UploadStatus | undefined;
   readonly totals: Totals;
   /** The rates are those of the last ten seconds. */
@@ -69,7 +69,10 @@ export interface LogState {
   readonly folders?: readonly FolderUsage[] | undefined;
   readonly flushDiskType: string;
   readonly watermarks: Readonly<Watermarks>;
-  /** How long ago the watermark ahead of each one reached a position that this one has not reached yet. */
+  /**
+   * For each of these watermarks, how long it has been trying to reach a position that the watermark it follows has
+   * already reached.
+   */
   readonly waitMs: Readonly<Record<Follower, number>>;
   /** For how long the present sync has been running; 0 if there is none. */
   readonly syncingMs: number;
@@ -84,7 +87,7 @@ export interface LogState {
 
 /** Describes the partition that the limits apply to. All but `totalBytes` are fractions. */
 export interface DiskState {
-  /** The used fraction of the partition of the queues. It is given for a log in several folders. */
+  /** The used fraction of the partition that holds the queues. It is given only if the log is in several folders. */
   readonly usedOfQueues?: number | undefined;
   readonly totalBytes: number | undefined;
   readonly used: number;
@@ -106,7 +109,7 @@ export interface Totals {
   readonly messagesIn: number;
   readonly bytesIn: number;
   readonly messagesOut: number;
-  /** The growth of the CommitLog, with the broker's own records. */
+  /** The growth of the CommitLog, including the broker's own records. */
   readonly logBytes: number;
   /** The sends that the store refused or could not confirm. Invalid messages don't count. */
   readonly refused: number;
@@ -114,7 +117,7 @@ export interface Totals {
   readonly syncMs: number;
   /** The delivered bytes that were too old for the page cache. */
   readonly coldBytes: number;
-  /** The records that look-ups by key have read, and those of them that had another key. */
+  /** How many records were read by look-ups by key, and how many of them turned out to have a different key. */
   readonly keyReads: number;
   readonly keyStrangers: number;
 }
@@ -141,7 +144,7 @@ export interface TimerState {
    * The number of messages that wait in the timer wheel, not counting the check points and acknowledgements of pops.
    */
   readonly waiting: number;
-  /** The messages that are not in the wheel yet, and the age of the first. */
+  /** The number of messages that are not in the wheel yet, and the age of the oldest of them. */
   readonly unread: number;
   readonly unreadMs: number | undefined;
   /** How far delivery is behind the clock. */
@@ -201,7 +204,10 @@ export interface TopicLag extends Lag {
   readonly isLite?: boolean;
   /** True if the group reads this topic on other brokers, and has no position on this one. */
   readonly isUntouched?: boolean;
-  /** The unread messages in queues that take sends but lie beyond `readQueueNums`. They are not part of the lag. */
+  /**
+   * The unread messages in queues that accept sends but whose ids are beyond `readQueueNums`. They are not part of the
+   * lag.
+   */
   readonly unreadable?: number;
 }
 
@@ -244,7 +250,7 @@ export type FindingId =
 export interface Finding {
   /** Standing findings and those about a cluster have ids of their own. */
   readonly id: FindingId | (string & {});
-  /** An error stops messages now, and a warning delays or endangers them. With only notes a broker is healthy. */
+  /** An error stops messages now, and a warning delays or endangers them. A broker that has only notes is healthy. */
   readonly severity: 'error' | 'warning' | 'note';
   readonly watermark?: keyof Watermarks;
   /** The values in `text`, for programs and translations. */

@@ -92,7 +92,8 @@ export async function transactionState(context: WaitingSource): Promise<Transact
 }
 
 /**
- * The age counts from the message's born time. Its store time won't do, because each check stores the message again.
+ * The age is measured from the message's born time. Its store time won't do, because each check stores the message
+ * again.
  */
 function openTransaction(
   { clock, config, producers }: WaitingSource,

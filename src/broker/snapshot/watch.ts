@@ -14,7 +14,7 @@ const MAX_STORE_TIMES = 50_000;
 
 /**
  * Measures how far a position lags behind its leader, in time. It notes the leader's value as a target, and returns the
- * time since then until the position has reached that target. Then it notes a new target.
+ * time that has passed since. Once the position reaches the target, a new target is noted.
  */
 class Pursuit {
   #target = 0;
@@ -30,7 +30,7 @@ class Pursuit {
   }
 }
 
-/** The broker owns its server, registration and replication, and tells their state through these functions. */
+/** The broker owns its server, registration and replication, and reports their state through these functions. */
 export interface ServerState {
   network(): NetworkState;
   haInfo(): HARuntimeInfo | undefined;
@@ -101,7 +101,8 @@ export class Watch {
   }
 
   /**
-   * Returns the store time of a message, if it can be read. The cache spares disk reads for groups that stand still.
+   * Returns the store time of a message, if it can be read. The cache avoids repeated disk reads for groups whose
+   * offsets don't move.
    */
   async storeTime(topic: string, queueId: number, offset: number): Promise<number | undefined> {
     const key = `${offset} ${queueId} ${topic}`;

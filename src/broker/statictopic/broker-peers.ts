@@ -1,6 +1,6 @@
-// Sends requests to other brokers. A static topic needs this, because older parts of a logic queue may lie on them.
-// Addresses come from the name servers: they are asked for an unknown broker, and again after a broker didn't answer.
-// Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
+// Sends requests to other brokers. A static topic needs this, because older parts of a logic queue may be stored on
+// them. Addresses come from the name servers: they are asked for an unknown broker, and again after a broker didn't
+// answer. Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
 
 import { type Clock, GantryError } from '../../common/index.ts';
 import {

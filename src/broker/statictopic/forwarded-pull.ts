@@ -1,6 +1,6 @@
-// The older parts of a static topic's queue may lie on other brokers (see topic-queue-mapping.ts). This forwards a pull
-// of such a part to its broker. Offsets are translated in both directions. The other broker never lets such a pull
-// wait. RocketMQ calls this PullMessageProcessor#rewriteRequestForStaticTopic.
+// The older parts of a static topic's queue may be stored on other brokers (see topic-queue-mapping.ts). This file
+// forwards a pull of such a part to the broker that has the part. Offsets are translated in both directions. The other
+// broker never lets such a pull wait. RocketMQ calls this PullMessageProcessor#rewriteRequestForStaticTopic.
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -43,8 +43,8 @@ export function forwardPull(context: Context, request: Request, mapped: MappedPu
       minOffset: Number(ext['minOffset']),
       maxOffset: Number(ext['maxOffset']),
     });
-    // The part has ended and the next one isn't decided yet. Without this pause, a waiting client would ask again at
-    // once.
+    // The part has ended and the next one isn't decided yet. Without this pause, a waiting client would ask again
+    // immediately.
     if (code === ResponseCode.PULL_NOT_FOUND && waits) await pause(context);
     const answer = { ...ext, ...place, offsetDelta: mapped.offsetDelta };
     responder.respond(code, response.remark ?? null, answer, response.body.length === 0 ? null : response.body);

@@ -68,7 +68,7 @@ export class MappedPull {
     return hasEnd(item) ? Math.min(item.endOffset - item.startOffset, maxMessages) : maxMessages;
   }
 
-  /** Translates an offset to commit. Returns undefined if its part lies on another broker. */
+  /** Translates an offset to commit. Returns undefined if the offset's part is on another broker. */
   committed(logicOffset: number): { queueId: number; offset: number } | undefined {
     const item = findItem(this.queue.items, logicOffset);
     if (item === undefined || item.bname !== this.queue.detail.bname) return undefined;
@@ -114,8 +114,8 @@ export class MappedPull {
           code = ResponseCode.PULL_OFFSET_MOVED;
           nextBeginOffset = minOffset;
         } else if (queueOffset >= maxOffset && !isLeader) {
-          // Unlike Gantry, RocketMQ also does this in the newest part, so a client beyond its end waits there instead
-          // of being sent back.
+          // Unlike Gantry, RocketMQ also tries to move on from the newest part, so a client beyond its end waits there
+          // instead of being sent back.
           moveOn();
         }
       }
@@ -137,9 +137,9 @@ export class MappedPull {
 }
 
 /**
- * Returns the queue offset up to which a part that has ended may be read. That can lie beyond its `endOffset`, because
- * messages may have arrived while the end was being decided. Unlike Gantry, RocketMQ sends the client back to
- * `endOffset`, and so delivers these messages again and again.
+ * Returns the queue offset up to which a part that has ended may be read. That offset can be past the part's
+ * `endOffset`, because messages may have arrived while the end was being decided. Unlike Gantry, RocketMQ sends the
+ * client back to `endOffset`, and so delivers these messages again and again.
  */
 function roomOf(items: readonly LogicQueueMappingItem[], item: LogicQueueMappingItem): number {
   const next = findNext(items, item);

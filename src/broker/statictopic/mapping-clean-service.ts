@@ -106,8 +106,8 @@ export class MappingCleanService {
   }
 
   /**
-   * Returns the logic queues that have left this broker and since then also the next one. RocketMQ calls this
-   * cleanItemListMoreThanSecondGen.
+   * Returns the logic queues that have moved from this broker to another, and have since moved again. RocketMQ calls
+   * this cleanItemListMoreThanSecondGen.
    */
   async #movedOn(detail: TopicQueueMappingDetail): Promise<number[]> {
     const gone = [...detail.hostedQueues].filter(([, items]) => items.length > 0 && !isLeader(items, detail));

@@ -19,13 +19,13 @@ export interface LogicQueue {
   readonly globalId: number;
   /** Its parts, oldest first. The list is empty if this broker knows none. */
   readonly items: readonly LogicQueueMappingItem[];
-  /** The newest part, if it lies on this broker. Otherwise requests get NOT_LEADER_FOR_QUEUE. */
+  /** The newest part, if it is on this broker. Otherwise requests get NOT_LEADER_FOR_QUEUE. */
   readonly leader: LogicQueueMappingItem | undefined;
 }
 
 /**
- * Returns the static topic of a request, or undefined for ordinary topics, and if the request refers to physical queues
- * (`lo` is false).
+ * Returns the static topic of a request. The result is undefined for an ordinary topic, and also if the request refers
+ * to physical queues (`lo` is false).
  */
 export function staticTopicOf(
   mappings: TopicQueueMappingManager,

@@ -1,6 +1,6 @@
 // Handles requests about offsets for static topics: minimum, maximum, offset by time, and the group's offset.
-// topic-queue-mapping.ts explains logic queues and their parts. Only the broker with the newest part answers. If an
-// older part lies on another broker, it asks that broker. RocketMQ calls this rewriteRequestForStaticTopic.
+// topic-queue-mapping.ts explains logic queues and their parts. Only the broker with the newest part answers. If it
+// needs an older part that is on another broker, it asks that broker. RocketMQ calls this rewriteRequestForStaticTopic.
 
 import {
   type ExtFields,
@@ -74,7 +74,7 @@ class StaticOffsets {
         return;
       }
       case RequestCode.GET_MAX_OFFSET: {
-        // Unlike Gantry, RocketMQ asks for the newest part's queue, even if the offset lies in another part.
+        // Unlike Gantry, RocketMQ asks for the newest part's queue, even if the offset is in another part.
         const item = itemAt(queue, Number.MAX_SAFE_INTEGER);
         this.#pass(
           request,
@@ -107,7 +107,7 @@ class StaticOffsets {
     }
   }
 
-  /** Passes a request to the ordinary handler, or forwards it to the broker where the part lies. */
+  /** Passes a request to the ordinary handler, or forwards it to the broker that has the part. */
   #pass(
     request: Request,
     handler: RequestHandler,
@@ -186,8 +186,8 @@ class StaticOffsets {
 
   /**
    * Finds the offset for a time in the first part with a message of that time or later. Unlike Gantry, RocketMQ goes on
-   * searching after it has found an offset on another broker. It also skips the first message of a part that lies on
-   * this broker.
+   * searching after it has found an offset on another broker. It also skips the first message of a part that is on this
+   * broker.
    */
   #search(request: Request, { detail, items }: LogicQueue): void {
     const { header } = request;

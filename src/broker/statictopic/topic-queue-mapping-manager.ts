@@ -1,6 +1,6 @@
-// Keeps the static topics of this broker (config/topicQueueMapping.json): its present and former logic queues,
-// and where their parts lie. Every change is saved before the response, since it can't be derived from anything else.
-// RocketMQ calls this TopicQueueMappingManager.
+// Keeps the static topics of this broker (config/topicQueueMapping.json): its present and former logic queues, and
+// where their parts are stored. Every change is saved before the response, since it can't be derived from anything
+// else. RocketMQ calls this TopicQueueMappingManager.
 
 import { GantryError, type JsonObject, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';

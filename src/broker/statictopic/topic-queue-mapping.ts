@@ -92,7 +92,9 @@ export function hasEnd(item: LogicQueueMappingItem): boolean {
   return item.endOffset > item.startOffset;
 }
 
-/** Returns the end of a logic queue as far as its parts tell it. RocketMQ calls this computeMaxOffsetFromMapping. */
+/**
+ * Returns the end of a logic queue, judging only by its list of parts. RocketMQ calls this computeMaxOffsetFromMapping.
+ */
 export function maxOffsetFromMapping(items: readonly LogicQueueMappingItem[]): number {
   const last = items.at(-1);
   return last === undefined ? -1 : maxLogicOffset(last);
@@ -101,7 +103,7 @@ export function maxOffsetFromMapping(items: readonly LogicQueueMappingItem[]): n
 // --- Find a part
 
 /**
- * Returns the part that contains a logic offset, else the first one. Parts without a known start don't count. RocketMQ
+ * Returns the part that contains a logic offset, else the first one. Parts without a known start are ignored. RocketMQ
  * calls this findLogicQueueMappingItem.
  */
 export function findItem(
@@ -123,7 +125,7 @@ export function findNext(
   return next === undefined || next.gen === current.gen || next.logicOffset < 0 ? undefined : next;
 }
 
-/** Tells whether the newest part lies on this broker. RocketMQ calls this checkIfLeader. */
+/** Tells whether the newest part is on this broker. RocketMQ calls this checkIfLeader. */
 export function isLeader(items: readonly LogicQueueMappingItem[], detail: TopicQueueMappingDetail): boolean {
   return items.length > 0 && items.at(-1)!.bname === detail.bname;
 }

@@ -6,7 +6,10 @@ import { wholeNumber } from './java-numbers.ts';
 /** The acknowledged messages of one check point. */
 export interface BatchAck {
   group: string;
-  /** The topic that was popped from; `retryFlag` says whether the messages lie in it or in its retry topic. */
+  /**
+   * The topic that was popped from; `retryFlag` says whether the messages are stored in that topic or in its retry
+   * topic.
+   */
   topic: string;
   retryFlag: string;
   startOffset: number;

@@ -9,7 +9,9 @@ import {
   retryTopic,
 } from '../../protocol/index.ts';
 
-/** The tags of the records of the revive topic: a check point, an acknowledgement, several of them. */
+/**
+ * The tags of the records in the revive topic: for a check point, an acknowledgement, and a batch of acknowledgements.
+ */
 export const CK_TAG = 'ck';
 export const ACK_TAG = 'ack';
 export const BATCH_ACK_TAG = 'bAck';
@@ -23,8 +25,8 @@ export const POP_ORDER_REVIVE_QUEUE = 999;
 export const MAX_POP_MESSAGES = 32;
 
 /**
- * Says in receipt handles and answers whether a popped message lies in its own topic, or in a retry topic with a name
- * of version 1 or 2. RocketMQ calls this ExtraInfoUtil.
+ * This flag in receipt handles and answers says where a popped message is stored: in its own topic, or in a retry topic
+ * whose name has format V1 or V2. RocketMQ calls this ExtraInfoUtil.
  */
 export const RetryFlag = { NORMAL: '0', V1: '1', V2: '2' } as const;
 export type RetryFlag = (typeof RetryFlag)[keyof typeof RetryFlag];

@@ -15,7 +15,7 @@ export interface PopCheckPoint {
   /** The number of messages, which is at most 32. */
   num: number;
   queueId: number;
-  /** The topic that the messages lie in, which may be a retry topic. */
+  /** The topic in which the messages are stored, which may be a retry topic. */
   topic: string;
   group: string;
   /** The check point's offset in the revive queue. As in RocketMQ, it is 0 in the stored record; the reader sets it. */
@@ -53,8 +53,8 @@ export function reviveTimeOf(ck: PopCheckPoint): number {
 }
 
 /**
- * Returns the place of an offset among the messages of a check point, or -1 if it is none of them. RocketMQ calls this
- * indexOfAck.
+ * Returns the index of an offset among the messages of a check point, or -1 if it is not among them. RocketMQ calls
+ * this indexOfAck.
  */
 export function indexOfAck(ck: PopCheckPoint, ackOffset: number): number {
   const diff = ackOffset - ck.startOffset;
