@@ -35,17 +35,18 @@ import { isConfirmedByOthers } from './store-config.ts';
 import { TimeSurvey } from './time-order/index.ts';
 
 /**
- * Is told when messages are dropped from the log's end or their topic is deleted, before their senders get an answer.
+ * A watcher is notified when messages are dropped from the log's end or their topic is deleted, before their senders
+ * get an answer.
  */
 export interface LogWatcher {
-  /** The log now ends at `offset`: what was behind it could not be written, or was cut. */
+  /** The log now ends at `offset`: what came after it could not be written, or was cut. */
   cut?(offset: number, reason: string): void;
   topicDeleted?(topic: string): void;
 }
 
 /** Metrics and `gantry doctor` read these figures from the store. */
 export interface StoreFigures {
-  /** The folder of new files. Several are separated by commas. */
+  /** The folder in which new log files are made. Several folders are separated by commas. */
   readonly logFolder: string;
   /** Measures each folder of a log that has several. */
   readonly logFolders: () => readonly FolderUsage[] | undefined;
@@ -96,8 +97,8 @@ export class Engine {
     this.#deps = deps;
     this.#lane = config.flushDiskType === 'SYNC_FLUSH' ? fs.openSyncLane(logger) : undefined;
     const log = this.#openLog(deps);
-    // In a DLedger group an answer waits for one "replica", which is the offset that a majority has. If that comes too
-    // late, the status must not be FLUSH_SLAVE_TIMEOUT, which clients take for a success.
+    // In a DLedger group an answer waits for one "replica", which stands for the offset that a majority has reached. If
+    // the wait times out, the status must not be FLUSH_SLAVE_TIMEOUT, which clients treat as a success.
     const replicas = new ReplicaState(isConfirmedByOthers(config), report.confirmed, isLedger ? 1 : 0);
     const acks = new AckQueue(clock, config, isLedger ? PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH : undefined);
     const entries = isLedger ? new EntryWriter(log, deps) : undefined;
@@ -200,7 +201,7 @@ export class Engine {
   }
 
   /**
-   * Brings what else is derived from the log up to its end, and starts all timers.
+   * Brings the remaining derived data up to date with the log, and starts all timers.
    * @throws GantryError IO, DISK_FULL.
    */
   async start(): Promise<void> {
@@ -234,8 +235,8 @@ export class Engine {
   }
 
   /**
-   * Refuses new puts, writes, syncs and dispatches all earlier ones, makes queues, index and checkpoint durable, and
-   * removes `abort`. If any of this fails, `abort` stays, and the next start recovers the store.
+   * Refuses new puts. Then it writes, syncs and dispatches all earlier ones, makes queues, index and checkpoint
+   * durable, and removes `abort`. If any of this fails, `abort` stays, and the next start recovers the store.
    */
   async close(): Promise<void> {
     const { fs, config, logger } = this.#deps;
@@ -291,7 +292,10 @@ export class Engine {
     for (const watcher of this.watchers) watcher.cut?.(offset, reason);
   }
 
-  /** Messages behind `committed` are lost. No sender has had an answer yet, and their queue offsets are given again. */
+  /**
+   * Messages past `committed` are lost. None of their senders has had an answer yet, and their queue offsets are
+   * reused.
+   */
   #writeFailed(reason: string): void {
     this.appender.takeBackOffsets();
     this.#logCut(this.log.committed, reason);

@@ -1,5 +1,5 @@
-// What the rest of Gantry may use of the store. src/offline needs its inner parts too, to read and build a stopped
-// store's files. What users get is listed in src/entry/store.ts.
+// What the rest of Gantry may use of the store. src/offline also needs the store's internals, to read and build a
+// stopped store's files. What users get is listed in src/entry/store.ts.
 
 export { ROCKSDB_TRANS_HALF_TOPIC as ROW_HALF_TOPIC } from '../protocol/index.ts';
 export { DurableMark, StoreCheckpoint } from './checkpoint/index.ts';

@@ -41,7 +41,8 @@ export interface StoreDependencies {
   clock?: Clock;
   logger?: Logger;
   /**
-   * The bytes of memory. A share of it decides which messages count as being in memory, and so which limits a pull has.
+   * The size of the memory in bytes. A share of it decides which messages count as being in memory, and so which limits
+   * a pull has.
    */
   memoryBytes?: number;
   /** Tests pass their own threads for parsing a long log at the start. */
@@ -61,13 +62,13 @@ export interface StoreDependencies {
   filterBits?: FilterBits;
   /**
    * Turns self-repair on, unless gantrySelfRepair is false. `sources` finds other copies of the log, from which damage
-   * is mended. Without it, damage to the log is only reported.
+   * is mended. Without `sources`, damage to the log is only reported.
    */
   repair?: { readonly sources?: FindSources | undefined } | undefined;
 }
 
 const LOG_BLOCK_BYTES = 256 * 1024;
-/** The blocks of the queues' cache are a multiple of the unit's length, so that no unit lies in two blocks. */
+/** The block size of the queues' cache is a multiple of the unit's length, so that no unit spans two blocks. */
 const QUEUE_BLOCK_BYTES = 1638 * CQ_UNIT_BYTES;
 
 /** The parts of an open store. */
@@ -95,8 +96,8 @@ export interface StoreParts {
   /** Undefined if self-repair is off. */
   mender: Mender | undefined;
   /**
-   * Cuts the files of an index that is turned off to the log's end. Otherwise the start that turns it on again would
-   * trust keys of records that are gone. @throws GantryError IO, DISK_FULL.
+   * If the index is turned off, this cuts its files back to the log's end. Otherwise the start that turns it on again
+   * would trust keys of records that are gone. @throws GantryError IO, DISK_FULL.
    */
   cutIdleIndex: (offset: number) => Promise<void>;
 }
@@ -139,7 +140,7 @@ export async function loadStore(config: MessageStoreConfig, deps: StoreDependenc
         return await load({ ...common, onFailure: (close) => closers.push(close), onDamagedDatabase }, deps);
       } catch (error) {
         for (const close of closers) await close();
-        // The second attempt builds a damaged database of queues again.
+        // If the database of the queues is damaged, a second attempt rebuilds it.
         if (attempt > 1 || !isDatabaseDamaged) throw error;
       }
     }
@@ -166,7 +167,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
   const saved = readNotes(start, files, clean);
   const { checkpoint, deleted, bounds } = saved;
   const isIndexed = config.messageIndexEnable && config.indexFileWriteEnable;
-  // The scan of the index files runs in a thread, beside the next steps.
+  // The scan of the index files runs in a thread, in parallel with the next steps.
   const indexScan = isIndexed ? scanAhead(indexOptionsOf(saved, clean)) : undefined;
   onFailure(() => indexScan?.close());
   const found = await findQueues(saved, queueCache, deps.isBatchTopic);

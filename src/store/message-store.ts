@@ -64,7 +64,7 @@ export class MessageStore {
   readonly config: MessageStoreConfig;
   /** What recovery found and did when the store was opened. */
   readonly recovery: RecoveryReport;
-  /** Removes old files. Others register here what they still need, and their listener for removals. */
+  /** Removes old files. Other parts use it to declare what they still need, and to listen for removals. */
   readonly retention: Retention;
   /** Sources of messages that have left the log are added here. All reads then reach them. */
   readonly older: OlderReads;
@@ -73,7 +73,7 @@ export class MessageStore {
   /** Offers the confirm offset, and what else masters and slaves need. */
   readonly replication: Replication;
   /**
-   * Tells which names the disk can hold. The store itself can handle every name by escaping it, but a Java broker could
+   * Says which names the disk can hold. The store itself can handle every name by escaping it, but a Java broker could
    * not read such a store. So a broker asks here before it accepts a new name.
    */
   readonly names: QueueNames;
@@ -179,8 +179,8 @@ export class MessageStore {
   }
 
   /**
-   * Tells how far dispatch is behind the appended messages: in bytes, and in milliseconds between the newest record and
-   * the last dispatched one. RocketMQ calls them dispatchBehindBytes and dispatchBehindMilliseconds.
+   * Returns how far dispatch lags behind the appended messages: in bytes, and in milliseconds between the newest record
+   * and the last dispatched one. RocketMQ calls them dispatchBehindBytes and dispatchBehindMilliseconds.
    */
   get dispatchBehind(): { bytes: number; ms: number } {
     const bytes = this.#log.wrote - this.#deps.dispatcher.doneOffset;
@@ -188,7 +188,7 @@ export class MessageStore {
     return { bytes, ms: Math.max(0, this.#appender.lastStoreTimestamp - this.#deps.dispatcher.lastStoreTimestamp) };
   }
 
-  /** Tells why the store refuses messages now, as text. It is undefined while it accepts them. */
+  /** Returns why the store refuses messages now, as text. It is undefined while it accepts them. */
   get unwritableReason(): string | undefined {
     return this.#guard.unwritableReason;
   }
@@ -230,9 +230,9 @@ export class MessageStore {
   }
 
   /**
-   * Tells whether the disk or dispatch lags behind. Heavy senders should then pause until `onProgress` fires, or
-   * waiting messages fill the memory. It is false while the store refuses messages, since a refused sender need not
-   * wait.
+   * Tells whether the disk or dispatch lags behind. Heavy senders should then pause until `onProgress` fires, or else
+   * waiting messages will fill the memory. It is false while the store refuses messages, since a refused sender need
+   * not wait.
    */
   get pressed(): boolean {
     return this.#guard.pressed;
@@ -298,10 +298,10 @@ export class MessageStore {
   }
 
   /**
-   * Appends the log's bytes as a master sends them, in pieces of any length. `offset` is their place in the log: behind
-   * the last piece, or `watermarks.wrote` to begin again behind the last whole record. Returns why the bytes were
-   * refused, or undefined if they were taken. Whole records before wrong bytes stay. RocketMQ calls this
-   * appendToCommitLog.
+   * Appends the log's bytes as a master sends them, in pieces of any length. `offset` is their place in the log: either
+   * right after the last piece, or `watermarks.wrote` to start again after the last whole record. Returns why the bytes
+   * were refused, or undefined if they were accepted. Whole records that precede invalid bytes are kept. RocketMQ calls
+   * this appendToCommitLog.
    */
   appendRaw(offset: number, bytes: Uint8Array): string | undefined {
     const refusal = this.#guard.unwritableReason ?? this.#rawAppender.append(offset, bytes);
@@ -317,14 +317,14 @@ export class MessageStore {
   }
 
   /**
-   * Tells `target` when everything below `offset` is written. With `flush` it must also be synced (under SYNC_FLUSH)
-   * and on the replicas that are needed. Offsets must not fall from call to call.
+   * Tells `target` when everything below `offset` is written. With `flush`, those bytes must also be synced (under
+   * SYNC_FLUSH) and on the replicas that are needed. Offsets must not decrease from call to call.
    */
   park(offset: number, flush: boolean, target: AckTarget): void {
     this.#acks.park(offset, flush && this.#syncFlush, target, flush || this.ledger ? this.#engine.replicas.needed : 0);
   }
 
-  /** Reports how far each connected replica has the log. Answers that wait for replicas depend on it. */
+  /** Tells the store how far each connected replica has copied the log. Answers that wait for replicas depend on it. */
   replicated(offsets: readonly number[]): void {
     this.#acks.replicated(offsets);
   }
@@ -336,9 +336,9 @@ export class MessageStore {
   }
 
   /**
-   * Resolves when the records below `offset` are in their queues, and in the index unless that has failed. The
-   * transient store pool writes them at once for this. It also resolves if they are cut off, or the store closes. It
-   * has no time limit: in a replicated log it waits for the replicas.
+   * Resolves when the records below `offset` are in their queues, and in the index unless that has failed. The call
+   * makes the transient store pool write them immediately. It also resolves if they are cut off, or the store closes.
+   * It has no time limit: in a replicated log it waits for the replicas.
    */
   whenDispatched(offset: number): Promise<void> {
     return this.#turns.whenDispatched(offset);
@@ -384,7 +384,8 @@ export class MessageStore {
   }
 
   /**
-   * Returns the end of the dispatched messages, or, without `committed`, the offset that the next stored message gets.
+   * Returns the end of the dispatched messages, or, if `committed` is false, the offset that the next stored message
+   * gets.
    */
   maxOffsetInQueue(topic: string, queueId: number, committed = true): QueueOffset {
     const queue = this.#kinds.find(topic, queueId);
@@ -444,7 +445,7 @@ export class MessageStore {
     return this.#readers.units(topic, queueId, offset, count, units, ready);
   }
 
-  /** Tells whether a physical offset lies so far back that its data counts as old (`accessMessageInMemoryHotRatio`). */
+  /** Tells whether a physical offset is so far back that its data counts as old (`accessMessageInMemoryHotRatio`). */
   isCold(offset: number): boolean {
     return this.#reader.isCold(offset);
   }
@@ -459,18 +460,19 @@ export class MessageStore {
 
   /**
    * Returns the record that starts at a physical offset, if it is still in the log's memory; otherwise undefined, and
-   * `recordAt` may find it. `out` tells where the record lies in the returned bytes. They belong to the log: don't
-   * change them, and don't keep them after the call.
+   * `recordAt` may find it. `out` says where the record is within the returned bytes. These bytes belong to the log:
+   * don't change them, and don't keep them after the call.
    */
   recordInMemory(offset: number, out: RecordView): Uint8Array | undefined {
     return this.#reader.recordInMemory(offset, out);
   }
 
   /**
-   * Copies the log's bytes from `offset` on to `target`, for a replica. It copies as many as fit, are written and lie
+   * Copies the log's bytes from `offset` on to `target`, for a replica. It copies as many as fit, are written and are
    * in memory, and returns their number, which is 0 if there is nothing new. If they must be read from disk, it returns
    * -1, and `done` gets their number later. Leave `target` alone until then. `done` gets the error REMOVED if the log
-   * begins later, or was cut meanwhile. With `isPaced`, the read keeps to `gantryColdReadBytesPerSecond`.
+   * begins after `offset`, or was cut meanwhile. With `isPaced`, the read is throttled to
+   * `gantryColdReadBytesPerSecond`.
    */
   readRaw(offset: number, target: Uint8Array, done: RawRead, isPaced = true): number {
     return this.#raw.read(offset, target, done, isPaced);
@@ -493,7 +495,8 @@ export class MessageStore {
     const found = this.rows?.answersQueries
       ? await this.rows.query({ topic, key, type, begin, end, lastKey }, maxMessages)
       : await this.#reader.query(topic, key, maxMessages, begin, end, type);
-    // A query that continues behind `lastKey` would get the same old messages on each page.
+    // A query that continues after `lastKey` skips the sources of older messages, which would return the same messages
+    // for each page.
     if (!this.older.isUsed || lastKey) return found;
     const maxCount = Math.min(maxMessages, this.config.maxMsgsNumBatch);
     return {
@@ -513,9 +516,9 @@ export class MessageStore {
 
   /**
    * Removes the queues of topics for good. Their messages stay in the log until retention removes them, but no later
-   * start brings them back, and a new topic of the same name begins at offset 0. Unlike RocketMQ, the store keeps a
-   * note of the deletion for that. Meanwhile, messages to these topics are refused. `shouldDelete` can spare a topic.
-   * It is called once for each, after earlier deletions have ended and right before the topic begins to refuse
+   * start brings them back, and a new topic of the same name begins at offset 0. Unlike RocketMQ, the store records the
+   * deletion to ensure that. While the deletion runs, messages to these topics are refused. `shouldDelete` can spare a
+   * topic. It is called once for each, after earlier deletions have ended and right before the topic begins to refuse
    * messages.
    * @throws GantryError IO, DISK_FULL: the topics still exist, but after a failed sync the next start may find them
    * deleted.
@@ -563,12 +566,12 @@ export class MessageStore {
     this.#turns.endTurn();
   }
 
-  /** Dispatches confirmed messages now, which otherwise follows at the end of this turn of the event loop. */
+  /** Dispatches confirmed messages now. Otherwise that happens at the end of this turn of the event loop. */
   dispatchNow(): void {
     if (this.#turns.asked) this.#turns.progress();
   }
 
-  /** Syncs what is written of the log now. @throws GantryError IO, DISK_FULL. */
+  /** Syncs the written part of the log now. @throws GantryError IO, DISK_FULL. */
   flushLog(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#log.syncTo(this.#log.committed, (error) => (error === undefined ? resolve() : reject(error)));

@@ -9,7 +9,7 @@
 // The two slots are written alternately, each before its checkpoint. So after a power cut, one of them matches the
 // checkpoint on disk. After a failed save the same slot is written again, so that the other, valid slot is never at
 // risk. The mark must be lowered before the log is cut below it. A mark that is too low is safe, except that a start
-// may take some damage for a torn end of the log.
+// may mistake damage for a torn end of the log.
 
 import { type Clock, crc32, type GantryError } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
@@ -51,7 +51,7 @@ export class DurableMark {
   #file: FileHandle | undefined;
   #last: Durable;
   #known: (() => Durable) | undefined;
-  /** While the log is being cut to this offset, no save names a higher one. */
+  /** While the log is being cut to this offset, no save records a higher one. */
   #cap = Number.POSITIVE_INFINITY;
 
   private constructor(fs: FileSystem, clock: Clock, folder: string, sequence: number, last: Durable) {
@@ -61,13 +61,13 @@ export class DurableMark {
     this.#path = `${folder}/durable`;
     this.#sequence = sequence;
     this.#last = last;
-    // A `newest` of 0 means that nothing was known when the slot was saved. Otherwise the mark counts, even at offset
+    // A `newest` of 0 means that nothing was known when the slot was saved. Otherwise the mark is valid, even at offset
     // 0.
     this.found = last.newest === 0 ? undefined : { ...last };
   }
 
   /**
-   * Reads the file and writes nothing. `checkpoint` has the checkpoint's values. Without them, the newest slot counts.
+   * Reads the file and writes nothing. `checkpoint` has the checkpoint's values. Without them, the newest slot is used.
    */
   static load(fs: FileSystem, clock: Clock, root: string, checkpoint: readonly number[] | undefined): DurableMark {
     const folder = `${root}/gantry`;
@@ -119,18 +119,18 @@ export class DurableMark {
     this.#sequence++;
   }
 
-  /** How far the last save, or the file, says that the log is durable. */
+  /** The offset up to which the log is durable, according to the last save or the loaded file. */
   get flushed(): number {
     return this.#last.flushed;
   }
 
-  /** A recovery calls this before `follow`, so that the next saves name at least this much. */
+  /** A recovery calls this before `follow`, so that the next saves record at least these values. */
   raise({ flushed, newest }: Durable): void {
     const last = this.#last;
     this.#last = { flushed: Math.max(last.flushed, flushed), newest: Math.max(last.newest, newest, this.#clock.now()) };
   }
 
-  /** Call this before the log is cut: saves name at most `offset` until `release` is called. */
+  /** Call this before the log is cut: no save records an offset above `offset` until `release` is called. */
   lower(offset: number): void {
     this.#cap = offset;
     this.#last.flushed = Math.min(this.#last.flushed, offset);
@@ -177,7 +177,7 @@ export class DurableMark {
 }
 
 /**
- * Whether the checkpoint has the saved values. A difference of one bit is taken for damage to the checkpoint and is
+ * Whether the checkpoint has the saved values. A difference of one bit is treated as damage to the checkpoint and is
  * tolerated; another broker would have changed more.
  */
 function belongs(saved: readonly number[], found: readonly number[]): boolean {

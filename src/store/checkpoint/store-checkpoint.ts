@@ -1,5 +1,5 @@
 // The store's checkpoint: how far log, queues and index were durable when it was written (docs/formats/checkpoint.md).
-// It is one page of 4096 bytes, rewritten in place by a single write. All fields lie in its first sector, which a disk
+// It is one page of 4096 bytes, rewritten in place by a single write. All fields are in its first sector, which a disk
 // writes completely or not at all, so a power cut leaves either the old values or the new ones. Whoever sets a field
 // must first have synced what it describes (I5).
 //
@@ -13,11 +13,11 @@ import type { DurableMark } from './durable-mark.ts';
 /** The length of the file in bytes. */
 export const CHECKPOINT_BYTES = 4096;
 
-/** Loads the mark that belongs to a checkpoint with these values. They are undefined if there is no checkpoint. */
+/** Loads the mark that belongs to a checkpoint with these values. `values` is undefined if there is no checkpoint. */
 type MarkLoader = (values: number[] | undefined) => DurableMark;
 
 /**
- * Holds the six values in memory, and writes their file. The class has the same name in RocketMQ. Its version 4.9 wrote
+ * Holds the six values in memory, and writes their file. The class has the same name in RocketMQ. RocketMQ 4.9 wrote
  * only the first three fields, and 5.1 to 5.3 the first five. A missing field reads 0, which means "not known".
  */
 export class StoreCheckpoint {
@@ -69,7 +69,7 @@ export class StoreCheckpoint {
 
   /**
    * Reads the file and writes nothing. Missing fields read 0, and so do values beyond 2^53, which no store can have
-   * written. Bytes behind the six fields are kept. @throws GantryError IO.
+   * written. Bytes after the six fields are kept. @throws GantryError IO.
    */
   static load(fs: FileSystem, path: string, loadMark?: MarkLoader): StoreCheckpoint {
     const page = new Uint8Array(CHECKPOINT_BYTES);
@@ -115,7 +115,7 @@ export class StoreCheckpoint {
     this.#nameIsDurable();
   }
 
-  /** Writes and syncs the present values. If a write is running, all calls until its end share the next one. */
+  /** Writes and syncs the present values. If a write is running, all calls made meanwhile share the next write. */
   flushAsync(done: Done): void {
     this.#waiting.push(done);
     if (!this.#writing) this.#next();

@@ -9,9 +9,9 @@
 //    commit   writes the new bytes of the chunks to the file            committed moves
 //    flush    syncs the file in a thread, one sync at a time            flushed   moves
 //
-// At all times, flushed <= committed <= wrote (I4). A record lies in one chunk and in one file. A filler of at least 8
-// bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and dispatched
-// chunks stay in memory for readers, within a budget.
+// At all times, flushed <= committed <= wrote (I4). A record never spans two chunks or two files. A filler of at least
+// 8 bytes closes each file. Only its first 8 bytes are written; the rest of the file stays empty. Written and
+// dispatched chunks stay in memory for readers, within a budget.
 
 import { assert, type Clock, type GantryError, guarded } from '../../common/index.ts';
 import type { SyncLane } from '../../io/index.ts';
@@ -51,7 +51,7 @@ export interface CommitLogDependencies extends NewFilesDependencies {
    * reported here, and tried again at the next commit. Without the pool, a failed write goes to `onWriteFailed`.
    */
   onWriteDelayed?: ((error: GantryError) => void) | undefined;
-  /** Whether the log may continue in the file that begins at `base`. After false the next commit asks again. */
+  /** Whether the log may continue in the file that begins at `base`. If not, the next commit asks again. */
   mayCommitInto: (base: number) => boolean;
   /** Called from the event loop, never within an append. */
   onCommitted: () => void;
@@ -75,12 +75,13 @@ export class CommitLog {
   /** The time of the oldest append that is not written yet, or 0 if all are. */
   uncommittedSince = 0;
   /**
-   * The ms from the first append to the end of the last write, for the statistics. They set it to -1 when they have
-   * read it.
+   * The time in ms from the first append to the end of the last write. The statistics code resets it to -1 after
+   * reading it.
    */
   appendMs = -1;
   /**
-   * Whether a client's message is among the bytes to be written. Only such writes slow down the reads of old messages.
+   * Whether a client's message is among the bytes to be written. Reads of old messages are throttled only for such
+   * writes.
    */
   hasSends = false;
 
@@ -144,7 +145,7 @@ export class CommitLog {
     return this.files[0]?.base ?? this.wrote;
   }
 
-  /** Returns the error of a failed sync, after which the log takes nothing more. */
+  /** Returns the error of a failed sync, after which the log accepts no more appends. */
   get syncFailure(): GantryError | undefined {
     return this.#sync.failure;
   }
@@ -159,7 +160,7 @@ export class CommitLog {
   }
 
   /**
-   * Tells why appended bytes wait for another attempt: their write has failed and will be repeated (see
+   * Returns why appended bytes wait for another attempt: their write has failed and will be repeated (see
    * `onWriteDelayed`), or their file could not be made.
    */
   get writeDelayed(): GantryError | undefined {
@@ -193,7 +194,7 @@ export class CommitLog {
     return this.#chunkFor(file, size);
   }
 
-  /** Tells whether a range lies in one file. If not, it can't be a record. */
+  /** Tells whether a range is within one file. If not, it can't be a record. */
   isInOneFile(offset: number, length: number): boolean {
     return Math.floor(offset / this.fileSize) === Math.floor((offset + length - 1) / this.fileSize);
   }
@@ -211,7 +212,7 @@ export class CommitLog {
     this.#memory.giveBuffer(bytes);
   }
 
-  /** Works like `reserve`, for bytes that lie in a buffer already. Returns the physical offset that they will get. */
+  /** Works like `reserve`, for bytes that are already in a buffer. Returns the physical offset that they will get. */
   makeRoom(size: number): number {
     const file = this.#active();
     if (size + BLANK_BYTES > file.end - this.wrote) this.#fill(file);
@@ -231,7 +232,7 @@ export class CommitLog {
     this.appended(this.#tail.add({ start: this.wrote, used: 0, bytes, view, file, mapped: false }), size);
   }
 
-  /** Counts `size` bytes as appended that were written into the chunk from `reserve`. */
+  /** Call this after writing `size` bytes into the chunk from `reserve`. It marks them as appended. */
   appended(chunk: Chunk, size: number): void {
     chunk.used += size;
     this.wrote += size;
@@ -339,7 +340,7 @@ export class CommitLog {
   }
 
   /**
-   * Cuts the log at a record boundary. On return the bytes behind `offset` are zeros on disk, durably. Everything must
+   * Cuts the log at a record boundary. On return the bytes from `offset` on are zeros on disk, durably. Everything must
    * be written, and no write or sync may be running.
    */
   truncateTo(offset: number): void {
@@ -369,7 +370,7 @@ export class CommitLog {
     return this.#newFiles.isBusy;
   }
 
-  /** Lets an empty log begin at `base`. Its file is renamed, so that no crash leaves the store without one. */
+  /** Moves the start of an empty log to `base`. Its file is renamed, so that no crash leaves the store without one. */
   moveTo(base: number): void {
     this.#assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
     const { folders, cache } = this.#deps;
@@ -483,7 +484,7 @@ export class CommitLog {
     return this.files.at(-1)!;
   }
 
-  /** Returns the file that `wrote` lies in. */
+  /** Returns the file that contains `wrote`. */
   #active(): SegmentFile {
     const file = segmentAt(this.files, this.wrote);
     if (file !== undefined) return file;
@@ -523,7 +524,8 @@ export class CommitLog {
 
   #advanceCommitted(chunk: Chunk, used: number): void {
     this.committed = chunk.start + used;
-    // If no chunk holds the next byte, a filler lies there. Only its first 8 bytes are written, so the rest is skipped.
+    // If no chunk holds the next byte, that byte is part of a filler. Only its first 8 bytes are written, so the rest
+    // is skipped.
     if (used === chunk.used && this.committed < this.wrote && this.chunkAt(this.committed) === undefined) {
       this.committed = this.#tail.behind(chunk.start)?.start ?? this.wrote;
     }
@@ -571,7 +573,8 @@ export class CommitLog {
       try {
         zeroBytes(handle, this.committed - file.base, length);
       } catch (error) {
-        // A full disk refuses the zeros only where the file has no block, and the failed write has left nothing there.
+        // A full disk refuses the zeros only where the file has no disk block. The failed write can't have left
+        // anything in such a place.
         if ((error as GantryError).code !== 'DISK_FULL') throw error;
       }
       handle.syncSync();

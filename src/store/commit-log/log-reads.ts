@@ -23,13 +23,13 @@ interface ReadLog {
   chunkAt(offset: number): Chunk | undefined;
 }
 
-/** Self-repair checks and mends what is read from the disk (../repair/read-guard.ts). */
+/** Lets self-repair check and mend what is read from the disk (../repair/read-guard.ts). */
 export interface ReadGuard {
   /** Tries to mend a record that has failed its check. Resolves with whether it is worth reading again. */
   mendRecord(offset: number, size: number): Promise<boolean>;
   /**
-   * Fills `target` with checked bytes of one file, after a repair if they need one. With the error STORE_DAMAGED it
-   * holds the bytes as they are.
+   * Fills `target` with checked bytes of one file, after a repair if they need one. If the error is STORE_DAMAGED,
+   * `target` holds the damaged bytes.
    */
   read(offset: number, target: Uint8Array, isPaced: boolean, done: Done): void;
   /** Returns whether the reader of a damaged record should wait for a repair. `ready` then tells it to read again. */
@@ -44,7 +44,7 @@ export interface ReadGuard {
 export class LogReads {
   /** The self-repair sets this when it is constructed. It stays undefined if self-repair is off. */
   guard: ReadGuard | undefined;
-  /** The block of the read cache that was copied from last, and its offset in the log. */
+  /** The read cache's block that the last copy came from, and its offset in the log. */
   lastBlock: Block | undefined;
   lastStart = 0;
   readonly #log: ReadLog;
@@ -60,8 +60,8 @@ export class LogReads {
   }
 
   /**
-   * Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. Returns as ReadCache.copy
-   * does.
+   * Copies [offset, offset + length), which must be below `committed`, to `target[at...]`. The return value is that of
+   * ReadCache.copy.
    */
   copy(offset: number, length: number, target: Uint8Array, at: number, ready: Ready): number {
     const chunk = this.#log.chunkAt(offset);
@@ -87,18 +87,16 @@ export class LogReads {
     return copied;
   }
 
-  /** Works as ReadCache.piece, for committed bytes of one file. */
+  /** Works like ReadCache.piece, for committed bytes of one file. */
   piece(offset: number, length: number, isEarly: boolean): Piece | undefined {
     const file = this.#fileOf(offset, length);
     return this.#cache.piece(file, offset - file.base, length, isEarly);
   }
 
-  /**
-   * Copies committed bytes of one file straight from the system's page cache. Returns how many of them it had there.
-   */
+  /** Copies committed bytes of one file straight from the system's page cache. Returns how many of them were cached. */
   copyFromSystem(offset: number, length: number, target: Uint8Array, at: number): number {
     const file = this.#fileOf(offset, length);
-    // A closed file is left to the other ways of reading, which report it if the file can't be opened.
+    // If the file is closed, copy nothing. The other read paths open it, and report any error in doing so.
     return file.openHandle?.readCached?.(target, at, length, offset - file.base) ?? 0;
   }
 

@@ -103,7 +103,7 @@ export class LogSync {
 
   /**
    * Writes zeros ahead of the log, so that the next small syncs need no new disk blocks. A sync of a new block also
-   * waits for the file system's journal. Failures don't matter here: the next append will meet them.
+   * waits for the file system's journal. Failures don't matter here: the next append will run into the same error.
    */
   #takeBlocks(file: SegmentFile): void {
     const { memory, clock } = this.#deps;

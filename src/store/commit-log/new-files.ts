@@ -18,7 +18,7 @@ export interface NewFilesDependencies {
   folders: LogFolders;
   /** Each file has this many bytes. */
   fileSize: number;
-  /** Writes zeros into files that are made ahead, so that appends find their blocks. */
+  /** Writes zeros into files that are made ahead, so that their disk blocks are allocated before the appends. */
   warm?: WarmFiles | undefined;
   /**
    * Whether a new file is created and sized outside its folder, as a draft, and then moved in. Otherwise a kill between
@@ -58,7 +58,7 @@ export class NewFiles {
     return this.#creating.length > 0;
   }
 
-  /** Makes the file that begins at `base`, unless that was begun already. */
+  /** Makes the file that begins at `base`, unless it exists or is being made already. */
   prepare(base: number): void {
     if (this.#ahead?.base !== base) this.#ahead = this.#create(base);
   }
@@ -83,8 +83,8 @@ export class NewFiles {
   }
 
   /**
-   * A cut may take files out of the log that are still being made. Those from `offset` on are removed as soon as they
-   * are finished. If one stayed, it could be made again in another folder, and the log would have it twice.
+   * A cut may drop files that have joined the log but are still being made. Those from `offset` on are removed as soon
+   * as they are finished. If one stayed, it could be made again in another folder, and the log would have it twice.
    */
   dropTaken(offset: number): void {
     for (const file of this.#creating) if (file.base >= offset) this.#unwanted.add(file);
@@ -130,12 +130,12 @@ export class NewFiles {
     });
   }
 
-  /** Tries to create the file again: at once if another folder is left to try, or else after a pause. */
+  /** Tries to create the file again: immediately if another folder is left to try, or else after a pause. */
   #tryAgain(file: SegmentFile, error: GantryError, untried: readonly string[]): void {
     const { fs, clock, logger, folders, onNoFile } = this.#deps;
     const others = untried.filter((folder) => folder !== file.folder);
     const failure = `${file.path} cannot be created (${error.message})`;
-    // Nothing of the file may stay behind, since a start refuses a log that has a file twice.
+    // No trace of the file may remain in this folder, since a start refuses a log that has a file twice.
     if (others.length > 0 && succeeds(() => fs.stat(file.path) && this.#remove(file))) {
       file.placeIn(folders.folderFor(file.base, others));
       logger.error(`${failure}; trying ${file.folder} instead`);
@@ -159,7 +159,7 @@ export class NewFiles {
     fs.createSized(draftPath, file.size, (error) => {
       const isMoved = error === undefined && !this.#closed && succeeds(() => fs.rename(draftPath, file.path));
       if (isMoved) return fs.syncDirectoryLater(file.folder, done);
-      // The rename fails if the folder is the root of its disk, because the draft then lies on another disk.
+      // The rename fails if the folder is the root of its disk, because the draft is then on another disk.
       succeeds(() => fs.remove(draftPath));
       if (!this.#closed) inPlace();
     });

@@ -1,7 +1,7 @@
 // The tail is the end of the log in memory, as chunks in log order. It holds everything that is not written or not
 // dispatched, and older bytes for readers, within a budget.
 //
-//    [ chunk ][ chunk ][ chunk, filling ]      a gap between two chunks is the rest of a file behind its filler
+//    [ chunk ][ chunk ][ chunk, filling ]      a gap between two chunks is the rest of a file after its filler
 //    └ released first            current ┘
 
 import type { Chunk, SegmentFile, SegmentMemory } from '../segment/index.ts';
@@ -51,12 +51,12 @@ export class Tail {
     return undefined;
   }
 
-  /** Returns the first chunk that begins behind `offset`. */
+  /** Returns the first chunk that begins after `offset`. */
   behind(offset: number): Chunk | undefined {
     return this.#chunks.find((chunk) => chunk.start > offset);
   }
 
-  /** Tells whether everything above `committed` lies in mapped memory, so that it needs no write. */
+  /** Tells whether everything above `committed` is in mapped memory, so that it needs no write. */
   isInFiles(committed: number): boolean {
     for (let i = this.#chunks.length - 1; i >= 0; i--) {
       const chunk = this.#chunks[i]!;
@@ -67,7 +67,7 @@ export class Tail {
     return true;
   }
 
-  /** Frees chunks beyond the budget that end at or below `keepFrom`. */
+  /** Frees the oldest chunks while the tail is over its budget, but only those that end at or below `keepFrom`. */
   trim(keepFrom: number): void {
     while (this.#bytes > TAIL_BYTES && this.#chunks.length > 1) {
       const chunk = this.#chunks[0]!;

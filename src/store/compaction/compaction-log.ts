@@ -37,7 +37,10 @@ export interface CompactionSource {
   recordAt(offset: number): Promise<Uint8Array | undefined>;
   /** The first offset of the CommitLog. */
   readonly logMinimum: number;
-  /** Returns whether the topic was deleted so recently that files found for it may belong to the deleted topic. */
+  /**
+   * Returns whether the topic was deleted so recently that files found under its name may date from before the
+   * deletion.
+   */
   mayBeOfDeleted(topic: string): boolean;
   /** Makes the CommitLog durable below `offset`. @throws GantryError IO, DISK_FULL. */
   syncLog(offset: number): Promise<void>;
@@ -81,7 +84,7 @@ export class CompactionLog {
   durable: number;
   /** The end position, in the CommitLog, of the newest record that was copied. */
   takenEnd = 0;
-  /** Incremented by each cut. Work that began before a cut compares it and gives up. */
+  /** Incremented by each cut. Work that began before a cut sees that it has changed, and gives up. */
   cuts = 0;
   /** The number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a file. */
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };
@@ -353,7 +356,7 @@ export class CompactionLog {
     this.#owner.damaged(this, pair, position);
   }
 
-  /** The damage at this position is repaired. */
+  /** Call this when the damage at this position has been repaired. */
   mended(position: number): void {
     this.#reported.delete(position);
   }

@@ -2,7 +2,7 @@
 //
 //   all files but the last ─► newest offset of each key ─► records to keep ─► compacting/ ─► replacement.ts
 //
-// The first pass notes the newest offset of each key, as far as the map has room. The second pass keeps a record if it
+// The first pass notes the newest offset of each key, until the map is full. The second pass keeps a record if it
 // is the newest of its key and has a body. It also keeps all records that the first pass did not reach.
 //
 // A record without a body deletes its key, and is removed with the older records. RocketMQ does this in
@@ -126,7 +126,8 @@ export class CompactionRun {
         position: map.lastOffset,
       };
       const files = made.pairs.length;
-      // If later records are cut now, records copied again must not be appended to files that are being replaced.
+      // Close the old files. If a cut removes later records now, they are copied again, and must not be appended to a
+      // file that is being replaced.
       for (const pair of old) pair.isClosed = true;
       this.#begun = { plan, old, made };
       await this.#finish();

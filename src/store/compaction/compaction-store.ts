@@ -4,7 +4,7 @@
 //   every second    copy newly dispatched messages, in the background
 //   every 30 s      create logs for new queues of compaction topics
 //   every compactionScheduleInternal to twice that (random for each log)
-//                   compact, at most compactionThreadNum logs at once
+//                   compact, at most compactionThreadNum logs in parallel
 
 import { errorText, GantryError, type Logger, type Random, SeldomWarning } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -422,7 +422,7 @@ export class CompactionStore implements RetentionFloor {
   }
 
   /**
-   * Returns the number of messages that the CommitLog must keep, because they are not durable here. Retention asks
+   * Returns the number of messages that the CommitLog must keep, because they are not durable here. Retention calls
    * this.
    */
   needed(removal: Removal): number {

@@ -52,7 +52,7 @@ export function* compactionFolders(fs: FileSystem, root: string): Generator<{ to
   }
 }
 
-/** Returns the first positions of the files in a folder, in order. They are the files' names. */
+/** Returns the start position of each file in a folder, in order. A file is named after its start position. */
 export function basesIn(fs: FileSystem, folder: string): number[] {
   return fs
     .list(folder)
@@ -62,7 +62,7 @@ export function basesIn(fs: FileSystem, folder: string): number[] {
 }
 
 /**
- * Refuses to start if files have another size than the settings say, before anything is changed.
+ * Refuses to start if the size of the files differs from the settings. This runs before anything is changed.
  * @throws GantryError STORE_FILE_SIZE.
  */
 export function checkCompactionFiles(fs: FileSystem, config: MessageStoreConfig): void {
@@ -257,7 +257,10 @@ function setAside(list: PairList, pair: FilePair, root: string, name: string, lo
   list.pairs = list.pairs.filter((other) => other !== pair);
 }
 
-/** Returns whether the log file contains a valid record at this position that belongs there. */
+/**
+ * Returns whether the log file has a valid record at `at`, with the right position and a queue offset after the pair's
+ * last one.
+ */
 function hasRecordAt(pair: FilePair, at: number): boolean {
   const head = new Uint8Array(MIN_RECORD_BYTES);
   if (at + head.length > pair.log.size) return false;

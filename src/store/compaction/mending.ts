@@ -39,8 +39,9 @@ export async function originalOf(log: CompactionLog, queueOffset: number): Promi
 }
 
 /**
- * Overwrites a damaged record with its original. Returns undefined if the CommitLog no longer has it. With `aside`, the
- * damaged bytes are then saved in `gantry/compaction-damaged`, because their file is about to be deleted.
+ * Overwrites a damaged record with its original. Returns undefined if the CommitLog no longer has the original. If the
+ * original is gone and `aside` is set, the damaged bytes are saved in `gantry/compaction-damaged`. A compaction sets
+ * `aside` because it is about to delete the file that holds them.
  * @throws GantryError IO, DISK_FULL.
  */
 export async function mendRecord(

@@ -22,7 +22,10 @@ export interface CompactionDependencies extends PassedOn {
   isCompactionTopic: (topic: string) => boolean;
 }
 
-/** Creates the object, whose `load` reads the files. Returns undefined if compaction is turned off. */
+/**
+ * Creates the CompactionStore. No file is read until its `load` is called. Returns undefined if compaction is turned
+ * off.
+ */
 export function openCompaction(
   deps: CompactionDependencies,
   log: CommitLog,

@@ -200,7 +200,7 @@ export class PairList {
     if (last.units === 0) last.firstOffset = -1;
   }
 
-  /** Makes everything durable that was written before the call. @throws GantryError IO, DISK_FULL. */
+  /** Makes all data written before the call durable. @throws GantryError IO, DISK_FULL. */
   async sync(): Promise<void> {
     const dirty = this.pairs.filter((pair) => pair.dirty);
     const fresh = this.#freshNames;

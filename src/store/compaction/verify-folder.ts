@@ -127,8 +127,8 @@ function lookAt(
       for (let i = 0; i + UNIT_BYTES <= got; i += UNIT_BYTES) {
         const at = from + i;
         if (!unit.read(unitsView, i)) {
-          // Normally an end unit or zeros follow the last unit. Other bytes are damage if their record exists, or else
-          // left by a power cut.
+          // Normally an end unit or zeros follow the last unit. Any other bytes are a damaged unit if a record exists
+          // for them; if none does, a power cut left them.
           isTorn = unit.size !== 0 || (unit.position !== -1 && unit.position !== 0);
           break scan;
         }

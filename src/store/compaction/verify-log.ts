@@ -1,5 +1,5 @@
-// Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and copies
-// records again that a power cut left half written.
+// Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and
+// re-copies records that a power cut left half written.
 
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordView, readRecord, Verify } from '../../message/index.ts';

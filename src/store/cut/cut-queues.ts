@@ -17,8 +17,8 @@ import {
 
 /**
  * Drops units whose records don't end at or below `logEnd`. From a plain queue it also drops units of records at or
- * behind `dispatchFrom`. The caller gives that offset only for a queue that got none of these records in the scan. If
- * it has units of them all the same, a power cut has damaged the properties that named the queue.
+ * after `dispatchFrom`. The caller passes `dispatchFrom` only if the scan dispatched none of these records to the
+ * queue. If the queue still has units for them, a power cut has damaged the record properties that named the queue.
  */
 export function cutToLog(
   { queues: store, batch }: QueueKinds,
@@ -32,7 +32,7 @@ export function cutToLog(
   const isKept = queue.maxPhysicalEnd <= Math.min(logEnd, dispatchFrom);
   const end = isKept ? before : provenEnd(store, queue, before, logEnd, dispatchFrom);
   if (end === before) {
-    // The saved bounds and a damaged file may disagree about the last record. Readers see the file.
+    // The saved bounds and a damaged file may disagree about the last record. Readers see the file, so use its value.
     if (!isKept) queue.maxPhysicalEnd = lastPhysicalEnd(store, queue, end);
     if (store.hasOldUnits(queue)) store.cut(queue, before, queue.maxPhysicalEnd, true);
     return;
@@ -46,7 +46,7 @@ export function cutToLog(
 
 /**
  * Prepares a queue for the first of its records that the scan dispatches again: drops the unit of this record and all
- * later ones. From a plain queue it also drops units of any record at or behind `dispatchFrom`.
+ * later ones. From a plain queue it also drops units of any record at or after `dispatchFrom`.
  */
 export function rebuildFrom(
   { queues: store, batch }: QueueKinds,
@@ -84,7 +84,7 @@ export function dropUnitOf(
 }
 
 /**
- * Returns where a queue ends, at most at `limit`. That is behind its last unit whose record begins before
+ * Returns where a queue ends, at most at `limit`. The end is just after its last unit whose record begins before
  * `dispatchFrom` and ends at or below `logEnd`.
  */
 function provenEnd(
@@ -99,7 +99,7 @@ function provenEnd(
     const unit = readUnit(store, queue, at);
     if (unit === undefined) break;
     if (unit.namesRecord && unit.start < dispatchFrom && unit.start + unit.size <= logEnd) return at + 1;
-    // If only fillers are left, they stay. Their messages are gone, and their queue offsets must not be given again.
+    // If only fillers are left, they stay. Their messages are gone, and their queue offsets must not be reused.
     if (unit.size !== FILLER_SIZE) end = at;
   }
   return end;

@@ -60,8 +60,8 @@ export function keepAside(
 }
 
 /**
- * Does the same as `keepAside` for an open log. It copies from `offset` to its end without blocking. Returns the path
- * of the copy.
+ * Does the same as `keepAside` for an open log. It copies from `offset` to the log's end without blocking. Returns the
+ * path of the copy.
  */
 export async function copyAside(
   fs: FileSystem,

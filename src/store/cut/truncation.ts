@@ -12,7 +12,7 @@ import { cutToLog } from './cut-queues.ts';
 import { assertFitsLog } from './invariants.ts';
 import { reserveOffsets } from './unconfirmed.ts';
 
-/** What a cut needs of the flush of queues and index (flush/derived-flush.ts). */
+/** What a cut needs from the flush of queues and index (flush/derived-flush.ts). */
 interface PausableFlush {
   pause(): Promise<() => void>;
   logCutTo(end: number): Promise<void>;
@@ -34,7 +34,7 @@ export interface TruncationOptions {
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
-  /** Called when the log is cut, before anything is dispatched from there again. */
+  /** Called when the log is cut, before dispatch resumes. */
   onCut: (offset: number) => void;
 }
 
@@ -81,7 +81,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     assert(Math.max(log.flushed, dispatcher.dispatched) <= log.committed, 'I4: a watermark lies behind a cut', logger);
     return true;
   } catch (error) {
-    // After half a cut, log and queues don't fit each other. The store takes nothing until a start has recovered it.
+    // After half a cut, log and queues don't fit each other. The store accepts no messages until a start has recovered
+    // it.
     if (error instanceof GantryError) {
       derived.giveUp(error);
       log.fail(error);

@@ -7,8 +7,8 @@
 //   on n replicas        if the caller asks for them        FLUSH_SLAVE_TIMEOUT (with too few: SLAVE_NOT_AVAILABLE)
 //
 // A sync covers a write, so an answer waits in one of the first two lists. All answers of one connection and turn wait
-// as one entry. Each list is in log order, so progress releases entries from its front and costs nothing for those
-// behind.
+// as one entry. Each list is in log order, so progress releases entries from its front and costs nothing for the later
+// ones.
 
 import { type Clock, Fifo } from '../../common/index.ts';
 import { PutMessageStatus } from '../put/index.ts';
@@ -17,8 +17,8 @@ import { PutMessageStatus } from '../put/index.ts';
 const SWEEP_MS = 50;
 
 /**
- * `settle` is called once, when the wait ends. With PUT_OK or a status of the table above the message is stored, and
- * with SERVICE_NOT_AVAILABLE it is not.
+ * `settle` is called once, when the wait ends. PUT_OK or a status from the table above means that the message is
+ * stored; SERVICE_NOT_AVAILABLE means that it is not.
  */
 export interface AckTarget {
   settle(status: PutMessageStatus, reason: string): void;
@@ -33,7 +33,7 @@ interface Waiter {
 }
 
 /**
- * Lets an answer wait for this broker's disk and for replicas. If both are late, the replicas' status counts, as in
+ * Lets an answer wait for this broker's disk and for replicas. If both are late, the replicas' status wins, as in
  * RocketMQ.
  */
 class TwoWaits {
@@ -92,7 +92,7 @@ export class AckQueue {
   #flushedTo = 0;
   /** The list at index n - 1 holds those who wait for n replicas. */
   readonly #replicated: Array<Fifo<Waiter>> = [];
-  /** How far the connected replicas have the log, the furthest first. */
+  /** The offsets up to which the connected replicas have copied the log, the furthest first. */
   #replicas: number[] = [];
   #sweeping = false;
 
@@ -120,7 +120,7 @@ export class AckQueue {
 
   /**
    * Makes `target` wait until everything below `offset` is written, synced (with `flush`), and on enough replicas. It
-   * settles at once if that is already true.
+   * settles immediately if that is already true.
    */
   park(offset: number, flush: boolean, target: AckTarget, replicas = 0): void {
     if (replicas > 0) {
@@ -159,7 +159,8 @@ export class AckQueue {
 
   /** Releases the answers whose bytes are written or synced. */
   progress(committed: number, flushed: number): void {
-    // The log was cut. What the replicas have behind the cut are old bytes, and must not count for new messages.
+    // The log was cut. What the replicas hold past the cut is old data, and must not be mistaken for copies of new
+    // messages.
     if (committed < this.#committedTo) this.#replicas = this.#replicas.map((offset) => Math.min(offset, committed));
     this.#committedTo = committed;
     this.#flushedTo = flushed;
@@ -168,7 +169,8 @@ export class AckQueue {
   }
 
   /**
-   * Releases the answers whose bytes are on enough replicas. `offsets` says how far each connected replica has the log.
+   * Releases the answers whose bytes are on enough replicas. `offsets` says how far each connected replica has copied
+   * the log.
    */
   replicated(offsets: readonly number[]): void {
     this.#replicas = [...offsets].sort((a, b) => b - a);
@@ -217,11 +219,11 @@ export class AckQueue {
         waiter.target.settle(PutMessageStatus.SERVICE_NOT_AVAILABLE, reason);
       }
     }
-    // When the store closes, some answers wait for replicas only. Their messages are stored here.
+    // When the store closes, some answers wait for replicas only. This broker has stored their messages.
     this.abandonReplicas(committed, reason);
   }
 
-  /** Ends the waits for replicas of everything above `offset`. */
+  /** Stops waiting for replicas for all messages above `offset`. */
   abandonReplicas(offset: number, reason: string): void {
     for (const list of this.#replicated) {
       for (const { target } of takeAbove(list, offset)) target.settle(this.#unreplicatedStatus, reason);

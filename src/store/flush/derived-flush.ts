@@ -97,7 +97,7 @@ export class DerivedFlush {
   readonly #whenIdle: Array<() => void> = [];
   #closed = false;
   #givenUpFor: GantryError | undefined;
-  /** Counts the cuts of the log. A flush that sees it change has noted positions that no longer count. */
+  /** Counts the cuts of the log. A flush that sees it change knows that the positions it noted are no longer valid. */
   #cuts = 0;
   /** Log and queues are durable below this offset. It is 0 until the first thorough flush after the start. */
   durableTo = 0;
@@ -132,7 +132,7 @@ export class DerivedFlush {
   }
 
   /**
-   * Saves no position any more, not even at the stop. Call this when a cut has failed halfway. The positions on disk
+   * Stops saving positions, even when the store closes. Call this when a cut has failed halfway. The positions on disk
    * were lowered for the cut, while those in memory still cover bytes and units that may be gone.
    */
   giveUp(reason: GantryError): void {
@@ -228,8 +228,8 @@ export class DerivedFlush {
     kinds.flush((error) => {
       if (error !== undefined) return finish(error);
       const syncLog = (): void => log.syncTo(dispatched, saveBounds);
-      // The records must be durable before their units count. A failed index does not matter: the checkpoint makes no
-      // claim about it.
+      // The records must be durable before their units are declared durable. A failed index does not matter: the
+      // checkpoint makes no claim about it.
       if (index === undefined) syncLog();
       else index.flush(syncLog);
     });
@@ -275,7 +275,7 @@ export class DerivedFlush {
   }
 
   /**
-   * Lowers all saved positions that lie behind `end`, where the log is about to be cut. Call it before the cut, while
+   * Lowers all saved positions that are past `end`, where the log is about to be cut. Call it before the cut, while
    * flushes pause.
    * @throws GantryError IO, DISK_FULL.
    */
@@ -310,7 +310,7 @@ export class DerivedFlush {
     saveQueueBounds(fs, root, sums === undefined ? this.#bounds() : { ...this.#bounds(), sums });
   }
 
-  /** Returns what the file of the queues' bounds is made from, as it is now. */
+  /** Returns the current values for the file that holds the queues' bounds. */
   #bounds(): Parameters<typeof saveQueueBounds>[2] {
     const { kinds, index, checkpoint, deleted, log, dispatcher } = this.#deps;
     const bounds = { queues: kinds.all(), index: index?.progress, deleted, logMinimum: log.minimum };
@@ -322,8 +322,8 @@ export class DerivedFlush {
   }
 
   /**
-   * Runs the last flush. `physicMsgTimestamp` is the store time of the newest durable record. With `lags`, the
-   * compaction logs lack messages, and the checkpoint does not move on.
+   * Runs the last flush. `physicMsgTimestamp` is the store time of the newest durable record. `lags` means that the
+   * compaction logs lack messages; the checkpoint then does not advance.
    * @throws GantryError IO, DISK_FULL.
    */
   async close(physicMsgTimestamp: number, lags = false): Promise<void> {
@@ -353,7 +353,7 @@ export class DerivedFlush {
     this.#deps.checkpoint.logicsPhysicalOffset = offset;
   }
 
-  /** Writes the checkpoint if it has changed. `saved` is the logicsPhysicalOffset that it then has on disk. */
+  /** Writes the checkpoint if it has changed. `saved` is the logicsPhysicalOffset that will be on disk afterwards. */
   #writeCheckpoint(saved: number = this.#checkpointed): void {
     const { checkpoint, log, logger, replicas } = this.#deps;
     const confirmed = replicas.isShared ? checkpoint.confirmPhyOffset : 0;

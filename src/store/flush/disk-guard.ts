@@ -1,6 +1,6 @@
 // Watches how full the disk is. That decides when old files are removed and when sends are refused. The disk is
-// measured again and again, so sends are taken as soon as there is space. Unlike Gantry, RocketMQ measures only between
-// deletions (isSpaceToDelete).
+// measured periodically, so sends are accepted again as soon as there is space. RocketMQ, by contrast, measures only
+// between deletions (isSpaceToDelete).
 //
 //         diskMaxUsedSpaceRatio     diskSpaceCleanForciblyRatio    diskSpaceWarningLevelRatio
 //    0 % ----------- 75 % --------------------- 85 % ----------------------- 90 % ---------- 100 %
@@ -60,7 +60,7 @@ export interface DiskGuardDependencies {
 }
 
 export class DiskGuard {
-  /** The used fraction at the last measurement, or -1 if the system does not tell. */
+  /** The used fraction at the last measurement, or -1 if the system does not report it. */
   used = 0;
   /** Why the last write failed. Sends are refused until a write succeeds. */
   #writeFault: string | undefined;
@@ -75,7 +75,7 @@ export class DiskGuard {
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
-  /** Tells why nothing may be written, with the measured values. It is undefined if writes are allowed. */
+  /** Returns why nothing may be written, with the measured values. It is undefined if writes are allowed. */
   get reason(): string | undefined {
     return this.#writeFault ?? this.#full;
   }
@@ -117,8 +117,8 @@ export class DiskGuard {
   }
 
   /**
-   * Tests the disk by writing a trial file below the store's root. The log may lie on another disk, of which only the
-   * free space is checked. No trial file is written there, because a crash could leave it behind, and RocketMQ does not
+   * Tests the disk by writing a trial file below the store's root. If the log is on another disk, only that disk's free
+   * space is checked. No trial file is written there, because a crash could leave it behind, and RocketMQ does not
    * start with a foreign file in a folder of the log.
    */
   #takesWrites(): boolean {
@@ -146,7 +146,7 @@ export class DiskGuard {
       this.#seldom.warn('full', `${this.#full}; sends are refused until there is space`);
       return DiskLevel.FULL;
     }
-    // If the system tells nothing now, the last result stays.
+    // If the system reports no usage this time, the last result stands.
     if (this.#full !== undefined && this.used >= 0) {
       this.#full = undefined;
       logger.info(`the disk has space again (${percent(this.used)} used); sends are accepted`);
@@ -157,8 +157,8 @@ export class DiskGuard {
   }
 
   /**
-   * Returns the level if several brokers share the partition. A partition of unknown length has room. RocketMQ does
-   * this in isSpaceToDelete.
+   * Returns the level if several brokers share the partition. A partition of unknown size is assumed to have room.
+   * RocketMQ does this in isSpaceToDelete.
    */
   #levelOfShare(expired: number): DiskLevel {
     const { config, folders, fs, storedBytes } = this.#deps;
@@ -183,7 +183,7 @@ export function decidingDisk(fs: FileSystem, root: string, folders: readonly str
   return emptiest !== undefined && emptiest.used > ofRoot.used ? emptiest : ofRoot;
 }
 
-/** Returns the limits. As in RocketMQ, settings outside of certain bounds are moved to the nearest one. */
+/** Returns the limits. As in RocketMQ, settings outside of certain bounds are clamped to those bounds. */
 export function diskLimits(config: DiskGuardDependencies['config']): {
   setting: string;
   full: number;

@@ -1,7 +1,7 @@
-// Decides when the next sync starts under SYNC_FLUSH. One sync runs at a time. If the next one started at once, it
+// Decides when the next sync starts under SYNC_FLUSH. One sync runs at a time. If the next one started immediately, it
 // would miss the senders whose answers are just leaving, and two groups of senders would take turns for ever:
 //
-//    at once   |== A ==|== B ==|== A ==|      each sender waits for two syncs
+//    no hold   |== A ==|== B ==|== A ==|      each sender waits for two syncs
 //    held      |== A and B ==|··|== A and B ==|
 //
 // So the next sync is held back until as many senders are waiting as at the end of the last one, but no longer than
@@ -13,9 +13,9 @@ import type { AckQueue } from './ack-queue.ts';
 /** A sync waits at most this long. Meanwhile the event loop looks for senders in every turn. */
 const MAX_HOLD_MS = 0.5;
 const MAX_LOOKS = 200;
-/** After a sync of more bytes than this, the next one starts at once, since many senders share it anyway. */
+/** After a sync of more bytes than this, the next one starts immediately, since many senders share it anyway. */
 const SMALL_SYNC_BYTES = 16 * 1024;
-/** After waits in which too few senders came, up to this many syncs start at once. */
+/** After waits in which too few senders came, up to this many syncs start without waiting. */
 const MAX_SKIPS = 64;
 
 /** The part of the CommitLog that group commit uses. */
@@ -88,8 +88,8 @@ export class GroupCommit {
   }
 
   /**
-   * Ends a wait. If fewer than half of the expected senders came, the next syncs don't wait, and their number doubles
-   * each time.
+   * Ends a wait. If fewer than half of the expected senders came, the next few syncs don't wait. The number of such
+   * syncs doubles each time this happens.
    */
   #judge(missing: number): void {
     this.#holdUntil = 0;

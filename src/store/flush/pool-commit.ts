@@ -5,8 +5,8 @@
 //                    └─ enough pages, or enough time ─► write, off the loop ─► sync, at the next interval
 //
 // The pool's size limits the unwritten bytes. While a disk stalls or is full, appends go on until the pool is used up,
-// and are then refused. Unlike RocketMQ, it does not take and lock all buffers at the start. Under SYNC_FLUSH the log
-// is written after every turn of the event loop, since the senders wait for the sync that follows.
+// and are then refused. RocketMQ allocates and locks all buffers at the start; Gantry does not. Under SYNC_FLUSH the
+// log is written after every turn of the event loop, since the senders wait for the sync that follows.
 
 import { type Clock, everyLive } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';

@@ -1,4 +1,4 @@
-// Decides whether the store takes a message at all, before its content is looked at, and whether heavy senders should
+// Decides whether the store accepts a message at all, before its content is looked at, and whether heavy senders should
 // pause. The checks come in the order of RocketMQ's checkBeforePutMessage.
 
 import type { Clock } from '../../common/index.ts';
@@ -43,7 +43,7 @@ export interface PutGuardDependencies {
 }
 
 export class PutGuard {
-  /** Set when the store begins to close. From then on it takes nothing. */
+  /** Set when the store begins to close. From then on it accepts no messages. */
   closing = false;
   /** Counts the refused puts since the start, by cause. */
   readonly refusals: Map<RefusalCause, number> = new Map(REFUSAL_CAUSES.map((cause) => [cause, 0]));

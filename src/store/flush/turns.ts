@@ -22,7 +22,8 @@ import { GroupCommit } from './group-commit.ts';
 import type { PoolCommit } from './pool-commit.ts';
 
 /**
- * At this many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes beside it.
+ * At this many unsynced bytes a sync starts before its interval is over: a very long sync delays the writes that run at
+ * the same time.
  */
 const FLUSH_AT_BYTES = 32 * 1024 * 1024;
 const PAGE_BYTES = 4096;
@@ -116,7 +117,7 @@ export class Turns {
   }
 
   /**
-   * Ends the waits of `whenDispatched` that are fulfilled, and those for bytes behind `logEnd`, which will never come.
+   * Ends the waits of `whenDispatched` that are fulfilled, and those for bytes past `logEnd`, which will never come.
    */
   endWaits(logEnd: number): void {
     this.#waits = this.#waits.filter(({ offset, resolve }) => {
@@ -261,7 +262,7 @@ export class Turns {
    * that the store is closing.
    */
   quiet(isLast: boolean): Promise<void> {
-    // A disk that was full may have space again, so only a write that fails from now on counts.
+    // A disk that was full may have space again, so ignore a write failure from before this call.
     const before = isLast ? undefined : this.#log.writeDelayed;
     this.quietWaits++;
     return new Promise((resolve) => {

@@ -1,4 +1,5 @@
-// Turns the settings into the list of folders in which the CommitLog lies. Each folder may be on a disk of its own.
+// Turns the settings into the list of folders in which the CommitLog is stored. Each folder may be on a disk of its
+// own.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -21,7 +22,7 @@ export type FolderSettings = {
     | undefined;
 };
 
-/** Splits a list at its commas. Spaces around a path, slashes at its end, and repeated paths don't count. */
+/** Splits a list at its commas. Spaces around a path, slashes at its end, and repeated paths are ignored. */
 function splitFolders(list: string | null | undefined): string[] {
   const paths = (list ?? '').split(',').map((path) => path.trim().replace(/(?<=[^:])\/+$/, ''));
   return [...new Set(paths)].filter((path) => path !== '');

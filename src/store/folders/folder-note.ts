@@ -7,8 +7,8 @@ import type { FolderList } from './folder-list.ts';
 
 export interface FolderNote extends FolderList {
   /**
-   * The store that the note belongs to. The tools compare it, so that for a copy of the store they don't open the log
-   * of the original.
+   * The store that the note belongs to. The tools check it, so that they don't open the original's log when they work
+   * on a copy of the store.
    */
   readonly root: string;
   readonly savedMs: number;

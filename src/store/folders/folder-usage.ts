@@ -10,10 +10,10 @@ export interface FolderUsage {
   readonly isWritable: boolean;
   readonly exists: boolean;
   readonly files: number;
-  /** The used fraction of the partition and its bytes. They are undefined if the system does not tell. */
+  /** The used fraction of the partition and its bytes. They are undefined if the system does not report them. */
   readonly used: number | undefined;
   readonly totalBytes: number | undefined;
-  /** Folders on one partition have the same number. It is undefined if the system does not tell. */
+  /** Folders on one partition have the same number. It is undefined if the system does not report it. */
   readonly device: number | undefined;
 }
 
@@ -40,7 +40,7 @@ export function usageOfFolders(
   });
 }
 
-/** A folder on a broken disk counts as one that is not there. */
+/** A folder on a broken disk is treated as missing. */
 export function statFolder(fs: FileSystem, folder: string): FileStat | undefined {
   try {
     return fs.stat(folder);

@@ -1,6 +1,7 @@
 // Notices that one of the log's folders is missing, for the start and for the tools. If a folder in the middle is
-// missing, the log has a gap. But without the folder of the newest files it only seems shorter, and would be continued
-// at offsets that are taken. Without the folder of the oldest files, consumers would skip those messages as expired.
+// missing, the log has a gap. But without the folder of the newest files, the log only seems shorter, and new records
+// would get offsets that are already in use. Without the folder of the oldest files, consumers would skip those
+// messages as expired.
 //
 // A folder is suspect if it has no file of the log. That alone proves nothing, since it may be new, or retention may
 // have emptied it. Gantry's note (folder-note.ts) decides. If RocketMQ ran last, the note may be outdated, and the
@@ -14,7 +15,10 @@ import { segmentName, segmentNames } from '../segment/index.ts';
 import { allFolders, type FolderList, hasSeveralFolders } from './folder-list.ts';
 import { type FolderNote, folderNotePath, readFolderNote } from './folder-note.ts';
 
-/** A filler is shorter than the message that did not fit, so it is searched in this many bytes at a file's end. */
+/**
+ * A filler is shorter than the message that did not fit, so it is enough to search this many bytes at a file's end for
+ * it.
+ */
 const MAX_FILLER_BYTES = 16 * 1024 * 1024;
 
 export interface FolderFindings {
@@ -66,7 +70,7 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
       warnings: [],
     };
   };
-  // Files of another length mean a wrong setting, which loadSegments names.
+  // Files of another length mean a wrong setting, which loadSegments reports.
   if (!isNoted && fs.stat(paths.get(bases[0]!)!)?.size === fileSize) {
     const end = bases.find((base) => !paths.has(base + fileSize))! + fileSize;
     const goesOn =
@@ -102,7 +106,10 @@ function sameFolderTwice(fs: FileSystem, folders: readonly string[]): FolderFind
   return undefined;
 }
 
-/** Tells whether the note still counts. It doesn't if another broker has run since, which may have removed any file. */
+/**
+ * Tells whether the note can still be trusted. It can't if another broker has run since, because that broker may have
+ * removed any file.
+ */
 function isCurrent(fs: FileSystem, root: string, note: FolderNote, checkpoint: StoreCheckpoint): boolean {
   if (checkpoint.physicMsgTimestamp <= note.savedMs) return true;
   return DurableMark.load(fs, systemClock, root, checkpoint.values).found !== undefined;
@@ -117,7 +124,7 @@ function endsWithFiller(fs: FileSystem, path: string, fileSize: number): boolean
   } finally {
     file.close();
   }
-  // Only zeros follow the eight-byte head of a filler, so the last byte that is not zero must lie in that head.
+  // Only zeros follow the eight-byte head of a filler, so the last byte that is not zero must be in that head.
   const last = tail.findLastIndex((byte) => byte !== 0);
   const filler = Buffer.alloc(BLANK_BYTES);
   for (let at = Math.max(0, last - BLANK_BYTES + 1); at <= last; at++) {

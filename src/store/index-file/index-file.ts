@@ -7,7 +7,7 @@ import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { type IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 import type { IndexWriter } from './index-writer.ts';
 
-/** The number of units read at once on a walk: one key's messages often lie close together. */
+/** The number of units fetched by one read on a walk: one key's messages are often close together. */
 const BLOCK_UNITS = 204;
 
 export class IndexFile {
@@ -30,10 +30,7 @@ export class IndexFile {
     this.header = header;
   }
 
-  /**
-   * Returns whether a query for [begin, end] looks into this file. As in RocketMQ, the test misses a window that
-   * touches only one edge.
-   */
+  /** Returns whether a query for [begin, end] must look into this file, because their time ranges overlap. */
   matches(begin: number, end: number): boolean {
     const { beginTimestamp, endTimestamp } = this.header;
     return (
@@ -47,7 +44,7 @@ export class IndexFile {
 /** A unit whose hash is that of the key. */
 export interface IndexUnit {
   physicalOffset: number;
-  /** The store time in ms as the unit tells it: up to 999 ms before the real one. */
+  /** The store time in ms according to the unit: up to 999 ms before the real one. */
   storeTimestamp: number;
 }
 
@@ -99,7 +96,7 @@ export async function* walkChain(
   }
 }
 
-/** Brings units into `view`: from the writer's memory, or a block that ends with the unit asked for. */
+/** Loads units into `view`, either from the writer's memory or by reading a block that ends with the unit asked for. */
 class ChainReader {
   readonly view: DataView;
   readonly #fs: FileSystem;

@@ -2,7 +2,7 @@
 // crash, files not known to be durable are scanned and cut to their valid units. The log is then indexed again from
 // `durableOffset`.
 //
-// Unlike Gantry, RocketMQ deletes the newest file after a crash and indexes only the recovered tail, which loses older
+// RocketMQ, by contrast, deletes the newest file after a crash and indexes only the recovered tail, which loses older
 // keys.
 
 import { type Clock, GantryError, type Logger, silentLogger } from '../../common/index.ts';
@@ -44,7 +44,7 @@ export interface IndexOptions {
   progress?: IndexProgress | undefined;
   /** A thread's scan result for the first file to scan (scanAhead). */
   scanned?: ScannedAhead | undefined;
-  /** Looks up the store times of records, to mend headers that a crash left behind. */
+  /** Looks up the store times of records, to mend headers that are outdated after a crash. */
   storeTimeOf?: StoreTimeOf;
   /** Called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp). */
   onSealed?: (endTimestamp: number) => void;
@@ -59,7 +59,7 @@ export interface IndexOptions {
 export interface IndexProgress {
   /** Every record that starts below this had its keys in the files. */
   durableOffset: number;
-  /** The name and units of the newest file that had any; an empty name and 0 if none had. */
+  /** The name and unit count of the newest file that had any; an empty name and 0 if none had. */
   file: string;
   units: number;
   /** This is that file's checksum (indexSum), after a clean stop. */
@@ -75,7 +75,7 @@ export interface LoadedIndex {
 }
 
 /**
- * Opens the folder; repairs only after an unclean stop.
+ * Opens the folder. It repairs the files after an unclean stop, or if the newest one fails its checksum.
  * @throws GantryError STORE_FILE_SIZE when a file's length contradicts the settings, IO.
  */
 export function loadIndex(options: IndexOptions): LoadedIndex {
@@ -251,7 +251,7 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
 
 /**
  * Returns how many of the oldest files are durable: up to the first that ends at the checkpoint's time. A later file
- * may end in the same millisecond without being synced. Unlike Gantry, RocketMQ trusts that one too.
+ * may end in the same millisecond without being synced. RocketMQ trusts such a file too; Gantry does not.
  */
 function durableFiles(files: readonly IndexFile[], faults: readonly unknown[], indexMsgTimestamp: number): number {
   const named = files.findIndex((file) => isFull(file) && file.header.endTimestamp === indexMsgTimestamp);

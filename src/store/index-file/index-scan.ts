@@ -7,7 +7,7 @@ import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { HEADER_BYTES, IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 
-/** The number of units read at once, about 1 MiB. */
+/** The number of units fetched by one read, about 1 MiB. */
 const BLOCK_UNITS = 52_428;
 const SLOT_BLOCK = 65_536;
 
@@ -98,7 +98,7 @@ export interface UnitScan {
   reason: string;
 }
 
-/** Scans from unit 1 up to the first invalid unit. Offsets must lie in [minOffset, maxOffset). */
+/** Scans from unit 1 up to the first invalid unit. Offsets must be in [minOffset, maxOffset). */
 export function scanUnits(file: FileHandle, layout: IndexLayout, minOffset: number, maxOffset: number): UnitScan {
   const { slots: slotCount, units: end } = layout;
   const slots = new Int32Array(slotCount);

@@ -61,7 +61,7 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Opens the index folder. After a clean stop nothing is written.
+   * Opens the index folder. After a clean stop, its files are changed only if the newest one fails its checksum.
    * @throws GantryError STORE_FILE_SIZE when a file does not fit the settings, IO.
    */
   static open(options: IndexOptions): IndexService {
@@ -74,7 +74,7 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Save this for the next start (IndexOptions.progress). The files alone don't tell how far indexing has come, because
+   * Save this for the next start (IndexOptions.progress). The files alone don't show how far indexing has come, because
    * messages without keys leave nothing in them.
    */
   get progress(): IndexProgress | undefined {
@@ -130,7 +130,7 @@ export class IndexService implements DerivedStore {
 
   /**
    * Call for each record in log order, also for those without keys. If it returns false (already indexed, or not taking
-   * keys), don't call `putKey`. Unlike Gantry, RocketMQ indexes the last record again at each recovery.
+   * keys), don't call `putKey`. RocketMQ indexes the last record again at each recovery; Gantry skips it.
    */
   beginMessage(phyOffset: number): boolean {
     if (phyOffset <= this.#lastMessage || this.#standstill !== undefined) return false;
@@ -197,7 +197,7 @@ export class IndexService implements DerivedStore {
   async findLost(keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
     const lost: ExpectedKey[] = [];
     for (const file of this.#files.slice()) {
-      // The keys of a file's first and last record may lie in its neighbours.
+      // The keys of a file's first and last record may be stored in the neighbouring files.
       const [from, to] = [file.header.beginPhyOffset, Math.min(file.header.endPhyOffset, this.#durableOffset)];
       if (to <= keys[0]!.physicalOffset || from >= keys.at(-1)!.physicalOffset || !this.#files.includes(file)) continue;
       const own = keys.filter((key) => key.physicalOffset > from && key.physicalOffset < to && !this.#lost.has(key));
@@ -252,11 +252,13 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Drops the units of records that start at or beyond `physicalOffset`, durably on return. No put may come meanwhile.
+   * Drops the units of records that start at or beyond `physicalOffset`, durably on return. No key may be put
+   * meanwhile.
    * @throws GantryError IO, DISK_FULL.
    */
   async truncateTo(physicalOffset: number): Promise<void> {
-    // There is nothing to drop. Returning at once keeps writes that wait for a full disk from blocking the start.
+    // There is nothing to drop. Return immediately, or else writes that are waiting on a full disk would block the
+    // start.
     if (this.#lastMessage < physicalOffset && this.#durableOffset <= physicalOffset) {
       const last = this.#files.at(-1)?.header.endPhyOffset ?? -1;
       if (last < physicalOffset) return;

@@ -22,7 +22,7 @@ const BUFFER_UNITS = 3276;
 const PAGE_SHIFT = 12;
 /** New units are linked into the chains of their slots in groups of this many (see `#link`). */
 const LINK_UNITS = 64;
-/** The number of bytes of slots written at once. */
+/** The number of bytes of slots in one write. */
 const SLOT_CHUNK = 64 * 4096;
 const RETRY_MS = 1000;
 const SPARE_BUFFERS = 4;
@@ -99,7 +99,7 @@ export class IndexWriter {
   #draining = false;
   #retry: Timer | undefined;
   #troubled = false;
-  /** If true, a failed step sets `fault` at once and is not retried. */
+  /** If true, a failed step sets `fault` immediately and is not retried. */
   #lastTry = false;
   #whenIdle: (() => void) | undefined;
 
@@ -130,7 +130,7 @@ export class IndexWriter {
     this.#limit = 0;
   }
 
-  /** Returns the number of bytes of units that the disk has not taken yet. */
+  /** Returns the number of bytes of units that are not written to disk yet. */
   get backlogBytes(): number {
     return this.#pending.length * BUFFER_UNITS * UNIT_BYTES;
   }
@@ -429,7 +429,7 @@ export class IndexWriter {
         file.close();
       }
     } catch {
-      // The queued steps meet the same error, report it and try again.
+      // The queued steps will run into the same error, report it and try again.
     }
     this.#pending = this.#pending.filter((buffer) => !buffer.written);
   }

@@ -1,7 +1,7 @@
 // Checks that an index file has the keys of some records of the log. Keys that it has lost are kept in memory, so that
 // look-ups still find them.
 //
-// Units lie in the order of the log, so the units of neighbouring records can be read in one piece and compared. That
+// Units are stored in log order, so the units of neighbouring records can be read in one piece and compared. That
 // finds damaged units, but not a damaged slot or link, which hides sound units from a look-up. So one sample key is
 // also looked up through its slot. If the sample is not found, all keys are looked up.
 
@@ -15,7 +15,8 @@ export const MAX_LOST_KEYS = 100_000;
 
 /**
  * A key that millions of messages share has a chain of millions. So one look-up follows at most MAX_CHAIN_UNITS, and
- * all look-ups of one check together at most MAX_WALKED_UNITS. A key that is not reached by then counts as found.
+ * all look-ups of one check together at most MAX_WALKED_UNITS. A key that is not reached within these limits is assumed
+ * to be there.
  */
 const MAX_CHAIN_UNITS = 1000;
 const MAX_WALKED_UNITS = 10_000;
@@ -88,7 +89,8 @@ async function withoutUnit(handle: FileHandle, file: IndexFile, keys: readonly E
     if (isWritten && peekI64(view, 4) < keys[0]!.physicalOffset) first = middle + 1;
     else high = middle;
   }
-  // More units are read than there are keys, because the units of tags lie between them, also for records without keys.
+  // More units are read than there are keys, because units for tags are mixed in with them, even for records without
+  // keys.
   const count = Math.min(end - first, 2 * keys.length + 16_384);
   const view = await read(first, count);
   const missing: ExpectedKey[] = [];

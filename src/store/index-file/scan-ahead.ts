@@ -9,7 +9,7 @@ import type { UnitScan } from './index-scan.ts';
 /** With fewer units, scanning is faster than starting a thread. */
 const MIN_UNITS = 1_000_000;
 
-/** What the thread is told. */
+/** The thread's input. */
 export interface ScanTask {
   path: string;
   slots: number;

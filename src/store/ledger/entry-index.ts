@@ -1,4 +1,4 @@
-// DLedger's index says where each entry lies in the log. Unit N is at byte 32 N (docs/formats/dledger.md). It is
+// DLedger's index says where each entry is stored in the log. Unit N is at byte 32 N (docs/formats/dledger.md). It is
 // derived from the log. The newest units wait in memory and are written in large pieces.
 
 import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
@@ -45,7 +45,7 @@ export class EntryIndex {
     this.endTerm = term;
   }
 
-  /** Returns the head of an entry from `begin` to `end`. @throws GantryError STORE_DAMAGED, IO */
+  /** Returns the head of an entry. `index` must be between `begin` and `end`. @throws GantryError STORE_DAMAGED, IO */
   get(index: number): EntryHead {
     const inBuffer = index - (this.end + 1 - this.#buffered);
     const unit = inBuffer >= 0 ? unitAt(this.#view, inBuffer * UNIT_BYTES) : this.stored(index);

@@ -19,13 +19,13 @@ import type { MessageStoreConfig } from '../store-config.ts';
 import { EntryIndex } from './entry-index.ts';
 import { ledgerFolderOf } from './ledger-folders.ts';
 
-/** A Java member cannot store a longer entry, and would stop following at it. */
+/** A Java member cannot store a longer entry, and would stop replicating when it reached one. */
 export const MAX_ENTRY_BYTES: number = 4 * 1024 * 1024;
 const TERM_TOPIC = `${SYSTEM_TOPIC_PREFIX}GANTRY_TERM`;
 
 export class EntryWriter {
   term = -1;
-  /** Why no message is taken now. It is undefined while this broker leads its group. */
+  /** Why messages are refused now. It is undefined while this broker leads its group. */
   refusal: string | undefined = 'this broker does not lead its DLedger group';
   readonly #log: CommitLog;
   readonly index: EntryIndex;
@@ -94,8 +94,8 @@ export class EntryWriter {
   }
 
   /**
-   * Appends the entry that a Raft leader needs to commit those of earlier terms (§5.4.2). It is a rolled-back message,
-   * which neither Java nor Gantry puts into a queue or the index.
+   * Appends the entry that a Raft leader needs before it can commit the entries of earlier terms (§5.4.2). It is a
+   * rolled-back message, which neither Java nor Gantry puts into a queue or the index.
    */
   beginTerm(term: number, time: number): void {
     const source = new RecordSource();

@@ -39,8 +39,9 @@ export class LedgerCheckpoint {
   }
 
   /**
-   * Brings the index up to the entries in [from, to) of the log, and returns where they end. Java does not erase what
-   * it cuts, so unconfirmed entries that are out of order are no part of the log. @throws GantryError STORE_DAMAGED, IO
+   * Updates the index with the entries in [from, to) of the log, and returns where they end. Java does not erase what
+   * it cuts, so unconfirmed entries that are out of order are not part of the log.
+   * @throws GantryError STORE_DAMAGED, IO
    */
   async recoverIndex(from: number, to: number): Promise<number> {
     if (from >= to) return to;

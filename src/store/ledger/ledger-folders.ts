@@ -1,4 +1,4 @@
-// Finds out where the log of a store lies. A DLedger log has folders of its own, and may continue a plain log.
+// Finds out where the log of a store is kept. A DLedger log has folders of its own, and may continue a plain log.
 
 import { GantryError, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

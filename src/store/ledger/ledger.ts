@@ -1,5 +1,5 @@
-// Shows the log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries travel as they
-// lie in the log, without fillers. Any method may throw a GantryError if the disk fails.
+// Shows the log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries are sent exactly
+// as they are stored in the log, without fillers. Any method may throw a GantryError if the disk fails.
 
 import { errorText, GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
@@ -140,17 +140,17 @@ export class Ledger {
     return this.#index.lastBelow(isSync ? this.#log.flushed : this.#log.committed);
   }
 
-  /** After a failed sync the log takes nothing until a restart. */
+  /** After a failed sync the log accepts no entries until a restart. */
   get hasFailed(): boolean {
     return this.#log.syncFailure !== undefined;
   }
 
-  /** Sets the reason for which puts are refused. With undefined they are taken. */
+  /** Sets the reason for which puts are refused. With undefined they are accepted. */
   set refusal(reason: string | undefined) {
     this.#deps.writer.refusal = reason;
   }
 
-  /** Returns the length of the log after an entry. */
+  /** Returns the number of bytes of the log that follow an entry. */
   bytesAfter(index: number): number {
     return this.#log.wrote - (index < Math.max(0, this.beginIndex) ? this.#firstOffset : this.#index.endOf(index));
   }
@@ -175,7 +175,7 @@ export class Ledger {
     this.#deps.acks.abandonReplicas(-1, reason);
   }
 
-  /** Reads about `maxBytes`, at least one entry. `index` lies from `beginIndex` to `writtenIndex`. */
+  /** Reads about `maxBytes`, at least one entry. `index` must be between `beginIndex` and `writtenIndex`. */
   read(index: number, maxBytes: number): Entries | Promise<Entries> {
     const { pos, size } = this.#index.get(index);
     const bytes = Buffer.allocUnsafe(Math.min(Math.max(size, maxBytes), this.#log.committed - pos));
@@ -262,7 +262,8 @@ export class Ledger {
     }
     const { wrote, fileSize } = this.#log;
     const room = fileSize - (wrote % fileSize);
-    // After a failed write, the leader may have ended its file for a longer entry than this one.
+    // After a failed write, the leader may have closed its file early, because a longer entry than this one did not
+    // fit.
     const isInNextFile = frameSize + BLANK_BYTES > room || (room < fileSize && frameOffset === wrote + room);
     const place = isInNextFile ? wrote + room : wrote;
     if (frameOffset !== place || !this.#log.fits(frameSize)) throw misplaced(entryIndex, frameOffset, place);
@@ -305,7 +306,7 @@ export class Ledger {
   }
 }
 
-/** Reads the entry at `at` into `record`. @throws GantryError MESSAGE if it is none. */
+/** Reads the entry at `at` into `record`. @throws GantryError MESSAGE if there is no valid entry. */
 export function checkEntry(bytes: Uint8Array, view: DataView, at: number, record: RecordView): void {
   const outcome = readFrame(bytes, view, at, bytes.length, Verify.STRUCTURE, record);
   const isEntry = outcome === RecordOutcome.RECORD && record.headBytes > 0;

@@ -20,7 +20,7 @@ export class QueueNames {
   }
 
   /**
-   * Tells why a message cannot go to the light queues with these names, or returns undefined if it can. A queue that is
+   * Returns why a message cannot go to the light queues with these names, or undefined if it can. A queue that is
    * in use is never refused.
    */
   lightFault(names: readonly string[]): string | undefined {

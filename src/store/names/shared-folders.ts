@@ -9,7 +9,7 @@ const MAX_NAMES_SHOWN = 10;
 
 /** A folder that may hold the units of two topics. */
 export interface SharedFolder {
-  /** The folder of topic folders, below the store. */
+  /** The folder under the store's root that contains the topic folders. */
   readonly kind: string;
   /** The topic whose name the folder has, and the other one. */
   readonly owner: string;

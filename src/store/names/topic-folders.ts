@@ -1,4 +1,4 @@
-// Gives each topic folders of its own, also on a disk that forbids the topic's name or cannot tell it from another
+// Gives each topic folders of its own, even on a disk that forbids the topic's name or cannot tell it from another
 // topic's.
 //
 // A broker refuses such names when they are new. But they can be in the log all the same: a Java broker or an earlier
@@ -10,7 +10,7 @@
 //   consumequeue/~~^orders   the topic Orders
 //   consumequeue/~~a#7cb     the topic a|b
 //
-// Nothing else is saved: the names of the folders tell everything.
+// Nothing else is saved: the folder names hold all the information.
 
 import { ANY_NAME, type FileSystem, foldName, holdsAnyName, type NameRules, whyForbidden } from '../../io/index.ts';
 import { canBeFolder } from '../consume-queue/index.ts';
@@ -35,7 +35,7 @@ export function withTopicFolders(fs: FileSystem, root: string, mayWrite: boolean
   return holdsAnyName(rules) ? fs : new TopicFolders(fs, root, rules);
 }
 
-/** Returns the rules of the disk behind a result of `withTopicFolders`. */
+/** Returns the rules of the disk that underlies a result of `withTopicFolders`. */
 export function nameRulesOf(fs: FileSystem): NameRules {
   return fs instanceof TopicFolders ? fs.rules : ANY_NAME;
 }
@@ -73,13 +73,13 @@ export class TopicFolders implements FileSystem {
     return this.#parent(folder).escaped;
   }
 
-  /** Returns the other topic, if any, that has the folder in `folder` which RocketMQ would use for `topic`. */
+  /** Returns the other topic, if any, that occupies the subfolder of `folder` that RocketMQ would use for `topic`. */
   ownerIn(folder: string, topic: string): string | undefined {
     const owner = this.#parent(folder).plain.get(foldName(this.rules, topic));
     return owner === topic ? undefined : owner;
   }
 
-  /** Whether a topic needs an escaped name in `folder`, and that is too long for a folder. */
+  /** Whether a topic needs an escaped name in `folder`, and that name is too long for a folder. */
   isTooLong(folder: string, topic: string): boolean {
     return this.#isEscaped(this.#parent(folder), topic) && !canBeFolder(escaped(topic));
   }
@@ -113,7 +113,7 @@ export class TopicFolders implements FileSystem {
   list(path: string): string[] {
     const names = this.#fs.list(this.#real(path));
     if (this.#split(path)?.folder !== path) return names;
-    // A broker may be adding folders beside a tool that reads the store.
+    // Refresh the cached names, because a broker may be adding folders while a tool reads the store.
     this.#parents.set(path, this.#parentOf(names));
     return names.map((name) => unescaped(name) ?? name);
   }
@@ -198,8 +198,8 @@ export class TopicFolders implements FileSystem {
 }
 
 /**
- * A capital letter becomes `^` and the small one. Each byte of any other unusual character becomes `#` and two hex
- * digits.
+ * A capital letter becomes `^` followed by the lower-case letter. Each byte of any other unusual character becomes `#`
+ * and two hex digits.
  */
 function escaped(topic: string): string {
   const bytes = Buffer.from(topic, 'utf8').toString('latin1');

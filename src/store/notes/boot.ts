@@ -1,6 +1,6 @@
-// Tells whether the last process of a store ran since the machine was started. If so, the system still has everything
-// that the process wrote, and a kill has lost none of it. The file `<root>/gantry/boot` names the boot and the file's
-// own id, so that a copy of the folder, made while the broker wrote, is not mistaken for the original.
+// Checks that the machine has not been rebooted since the store's last process ran. If so, the system still has
+// everything that the process wrote, and a kill has lost none of it. The file `<root>/gantry/boot` names the boot and
+// the file's own id, so that a copy of the folder, made while the broker wrote, is not mistaken for the original.
 
 import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 
@@ -22,7 +22,7 @@ export function isSameBoot(fs: FileSystem, root: string): boolean {
 }
 
 /**
- * Writes the file `boot`. Call this after recovery, before the store takes messages.
+ * Writes the file `boot`. Call this after recovery, before the store accepts messages.
  * @throws GantryError IO, DISK_FULL.
  */
 export function markBoot(fs: FileSystem, root: string): void {

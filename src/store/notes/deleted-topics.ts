@@ -1,12 +1,12 @@
 // Remembers in `<root>/gantry/deleted-topics.json` which topics were deleted. A deleted topic's messages stay in the
 // log. Queues that are built again from the log alone would contain them, and messages of a new topic with the same
-// name would find their offsets taken. Unlike Gantry, RocketMQ keeps no such record, and has both faults.
+// name would find their offsets taken. RocketMQ keeps no such record, and has both faults.
 //
 //   log   ··A0··A1··B0··A2··|··B1··A0'··A1'··   A was deleted at `|`, so its queues get only what follows.
 //                           ^ end of A
 //
 // Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
-// damage has taken bytes from it, and the start lowers the ends before anything is appended.
+// it has lost bytes through damage, and the start lowers the ends before anything is appended.
 
 import type { Logger } from '../../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
@@ -92,7 +92,7 @@ export class DeletedTopics {
 
   /**
    * A failed save may have got as far as renaming the file. Saves the old state again, so that the next start doesn't
-   * find topics deleted that still exist.
+   * treat topics that still exist as deleted.
    */
   #putBack(): void {
     try {
@@ -130,7 +130,7 @@ export class DeletedTopics {
   }
 }
 
-/** Returns undefined if the bytes are no such file. */
+/** Returns undefined if the bytes are not a valid file of this kind. */
 function parse(bytes: Uint8Array): Map<string, number> | undefined {
   try {
     const { version, ends } = JSON.parse(Buffer.from(bytes).toString('utf8')) as Saved;

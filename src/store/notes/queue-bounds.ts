@@ -33,7 +33,7 @@ interface Saved {
   earlier?: SavedBounds;
   recoveryFrom?: number;
   times?: SavedTimeOrder;
-  /** Set while the log is being cut. Only `earlier` counts then. */
+  /** Set while the log is being cut. Only `earlier` is valid then. */
   cut?: true;
   /** How far the index was durable, if there was one. */
   index?: IndexProgress;
@@ -76,7 +76,7 @@ export interface QueueBounds {
    */
   known: boolean;
   /**
-   * True if Gantry has saved the file, but it is missing or unusable. Only the whole log can then tell which queues
+   * True if Gantry has saved the file, but it is missing or unusable. Only the whole log can then show which queues
    * there were.
    */
   lost: boolean;
@@ -87,9 +87,7 @@ export interface QueueBounds {
    * goes on if the log has no message for it.
    */
   earlier: BoundsByQueue;
-  /**
-   * Set if a long recovery saved the file before it had ended. That recovery has dispatched the records in [from, to).
-   */
+  /** Set if a long recovery saved the file before finishing. That recovery has dispatched the records in [from, to). */
   recovered?: { from: number; to: number } | undefined;
   /** Where store times step back in the log, up to logicsPhysicalOffset. */
   times?: SavedTimeOrder | undefined;
@@ -98,7 +96,7 @@ export interface QueueBounds {
   logMinimum: number;
 }
 
-/** Where the file lies, and the checkpoint and the deleted topics that it is compared with. */
+/** Where the file is stored, and the checkpoint and the deleted topics that it is compared with. */
 type BoundsPlace = { fs: FileSystem; root: string; checkpoint: StoreCheckpoint; deleted: DeletedTopics };
 
 /** What to save. */
@@ -385,8 +383,8 @@ export function dropQueueBounds(
 }
 
 /**
- * Removes the index's entry from the file durably, because the index is about to be cut. @throws GantryError IO,
- * DISK_FULL.
+ * Removes the index's entry from the file durably, because the index is about to be cut.
+ * @throws GantryError IO, DISK_FULL.
  */
 export function dropIndexBound(fs: FileSystem, root: string): void {
   const bytes = readWhole(fs, pathOf(root));

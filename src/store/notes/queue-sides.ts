@@ -1,10 +1,10 @@
-// Queues can lie in files, in RocksDB, or on both of these sides. Notes in `<root>/gantry` record which sides can be
-// trusted. A store that never had RocksDB has no such notes.
+// Queues can be stored in files, in RocksDB, or on both of these sides. Notes in `<root>/gantry` record which sides can
+// be trusted. A store that never had RocksDB has no such notes.
 
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 import type { QueueSide } from '../consume-queue/index.ts';
 
-/** A side that is listed neither in `whole` nor in `filling` is outdated, and none of its units counts. */
+/** A side that is listed neither in `whole` nor in `filling` is outdated, and none of its units is trusted. */
 export interface QueueSides {
   /** These sides have all units, apart from the newest ones that a crash may have lost. */
   whole: QueueSide[];
@@ -16,7 +16,7 @@ export interface QueueSides {
   filesLackLight: boolean;
 }
 
-/** Returns undefined if the file is missing or unreadable. The note tells nothing if a Java broker has run since. */
+/** Returns undefined if the file is missing or unreadable. The note is meaningless if a Java broker has run since. */
 export function readQueueSides(fs: FileSystem, root: string): QueueSides | undefined {
   const bytes = readWhole(fs, `${root}/gantry/queue-sides.json`);
   try {

@@ -67,7 +67,8 @@ export function lastFileOf(queue: BatchQueue): number {
 }
 
 /**
- * Computes the checksum of the units [from, end). `isWhole` is false if the files end before. @throws GantryError IO.
+ * Computes the checksum of the units [from, end). `isWhole` is false if the files end before `end`.
+ * @throws GantryError IO.
  */
 export function unitsSum<Queue extends AnyQueue>(
   store: { readUnitsSync(queue: Queue, from: number, count: number, into: Uint8Array): number },

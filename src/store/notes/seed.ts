@@ -7,8 +7,8 @@ import { DeletedTopics } from './deleted-topics.ts';
 import { dropQueueBounds, type QueueBeginning } from './queue-bounds.ts';
 
 /**
- * Notes that the log is durable and confirmed up to `end`. So the start dispatches all of it, and takes a bad record
- * for damage and not for a torn end. A queue for which the log has no message gets its first offset from `beginnings`.
+ * Notes that the log is durable and confirmed up to `end`. So the start dispatches all of it, and treats a bad record
+ * as damage, not as a torn end. A queue for which the log has no message gets its first offset from `beginnings`.
  * @throws GantryError IO, DISK_FULL
  */
 export function seedStore(

@@ -83,7 +83,7 @@ export class BatchEncoder {
     return PutMessageStatus.PUT_OK;
   }
 
-  /** Returns the refusal of a batch whose records are longer than a file of the log. */
+  /** Returns the reason for refusing a batch whose records are longer than a file of the log. */
   get doesNotFit(): string {
     return `the batch's records have ${this.total} bytes and do not fit into a file of ${this.#config.mappedFileSizeCommitLog}`;
   }
@@ -93,7 +93,7 @@ export class BatchEncoder {
     return this.#at >= this.#bodyEnd;
   }
 
-  /** Checks the next members, as many as cost about `budget` bytes. */
+  /** Checks the next members, until about `budget` bytes are used up. */
   check(budget: number): PutMessageStatus {
     const { enabledAppendPropCRC } = this.#config;
     const member = this.#member;
@@ -117,16 +117,16 @@ export class BatchEncoder {
     return PutMessageStatus.PUT_OK;
   }
 
-  /** Returns to the first member, to write. */
+  /** Goes back to the first member, so that writing can begin. */
   rewind(): void {
     this.#at = this.#bodyStart;
     this.#next = 0;
   }
 
   /**
-   * Writes the records of the next members, as many as cost about `budget` bytes. All must have been checked. The
-   * batch's first record starts at `target[at]` and has this queue offset and physical offset. `view` covers exactly
-   * `target`.
+   * Writes the records of the next members, until about `budget` bytes are used up. All members must have been checked.
+   * The batch's first record starts at `target[at]` and has this queue offset and physical offset. `view` covers
+   * exactly `target`.
    */
   write(
     target: Uint8Array,
@@ -164,7 +164,7 @@ export class BatchEncoder {
     }
   }
 
-  /** Gives all written records their final offsets and store time. The first one lies at the beginning of `target`. */
+  /** Gives all written records their final offsets and store time. The first record is at the beginning of `target`. */
   place(target: Uint8Array, view: DataView, queueOffset: number, physicalOffset: number, storeTimestamp: number): void {
     const { enabledAppendPropCRC } = this.#config;
     const bornHostBytes = this.#source.bornHost.length;

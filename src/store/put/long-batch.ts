@@ -1,6 +1,6 @@
 // A long batch is one that is too long for one turn of the event loop. It is checked and encoded in steps, into a
-// buffer of its own, and put at the end. Until then it has no place in the log and no queue offset, so it can be given
-// up at any time.
+// buffer of its own, and is put only when that is done. Until then it has no place in the log and no queue offset, so
+// it can be given up at any time.
 //
 //   step, step, ...          check all members ─► take a buffer ─► encode, with places that count from 0
 //   MessageStore.putBatch    write the final places and time into the records ─► the buffer joins the log
@@ -40,7 +40,7 @@ export class LongBatch {
   }
 
   /**
-   * Works on about `budget` more bytes. Returns true when the batch can be put, or `status` says why it cannot be
+   * Works on about `budget` more bytes. Returns true when the batch can be put, or when `status` says why it cannot be
    * stored.
    */
   step(budget: number): boolean {

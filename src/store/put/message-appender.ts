@@ -54,7 +54,7 @@ export interface AppenderDependencies {
   config: MessageStoreConfig;
   clock: Clock;
   logger: Logger;
-  /** This is given if the log consists of DLedger entries. */
+  /** This is set if the log consists of DLedger entries. */
   entries: EntryFraming | undefined;
   /** These topics are being deleted. */
   deleting: ReadonlySet<string>;
@@ -335,7 +335,7 @@ export class MessageAppender {
   }
 }
 
-/** Makes a queue's offsets from `offset` on free for new messages. Those of dispatched messages stay taken. */
+/** Frees a queue's offsets from `offset` on for new messages. Those of dispatched messages stay taken. */
 function takeBack(queue: AnyQueue | undefined, offset: number): void {
   if (queue !== undefined) queue.nextOffset = Math.max(queue.maxOffset, Math.min(queue.nextOffset, offset));
 }

@@ -63,7 +63,7 @@ export class PutRequest extends RecordSource {
   queues: readonly ConsumeQueue[] | undefined = undefined;
 }
 
-/** What a put did. After a refusal only `status` and `reason` count. */
+/** What a put did. After a refusal only `status` and `reason` are valid. */
 export class PutResult {
   status: PutMessageStatus = PutMessageStatus.UNKNOWN_ERROR;
   /** The start of the record, or of a batch's first record. */

@@ -1,5 +1,5 @@
 // Completes the properties of messages that name light queues and of inner batches (one record that holds many
-// messages). All other messages take the fast way past this file.
+// messages). All other messages bypass this file.
 //
 //   check the flag and INNER_NUM ─► check the quota of light queues ─► INNER_BASE: the queue's next offset
 //        ─► INNER_MULTI_QUEUE_OFFSET: the next offset of each light queue ─► append ─► advance these queues
@@ -188,7 +188,8 @@ export class SpecialPuts {
   }
 
   /**
-   * Returns the value of INNER_MULTI_QUEUE_OFFSET. As in RocketMQ, a name that is no light queue's gets an empty item.
+   * Returns the value of INNER_MULTI_QUEUE_OFFSET. As in RocketMQ, a name that does not denote a light queue gets an
+   * empty item.
    */
   #placesIn(names: readonly string[]): string {
     let text = '';
@@ -220,7 +221,7 @@ export class SpecialPuts {
     if (!enableLmqQuota || !enableMultiDispatch || names.length === 0) return undefined;
     this.#known ??= new Set([...this.#kinds.queues.all()].map(({ topic }) => topic).filter(isLightQueue));
     const known = this.#known;
-    // Each new light queue counts against the quota. Unlike Gantry, RocketMQ lets one message create any number of them
+    // Each new light queue counts against the quota. RocketMQ, by contrast, lets one message create any number of them
     // as long as the quota is not reached.
     if (known.size + names.length <= maxLmqConsumeQueueNum) return undefined;
     const fresh = new Set(names.filter((name) => isLightQueue(name) && !known.has(name)));

@@ -1,7 +1,8 @@
 // Reads batch queues by queue offset and by time. RocketMQ does this in DefaultMessageStore#getMessage with a
 // BatchConsumeQueue.
 //
-// A pull gets whole records. If its offset lies inside a record, clients skip the messages before it.
+// A pull gets whole records. If its offset is inside a record, the client skips the record's messages before that
+// offset.
 
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { BATCH_UNIT_BYTES, type BatchQueue, type BatchQueueStore, BatchUnit, vote } from '../consume-queue/index.ts';
@@ -44,7 +45,7 @@ export class BatchReader {
     this.#inMemoryBytes = inMemoryBytes;
   }
 
-  /** See `MessageStore.select`. The offset lies within [minimum, maximum). */
+  /** See `MessageStore.select`. The offset must be within [minimum, maximum). */
   scan(queue: BatchQueue, request: GetRequest, result: GetResult, ready: Ready): boolean {
     const { offset, maxMessages, maxBytes, filter } = request;
     const first = this.#find(queue, offset, ready);
@@ -75,7 +76,7 @@ export class BatchReader {
       // The caller has this record's messages already.
       if (unit.isSound && base + count <= offset) continue;
       // A unit that does not begin where the last one ended follows a gap, or is damaged. The queue offset in its
-      // record tells which.
+      // record shows which is the case.
       const isInOrder = base === next || (!begun && base < offset);
       let isDamaged = !unit.isSound;
       if (!isDamaged && physicalOffset >= logMinimum && (!isInOrder || size > largest)) {
@@ -183,7 +184,7 @@ export class BatchReader {
     return found < 0 ? -1 : Math.max(firstUnit, found - DOUBTED_UNITS);
   }
 
-  /** Works as `vote`, over the units of a queue. Returns -1 if one must be read first. */
+  /** Works like `vote`, over the units of a queue. Returns -1 if one must be read first. */
   #vote(queue: BatchQueue, isBefore: (unit: BatchUnit) => boolean, ready: Ready): number {
     const unit = this.#unit;
     let waits = false;
@@ -219,7 +220,7 @@ export class BatchReader {
 
   /**
    * For LOWER, returns the queue offset of the first unit stored at `timestamp` or later, or the maximum. For UPPER,
-   * returns that of the last one stored by then, or the minimum. Unlike Gantry, RocketMQ falls back to one less than
+   * returns that of the last one stored by then, or the minimum. RocketMQ, by contrast, falls back to one less than
    * the maximum for LOWER, and returns -1 for UPPER unless a unit has exactly this time.
    */
   async offsetByTime(queue: BatchQueue, timestamp: number, boundary: 'LOWER' | 'UPPER'): Promise<number> {

@@ -10,7 +10,7 @@ const MAX_WARNED = 1000;
 
 export class DamageNotes {
   readonly #logger: Logger;
-  /** These physical offsets have been warned of. */
+  /** The physical offsets for which a warning has been logged. */
   readonly #noted = new Set<number>();
 
   constructor(logger: Logger) {

@@ -64,7 +64,7 @@ export interface RecordsElsewhere {
 const MAX_SELECTED = 256;
 
 /**
- * The records of one pull. `MessageStore.select` notes where they lie, and `MessageStore.copyRecords` copies them into
+ * The records of one pull. `MessageStore.select` notes where they are, and `MessageStore.copyRecords` copies them into
  * the answer. Callers keep one object and use it again.
  */
 export class GetResult {
@@ -96,7 +96,7 @@ export class GetResult {
   /** The plain queue that was read, or undefined for a batch queue. */
   topic: string | undefined = undefined;
   queueId = 0;
-  /** Where the records lie. If it is undefined, they lie in the CommitLog. */
+  /** Where the records are stored. If it is undefined, they are in the CommitLog. */
   elsewhere: RecordsElsewhere | undefined = undefined;
   /** The generation of the files of `elsewhere` that `positions` refer to. */
   generation = 0;

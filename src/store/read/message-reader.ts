@@ -51,7 +51,7 @@ const HEAD_BYTES = 68;
 const INDEX_ROUNDING_MS = 999;
 
 export interface QueryResult {
-  /** Whole records as they lie in the log, oldest first. */
+  /** Whole records as they are stored in the log, oldest first. */
   records: Uint8Array[];
   indexLastUpdateTimestamp: number;
   indexLastUpdatePhyoffset: number;
@@ -194,7 +194,7 @@ export class MessageReader {
     return outcome === RecordOutcome.RECORD && out.physicalOffset === offset ? chunk.bytes : undefined;
   }
 
-  /** Reads bytes of the log. Returns undefined unless all of them are appended and lie in one file. */
+  /** Reads bytes of the log. Returns undefined unless all of them are appended and are in one file. */
   #bytes(offset: number, length: number): Promise<Uint8Array | undefined> {
     const { fileSize, minimum, committed } = this.#log;
     const inOneFile = Math.floor(offset / fileSize) === Math.floor((offset + length - 1) / fileSize);
@@ -292,7 +292,7 @@ export class MessageReader {
   }
 }
 
-/** Returns whether the record really has the key. Unlike Gantry, RocketMQ compares only hashes. */
+/** Returns whether the record really has the key. RocketMQ omits this check, and compares only hashes. */
 export function hasKey(bytes: Uint8Array, topic: string, key: string, type: IndexType): boolean {
   const record = new RecordView();
   readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);

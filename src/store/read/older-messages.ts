@@ -4,7 +4,7 @@ import type { IndexType } from '../index-file/index.ts';
 import type { GetRequest } from './get.ts';
 
 export interface OlderRecord {
-  /** The whole record, as it lay in the log. */
+  /** The whole record, as it was stored in the log. */
   readonly bytes: Uint8Array;
   /** The offset of its first message in the queue that was read. */
   readonly queueOffset: number;
@@ -14,7 +14,7 @@ export interface OlderRecord {
 
 export interface OlderRun {
   readonly records: readonly OlderRecord[];
-  /** Where the reader continues, which is behind the offset asked for. It is infinite if nothing follows. */
+  /** Where the reader continues, which is past the offset asked for. It is infinite if nothing follows. */
   readonly next: number;
 }
 
@@ -35,15 +35,15 @@ export interface KeyQuery {
  * reader tries again later. An empty answer means that the message is gone for good, and the reader passes over it.
  */
 export interface OlderMessages {
-  /** Returns the first offset that it holds of a queue, or undefined if it holds none. It must be cheap. */
+  /** Returns the first offset of a queue that the source holds, or undefined if it holds none. It must be cheap. */
   firstOffset(topic: string, queueId: number): number | undefined;
   /** Reads from `request.offset` on. It may leave out records whose tags don't match. The store filters again. */
   read(request: Readonly<GetRequest>): Promise<OlderRun>;
   /** Returns the offset of the queue's first message stored at `time` or later, or undefined if all are older. */
   firstSince(topic: string, queueId: number, time: number): Promise<number | undefined>;
   /**
-   * Returns a message's store time if it is known without a read. That keeps lists of topics and groups fast, which ask
-   * for the time of each queue's last message.
+   * Returns a message's store time if it is known without a read. This speeds up listings of topics and groups, because
+   * they ask for the time of each queue's last message.
    */
   knownTime?(topic: string, queueId: number, offset: number): number | undefined;
   /** Returns the record that starts at a physical offset. */

@@ -5,8 +5,8 @@
 //   queue offsets   ··· gone ···│··· a source ···│··· the log ···│
 //                               ^ minOffset      ^ the queue's own minimum
 //
-// A source answers with a promise, but `select` must answer at once or be repeated. So the answer is kept until the end
-// of the turn in which it arrives, and the repeated call finds it there.
+// A source answers with a promise, but `select` must answer synchronously or be repeated. So the answer is kept until
+// the end of the turn in which it arrives, and the repeated call finds it there.
 
 import {
   type Clock,
@@ -102,7 +102,7 @@ export class OlderReads {
     this.isUsed = this.#sources.length > 0 || limits.size > 0;
   }
 
-  /** Returns the physical offset from which on every record can be read, from the log or from a source. */
+  /** Returns the physical offset from which every record can be read, from the log or from a source. */
   get minimum(): number {
     return Math.min(this.#deps.log.minimum, ...this.#sources.map(({ logRange }) => logRange?.from ?? Infinity));
   }
@@ -163,7 +163,7 @@ export class OlderReads {
     return answer(result, result.count > 0 ? GetMessageStatus.FOUND : GetMessageStatus.NO_MATCHED_MESSAGE, next);
   }
 
-  /** Puts the records that match and fit into the result. Returns where the reader continues. */
+  /** Adds the matching records to the result, as many as fit. Returns where the reader continues. */
   #take(run: OlderRun, { maxMessages, maxBytes, filter }: GetRequest, result: GetResult): number {
     const { config } = this.#deps;
     const held = new HeldRecords();
@@ -220,7 +220,7 @@ export class OlderReads {
     if (found !== undefined) return found.run;
     const { clock, logger } = this.#deps;
     const { topic, queueId, offset, maxMessages, maxBytes, filter } = wanted;
-    // The caller uses its request object again.
+    // Copy the request, because the caller reuses its object.
     const request = { topic, queueId, offset, maxMessages, maxBytes, filter };
     const tell = guarded(logger, ready);
     this.#read(request).then(
@@ -258,8 +258,8 @@ export class OlderReads {
   /** See `MessageStore.recordAt`. */
   async recordAt(offset: number): Promise<Uint8Array | undefined> {
     const local = await this.#deps.reader.recordAt(offset);
-    // Offsets behind the log's end are asked for too: a source may give such offsets to records whose real ones it
-    // doesn't know.
+    // The sources are also asked for offsets past the log's end: a source may give such offsets to records whose real
+    // ones it doesn't know.
     const isInLog = offset >= this.#deps.log.minimum && offset <= this.#deps.log.wrote;
     if (local !== undefined || !Number.isSafeInteger(offset) || offset < 0 || isInLog) return local;
     for (const source of this.#sources) {
@@ -304,14 +304,16 @@ export class OlderReads {
     return Math.max(offset, this.minOffset(topic, queueId));
   }
 
-  /** Completes what a look-up by key has found in the log. Both lists have the oldest record first. */
+  /**
+   * Adds older messages to those that a look-up by key has found in the log. Both lists have the oldest record first.
+   */
   async completeQuery(inLog: Uint8Array[], query: Omit<KeyQuery, 'below'>): Promise<Uint8Array[]> {
     const limit = this.#limits.get(query.topic);
     const [since, deletedBelow] = [limit?.appliesToLog ? limit.since : 0, this.#deps.deleted.endOf(query.topic)];
     let records = inLog.filter((bytes) => storeTimeIn(viewOf(bytes), 0) >= since && positionOf(bytes) >= deletedBelow);
     const begin = Math.max(query.begin, limit?.since ?? 0);
     for (const source of this.#sources) {
-      // A unique key names one message, so it is not searched for further once it is found.
+      // A unique key names one message, so the search stops once that message is found.
       if (records.length >= query.maxCount || (query.type === 'U' && records.length > 0)) break;
       const below = Math.min(this.#deps.log.minimum, ...records.map(positionOf));
       if (below === 0) break;

@@ -1,4 +1,4 @@
-// Chooses the records of one pull from a plain queue: walks its units, and notes where the matching records lie.
+// Chooses the records of one pull from a plain queue: walks its units, and notes where the matching records are.
 
 import { assert, type Logger, viewOf } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -188,7 +188,7 @@ export class QueueScan {
       } else {
         const outcome = this.#ext?.read(queue, ext, ready);
         if (outcome === ExtRead.WAIT) return Look.WAIT;
-        // A tag that cannot be read lets the message pass. The client compares the real one.
+        // If the tag cannot be read, the message passes. The client compares the real tag anyway.
         if (outcome === ExtRead.FOUND && !filter.codes.has(this.#ext!.tag)) return Look.FAILS;
       }
     }

@@ -1,6 +1,6 @@
 // Holds a queue's units as they are, for callers such as the delay levels that need each message's place and tagsCode.
 
-/** At most this many units are read at once. */
+/** At most this many units are read in one call. */
 const MAX_UNITS = 1024;
 
 /** Holds consecutive units. Callers keep one object and use it again. */

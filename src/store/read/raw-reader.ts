@@ -4,7 +4,7 @@
 import { GantryError } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 
-/** Called with the number of bytes that were read from disk. With the error STORE_DAMAGED they were read, too. */
+/** Called with the number of bytes that were read from disk. The bytes were read even if the error is STORE_DAMAGED. */
 export type RawRead = (error: GantryError | undefined, length: number) => void;
 
 export class RawReader {

@@ -2,7 +2,7 @@
 //
 // The newest records come from the log's memory. Recent long ones come straight from the system's page cache. All
 // others come through the read cache, and the CRC of old ones is checked. The cache is filled by a thread, which reads
-// whole blocks, or single records if the records of the pull lie far apart.
+// whole blocks, or single records if the records of the pull are far apart.
 
 import { peekI64, setBytes, viewOf } from '../../common/index.ts';
 import {
@@ -26,7 +26,7 @@ import { removed, removeRecord } from './result-records.ts';
 const MIN_RECORD_BYTES = 68;
 /** From this length on, reading directly from the page cache costs less than going through the read cache. */
 const MIN_DIRECT_BYTES = 2048;
-/** Records are read singly if on average at least this many other bytes lie between them. */
+/** Records are read singly if on average at least this many other bytes separate them. */
 const MIN_GAP_BYTES = 32 * 1024;
 
 export class RecordCopy {
@@ -90,7 +90,8 @@ export class RecordCopy {
 
   /**
    * Copies records from `index` on, as long as they are recent, sound and in the cache block that was used last.
-   * Returns the index behind them. All are checked before one is copied, so that their misses of the CPU cache overlap.
+   * Returns the index after the last one copied. All are checked before any is copied, so that their misses of the CPU
+   * cache overlap.
    */
   #copyCached(result: GetResult, index: number, hotFrom: number, target: Uint8Array, at: number): number {
     const { lastBlock: block, lastStart } = this.#log.reads;
@@ -119,7 +120,7 @@ export class RecordCopy {
 
   /**
    * Copies a record from the system's page cache, with those that follow it directly in the log, if together they are
-   * long enough. Returns the index behind those that arrived whole and are sound.
+   * long enough. Returns the index after the last record that was copied whole and is sound.
    */
   #copyFromSystem(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): number {
     const { positions, sizes, count, queueId } = result;
@@ -138,7 +139,10 @@ export class RecordCopy {
     return next;
   }
 
-  /** Copies a record from memory, with those that follow it directly in the log. Returns the index behind them. */
+  /**
+   * Copies a record from memory, with those that follow it directly in the log. Returns the index after the last one
+   * copied.
+   */
   #copyRun(result: GetResult, index: number, chunk: Chunk, target: Uint8Array, to: number): number {
     const { positions, sizes } = result;
     const position = positions[index]!;
@@ -187,7 +191,7 @@ export class RecordCopy {
         return Look.PASSES;
       }
       piece.waiters.push(ready);
-      // The later records are asked for now, so that the disk works on several at once.
+      // The later records are asked for now, so that the disk works on several in parallel.
       for (let next = index + 1; next < result.count; next++) this.#piece(result, next, true);
       result.copied = index;
       return Look.WAIT;
@@ -199,7 +203,7 @@ export class RecordCopy {
     return Look.WAIT;
   }
 
-  /** Works as ReadCache.piece. It also returns undefined for a record that is in memory, or is not in the files. */
+  /** Works like ReadCache.piece. It also returns undefined for a record that is in memory, or is not in the files. */
   #piece({ positions, sizes }: GetResult, index: number, isEarly: boolean): Piece | undefined {
     const log = this.#log;
     const position = positions[index]!;
@@ -216,7 +220,7 @@ export class RecordCopy {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes());
   }
 
-  /** Returns why the bytes are not the record that the unit points to. Unlike Gantry, RocketMQ sends them unchecked. */
+  /** Returns why the bytes are not the record that the unit points to. RocketMQ sends the bytes without this check. */
   #faultOf(
     bytes: Uint8Array,
     view: DataView,
@@ -248,7 +252,7 @@ export class RecordCopy {
   }
 }
 
-/** Returns whether the records of a pull lie far apart. One record alone says nothing about its queue. */
+/** Returns whether the records of a pull are far apart. One record alone says nothing about its queue. */
 function liesFarApart({ positions, sizes, count, totalBytes }: GetResult): boolean {
   if (count < 2) return false;
   const span = positions[count - 1]! + sizes[count - 1]! - positions[0]!;

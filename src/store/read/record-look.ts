@@ -1,5 +1,5 @@
-// Looks at single records for a pull, mostly for filters that need more than the tag. Of records on disk only the head
-// and the end are read, never the body.
+// Looks at single records for a pull, mostly for filters that need more than the tag. For records on disk, only the
+// head and the end are read, never the body.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import { bornHostBytes, MAGIC_V1, MAGIC_V2, SYS_FLAG_AT, storeHostBytes } from '../../message/index.ts';

@@ -32,10 +32,13 @@ export function startByTime(files: readonly SegmentFile[], time: number): number
   return files[0]!.base;
 }
 
-/** Lets the checkpoint claim no more than the records below `offset`, durably. @throws GantryError IO, DISK_FULL. */
+/**
+ * Durably lowers the checkpoint's claim, so that it covers only the records below `offset`.
+ * @throws GantryError IO, DISK_FULL.
+ */
 export function lowerClaim(checkpoint: StoreCheckpoint, offset: number): void {
   checkpoint.logicsPhysicalOffset = offset;
-  // Used where no offset is known, and by Java brokers.
+  // Reset the time too. It serves as the claim where no offset is known, and Java brokers use it.
   checkpoint.logicsMsgTimestamp = 0;
   checkpoint.flush(true);
 }

@@ -1,18 +1,18 @@
 // Finds records that were durable and are damaged now. After a crash, a log simply ends at its first bad record (a torn
 // tail). But below the offset up to which it was synced, a bad record means that the disk or somebody changed it, and
-// the good records behind it must not be lost.
+// the good records after it must not be lost.
 //
 //   |== sound ==|xx bad xx|== sound ==|== sound ==|~~~~ written, not synced ~~~~|
 //               damage: refuse, cut or skip       ^ durable      torn tail: cut
 //
-// Gantry's own mark tells how far the log was durable. In a store that Java left, it was durable up to the last record
-// that was stored by checkpoint.physicMsgTimestamp.
+// Gantry's own mark records how far the log was durable. In a store that Java left, it was durable up to the last
+// record that was stored by checkpoint.physicMsgTimestamp.
 //
-// If the log has another copy, the damage is first mended from that (../repair).
+// If the log has another copy, the damage is first mended from that copy (../repair).
 //
 // The check comes before the start changes anything else on disk, so a refused start leaves every file as it was. Only
-// a slow check writes a file, to note its progress. Unlike Gantry's default, RocketMQ cuts the log at the first bad
-// record, whatever stands behind it. The setting `gantryDamagedRecord=cut` does the same.
+// a slow check writes a file, to note its progress. RocketMQ cuts the log at the first bad record, whatever follows it.
+// Gantry does so only with `gantryDamagedRecord=cut`.
 
 import { GantryError } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
@@ -29,12 +29,12 @@ import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 import type { FoundStore } from './survey.ts';
 
 /**
- * In a store that Java left, bad bytes were durable if a sound record behind them is older than the checkpoint. Such a
+ * In a store that Java left, bad bytes were durable if a sound record after them is older than the checkpoint. Such a
  * record is searched for in this many bytes.
  */
 const SEARCH_BYTES = 8 * 1024 * 1024;
 
-/** All damage from one position of the log on, and what stands behind the first damaged place. */
+/** All damage from one position of the log on, and what follows the first damaged place. */
 interface DamageMap {
   runs: DamagedRun[];
   finder: GapFinder;
@@ -44,7 +44,7 @@ interface DamageMap {
   lastBefore: number;
   lastTime: number;
   behind: { records: number; bytes: number; first: number; last: number };
-  /** No sound record stands behind the last run, so nobody knows where its lost record ended. */
+  /** No sound record follows the last run, so nobody knows where its lost record ended. */
   isOpen: boolean;
 }
 
@@ -87,8 +87,9 @@ export class DamageCheck {
   }
 
   /**
-   * Checks the durable part of the log from the start of a record on, except what was checked before. If a record is
-   * damaged, gantryDamagedRecord decides: the start is refused, or the record is replaced.
+   * Checks the durable part of the log, beginning at `from`, which must be the start of a record. It skips what was
+   * checked before. If a record is damaged, gantryDamagedRecord decides: the start is refused, or the record is
+   * replaced.
    * @throws GantryError STORE_DAMAGED, with nothing changed; IO, DISK_FULL.
    */
   async check(from: number): Promise<void> {
@@ -232,9 +233,9 @@ export class DamageCheck {
   }
 
   /**
-   * Whether the log has lost its end: no sound record stands behind `offset`, and there are zeros where the log ended.
-   * Refusing the start would protect nothing then. The rest is cut and kept aside like any torn tail, and the loss is
-   * logged.
+   * Whether the log has lost its end: no sound record follows `offset`, and there are zeros where the synced log should
+   * end. Refusing the start would protect nothing then. The rest is cut and kept aside like any torn tail, and the loss
+   * is logged.
    */
   #isLostTail(offset: number, flushed: number): boolean {
     const { files } = this.#input;
@@ -253,7 +254,7 @@ export class DamageCheck {
   }
 
   /**
-   * Whether the bad record at `offset`, or a sound one behind it, was stored by `time`. The log is synced in order, so
+   * Whether the bad record at `offset`, or a sound one after it, was stored by `time`. The log is synced in order, so
    * both were durable then.
    */
   #wasStoredBy(time: number, offset: number, newest: number): boolean {
@@ -261,12 +262,12 @@ export class DamageCheck {
     const { verify } = this;
     const at = files.findIndex((file) => offset < file.end);
     if (at < 0) return false;
-    // Java's DLedger does not erase what it cuts, so older records may lie behind the newest one.
+    // Java's DLedger does not erase what it cuts, so older records may follow the newest one.
     if (this.#input.config.enableDLegerCommitLog && newest >= time) return false;
     const own = recordLike(files[at]!, offset)?.record.storeTimestamp ?? 0;
     // Several records may share the checkpoint's millisecond, and the last of them may not have been synced. If only
     // Java has written the store, they count as durable all the same. If Gantry has written it and its durable mark is
-    // lost, they don't, so that a torn end can't refuse the start.
+    // lost, they don't, so that a torn end can't cause the start to be refused.
     const isOurs = fs.stat(`${root}/gantry`) !== undefined;
     if (own >= newest && own > 0 && (isOurs ? own < time : own <= time)) return true;
     for (let i = at; i < files.length; i++) {
@@ -330,7 +331,7 @@ export class DamageCheck {
       at = run.end;
       const last = files.at(-1)!;
       if (durable === undefined && run.end === last.end) {
-        // Nobody knows where the lost record ended, and nothing stands behind it.
+        // Nobody knows where the lost record ended, and nothing follows it.
         survey.isOpen = true;
         return survey;
       }

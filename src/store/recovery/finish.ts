@@ -1,4 +1,4 @@
-// The last round of a start (start.ts): cuts the log behind its last sound record, and fits the saved positions, the
+// The last round of a start (start.ts): cuts the log after its last sound record, and fits the saved positions, the
 // queues and the index to that end.
 
 import { type ConsumeQueue, isLightQueue } from '../consume-queue/index.ts';
@@ -98,7 +98,7 @@ function takeBackClaims(store: FoundStore, { end, lowersConfirm, takeBack }: Cut
   lowerClaim(checkpoint, end);
 }
 
-/** Yields where the queues begin, as far as the saved bounds tell. */
+/** Yields where the queues begin, according to the saved bounds. */
 function* savedBeginnings({ queues, earlier }: QueueBounds, logMinimum: number): Generator<QueueBeginning> {
   for (const [topic, queueId, { bound, physicalEnd, minOffset }] of eachBound(queues, earlier)) {
     yield { topic, queueId, minOffset: physicalEnd >= 0 && physicalEnd <= logMinimum ? bound : minOffset };
@@ -106,8 +106,8 @@ function* savedBeginnings({ queues, earlier }: QueueBounds, logMinimum: number):
 }
 
 /**
- * Fits all that is derived to the beginning and the end of the log. Returns the number of queues that got records
- * again.
+ * Adjusts all derived data to the beginning and the end of the log. Returns the number of queues to which records were
+ * dispatched again.
  */
 export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, dispatchFrom: number): Promise<number> {
   const { logger, files, kinds, deleted } = recovery;

@@ -17,7 +17,7 @@ export class LogSyncs {
     this.#from = this.#files.length;
   }
 
-  /** Also syncs the files from index `from` on. */
+  /** Adds the files from index `from` on to those that are synced. */
   also(from: number): void {
     for (const file of this.#files.slice(from, this.#from)) {
       this.#last = this.#last.then(() => (this.#stopped ? undefined : finished((done) => file.handle().sync(done))));

@@ -3,12 +3,12 @@
 // property. Whoever builds the queues from the log again, RocketMQ included, then finds a record for every queue
 // offset.
 //
-//   |== sound ==|????????????????????????????????|== sound ==|   Three sources tell which messages the bytes held:
+//   |== sound ==|????????????????????????????????|== sound ==|   Three sources show which messages the bytes held:
 //               |-- unit ---|-- head --|- jumps -|               1 queue units that point there
 //                                                                2 record heads with fields that fit the queue
 //                                                                3 offsets that are missing between sound records
 //
-// Bytes of which no message is known become a rolled-back record, which belongs to no queue, or a filler if they end
+// Bytes that held no known message become a rolled-back record, which belongs to no queue, or a filler if they end
 // the file.
 
 import { peekI64, viewOf } from '../../common/index.ts';
@@ -35,7 +35,7 @@ import { type GapFinder, keyOf, topicOf } from './queue-gaps.ts';
 
 /** The property that marks a record as the replacement of a lost one. */
 const LOST_PROPERTY = 'gantryLost';
-/** The topic of a record for bytes of which no message is known. */
+/** The topic of a record that replaces bytes with no known message. */
 const LOST_TOPIC = 'gantry-lost';
 
 /**
@@ -43,7 +43,7 @@ const LOST_TOPIC = 'gantry-lost';
  * of a short message.
  */
 const MARK: Buffer = Buffer.from(`${LOST_PROPERTY}\u00011`, 'latin1');
-/** The size of the largest record for bytes of which no message is known. */
+/** The size of the largest record that replaces bytes with no known message. */
 const MAX_HOLE_BYTES = 4 * 1024 * 1024;
 const NO_HOST = new Uint8Array(8);
 
@@ -120,8 +120,8 @@ function messagesIn(run: DamagedRun, finder: GapFinder): Placed[] {
 }
 
 /**
- * Returns the first record of a run, if it is complete except for the physical offset that it names. Its body must have
- * bytes, as the CRC of an empty body proves nothing.
+ * Returns the first record of a run, if it is complete except for the physical offset that it names. Its body must not
+ * be empty, as the CRC of an empty body proves nothing.
  */
 function misplaced({ file, start, end, isOne }: DamagedRun): ReturnType<typeof recordLike> {
   const bytes = isOne ? bytesAt(file, start, end - start) : undefined;
@@ -137,9 +137,9 @@ function plausible(topic: string, queueId: number, queueOffset: number): boolean
 
 /**
  * Some lost messages are known only from a gap in their queue's offsets. This assigns each of them to a damaged run
- * that lies between the sound records before and after its gap. First, each run that is a single record gets one
- * message; then the other runs get as many as fit. If several messages can belong to a run, the one whose gap ends
- * first in the log is taken, since it has the fewest other choices.
+ * located between the sound records before and after its gap. First, each run that is a single record gets one message;
+ * then the other runs get as many as fit. If several messages can belong to a run, the one whose gap ends first in the
+ * log is taken, since it has the fewest other choices.
  */
 function assignGaps(
   runs: readonly DamagedRun[],
@@ -161,7 +161,7 @@ function assignGaps(
   const give = (i: number, maxCount: number): void => {
     const run = runs[i]!;
     let room = run.end - run.start - placed[i]!.reduce((sum, one) => sum + one.size, 0);
-    // What can still be read of the record's head tells which of the missing messages it was.
+    // What can still be read of the record's head shows which of the missing messages it was.
     const head = bytesAt(run.file, run.start, QUEUE_OFFSET_AT + 8);
     const view = head && viewOf(head);
     const legible = missing.findIndex(

@@ -21,7 +21,7 @@ export interface ScanPlan {
   readonly dispatchFrom: number;
   /** Whether the scan leaves out the records between the start of the file and `dispatchFrom`. */
   readonly isShortcut: boolean;
-  /** Why the scan begins there. The log prints it behind the word "since". */
+  /** Why the scan begins there. The log prints it after the word "since". */
   readonly reason: string;
 }
 
@@ -39,11 +39,11 @@ export function planStart(survey: Survey): StartPlan {
 /** Retention also removes the first files of a queue, but only after all their messages are gone from the log. */
 function hasLostFirstFile(queue: Survey['lateQueues'][number], bounds: Survey['bounds'], logMinimum: number): boolean {
   const { saved } = queue;
-  // While the log has its first file, nothing has expired. If all bounds are lost, nothing tells where a queue began,
+  // While the log has its first file, nothing has expired. If all bounds are lost, nothing shows where a queue began,
   // so every queue with messages is built again.
   if (saved === undefined) return logMinimum === 0 || (bounds.lost && queue.maxPhysicalEnd > logMinimum);
   if (saved.minOffset >= Math.min(queue.firstKept, saved.bound)) return false;
-  // Files are missing that the queue had when its bounds were saved. If the log still begins at the same offset,
+  // Some files that the queue had when its bounds were saved are missing. If the log still begins at the same offset,
   // retention can't have removed them. Otherwise it may have, and the queue's first file then nearly always begins with
   // an expired message. If it begins with one that is still in the log, the queue is built again to be safe.
   return bounds.logMinimum === logMinimum || Math.max(saved.minPhysicalOffset, queue.firstRecord) >= logMinimum;
@@ -55,7 +55,7 @@ function hasLostFirstFile(queue: Survey['lateQueues'][number], bounds: Survey['b
 export function planScan(survey: Survey): ScanPlan {
   const { clean, files, bounds, checkpoint, database } = survey;
   const minimum = files[0]!.base;
-  // Records are dispatched in log order, so no record behind the highest end of a queue has its unit, whatever a
+  // Records are dispatched in log order, so no record past the highest end of a queue has its unit, whatever a
   // checkpoint claims. The exception is an interrupted recovery, which may have passed many records that belong to no
   // queue.
   let offset = Math.max(minimum, survey.queuesEnd, bounds.recovered?.to ?? 0);
@@ -118,10 +118,12 @@ function scanOf(scanFrom: number, dispatchFrom: number, reason: string): ScanPla
 export interface EndSurvey {
   /** The end of the last sound record. */
   readonly end: number;
-  /** Whether the stop was orderly, and only zeros stand at `end`. */
+  /** Whether the stop was orderly, and there are only zeros at `end`. */
   readonly isCleanEnd: boolean;
   readonly lastFileBase: number;
-  /** How far the checkpoint claims the queues to be durable, and how far the saved bounds claim that of the index. */
+  /**
+   * How far the queues are durable according to the checkpoint, and how far the index is according to the saved bounds.
+   */
   readonly queuesClaim: number;
   readonly indexClaim: number;
   /** The saved confirm offset; 0 without a controller or DLedger. */
@@ -130,7 +132,7 @@ export interface EndSurvey {
 
 export interface CutPlan {
   readonly end: number;
-  /** What is removed behind `end`: all bytes, after a copy is kept aside; or only files that were made in advance. */
+  /** What is removed after `end`: all bytes, after a copy is kept aside; or only files that were made in advance. */
   readonly remove: 'bytes' | 'files' | 'nothing';
   readonly lowersConfirm: boolean;
   /**

@@ -1,6 +1,6 @@
 // Finds out which messages are lost, from the sound records around the damage. The offsets in each queue must follow
-// one another, so a jump names the missing ones and the part of the log in which they lay. If a jump began before the
-// part of the log that was read, the queue's own units tell where.
+// one another, so a jump reveals the missing offsets and the part of the log that held their records. If a jump began
+// before the part of the log that was read, the queue's own units show where.
 
 import { isCounted, type RecordView } from '../../message/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
@@ -33,7 +33,7 @@ export interface LostUnit {
   queueOffset: number;
 }
 
-/** The last message of a queue that the reading has passed. */
+/** The last message of a queue that has been read so far. */
 interface LastSeen {
   topic: string;
   queueId: number;
@@ -103,7 +103,7 @@ export class GapFinder {
   }
 
   /**
-   * Adds the damaged records whose queue and queue offset are still known, in log order. If one lies behind the last
+   * Adds the damaged records whose queue and queue offset are still known, in log order. If one comes after the last
    * sound record of its queue, the offsets between the two become a gap.
    */
   follow(
@@ -142,7 +142,7 @@ export class GapFinder {
     return this.#before(topic, queueId) ?? (this.#whole ? nothing : undefined);
   }
 
-  /** Finds the last unit of a queue whose record lies before the part that is read. */
+  /** Finds the last unit of a queue whose record precedes the part that is read. */
   #before(topic: string, queueId: number): LastSeen | undefined {
     const queue = this.#queues.find(topic, queueId);
     if (queue === undefined) return undefined;
@@ -155,8 +155,8 @@ export class GapFinder {
   }
 
   /**
-   * Finds the first queue offset whose unit points to `position` or behind. A binary search works, because physical
-   * offsets grow with the queue offset. A filler counts like the next unit.
+   * Finds the first queue offset whose unit points to `position` or beyond. A binary search works, because physical
+   * offsets grow with the queue offset. A filler is treated like the unit after it.
    */
   #firstAt(queue: ConsumeQueue, position: number): number {
     let low = queue.firstKept;

@@ -3,7 +3,7 @@
 //   load           loads the sides on disk that can be trusted; may refuse the start, and changes no queue
 //   beginChanges   empties the sides that are needed and not trusted; recovery or the back-fill builds them again
 //   noteProgress   during a long recovery: notes the leading side as whole, so that the next start keeps it
-//   finish         after recovery: notes the state of both sides, before the log takes a message
+//   finish         after recovery: notes the state of both sides, before the log accepts a message
 
 import { errorText, GantryError, silentLogger } from '../../common/index.ts';
 import {
@@ -74,7 +74,7 @@ export class QueueLoader {
   #saved: QueueSides | undefined;
   #keepsDatabase = false;
   #keepsFolder: (topic: string) => boolean = () => true;
-  /** How far the queues that must be built again had come, as the comparison of the sides has shown. */
+  /** The former ends of the queues that must be built again, as found by comparing the sides. */
   readonly #surveyedEnds: QueueBounds['queues'] = new Map();
 
   /** @throws GantryError CONFIG_VALUE. */
@@ -127,8 +127,8 @@ export class QueueLoader {
   }
 
   /**
-   * Whether a topic can have no folder: it would have the name of a file of the database, or an escaped name that is
-   * too long.
+   * Whether a topic cannot have a folder, because the folder would have the name of a file of the database, or an
+   * escaped name that is too long.
    */
   readonly isBlocked = (topic: string): boolean => {
     const { fs } = this.#options;
@@ -162,8 +162,8 @@ export class QueueLoader {
       (this.#saved === undefined || (!bounds.known && !this.#saved.whole.includes(leader)));
     const surveyed = needsSurvey ? await this.#survey(present) : undefined;
     const state = this.#saved ?? surveyed ?? { whole: present, inUse: [], filesLackLight: false };
-    // A side that was in use is built again instead of refusing the start. For that, even an outdated queue-sides.json
-    // counts.
+    // A side that was in use is built again, and the start is not refused. Even an outdated queue-sides.json is
+    // accepted as proof that a side was in use.
     const inUse = [...state.inUse, ...(readQueueSides(fs, this.#options.root)?.inUse ?? [])];
     const isNoted = this.#saved !== undefined;
     const plan = planSides({

@@ -86,7 +86,7 @@ export function recoverQueueKinds(
   for (const queue of kinds.batch.all()) {
     kinds.batch.recoverEnd(queue, clean);
     const { sum } = bounds.queues.get(queue.topic)?.get(queue.queueId) ?? {};
-    // A queue that is shorter is noticed by its bound.
+    // If the queue is shorter than the checksum's range, the check of its bound notices that.
     const isThere = sum !== undefined && sum.end <= queue.endUnit && sum.from >= lastFileOf(queue);
     if (!clean || !isThere || unitsSum(kinds.batch, queue, sum.from, sum.end).crc === sum.crc) continue;
     logger.warn(changedUnitsText(queue, sum.from));

@@ -20,7 +20,7 @@ import { eachBound, type QueueBound, type QueueBounds } from '../notes/queue-bou
 import { unitsLookedAt, unitsSum } from '../notes/queue-sums.ts';
 
 const STEP_UNITS = 3200;
-/** The first read takes this many units behind the saved end, which is about a page. */
+/** The first read takes this many units (about a page) past the saved end. */
 const FEW_UNITS = 204;
 const ZEROS = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
 
@@ -35,7 +35,7 @@ export interface QueueEndsOptions {
    */
   maxQueuesRead: number;
   /**
-   * Whether everything that the last process wrote is there: it stopped in order, or it was killed while the machine
+   * Whether everything that the last process wrote is there: it stopped cleanly, or it was killed while the machine
    * kept running.
    */
   nothingLost: boolean;
@@ -55,7 +55,7 @@ export class QueueEnds {
   readonly #look: number;
   readonly #step = Buffer.alloc(STEP_UNITS * CQ_UNIT_BYTES);
   readonly #view = new DataView(this.#step.buffer, this.#step.byteOffset);
-  /** These queues have bytes behind their ends, which `cut` removes. */
+  /** These queues have bytes past their ends, which `cut` removes. */
   readonly #dirty: ConsumeQueue[] = [];
   /** These queues were taken as saved, and their files were not read. */
   readonly #asSaved = new Set<ConsumeQueue>();
@@ -72,11 +72,11 @@ export class QueueEnds {
 
   /**
    * Finds the end of a queue: it ends at the first invalid unit. If the saved bound is credible, only the newest units
-   * below it and everything behind it are read. Otherwise the last file is read, or after an unclean stop the last
+   * below it and everything after it are read. Otherwise the last file is read, or after an unclean stop the last
    * three, since pages reach the disk in any order. Changes nothing on disk.
    *
-   * With very many queues, a credible bound is taken without reading anything. Records of units behind it are
-   * dispatched again.
+   * With very many queues, a credible bound is taken without reading anything. The records of any units past that bound
+   * are dispatched again.
    */
   find(queue: ConsumeQueue): void {
     const files = queue.files;
@@ -119,7 +119,7 @@ export class QueueEnds {
     if (bound <= from || bound > limit || !this.#scan(queue, first, from, bound)) this.#scan(queue, first, doubtful, 0);
   }
 
-  /** Removes the bytes found behind the queues' ends, so that no later start takes them for units. */
+  /** Removes the bytes found past the queues' ends, so that no later start mistakes them for units. */
   cut(): void {
     for (const queue of this.#dirty.splice(0)) this.#store.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   }
@@ -164,8 +164,8 @@ export class QueueEnds {
       count = STEP_UNITS;
     }
     if (end < bound) return false;
-    // If nothing was found from `from` on, the queue ends at its last valid unit before: a power cut may have left
-    // zeros in older pages, too.
+    // If nothing was found from `from` on, the queue ends at its last valid unit before `from`: a power cut may have
+    // left zeros in older pages, too.
     if (end === from) while (end > first && !this.#isUnitAt(queue, end - 1)) end--;
     if (!dirty && !this.#clean && end < limit && end % store.unitsPerFile !== 0) {
       const got = store.readUnitsSync(queue, end, STEP_UNITS, step);
@@ -205,8 +205,9 @@ export function belongsToDeletedTopic(
   logMinimum: number,
 ): boolean {
   if (deletedBelow === 0) return false;
-  // A queue without messages has only its next offset. In the new topic that is above 0 only if some of its messages
-  // have expired, which can't be while the offset of the deletion is still in the log.
+  // A queue without messages has only its next offset. If the queue belonged to the new topic, that offset could be
+  // above 0 only if some of its messages had expired. That is impossible while the offset of the deletion is still in
+  // the log.
   if (queue.maxPhysicalEnd < 0) return queue.maxOffset > 0 && deletedBelow >= logMinimum;
   if (queue.maxPhysicalEnd <= deletedBelow) return true;
   const first = readUnit(store, queue, queue.firstKept);
@@ -236,7 +237,7 @@ export function recoverQueueStart(
         return isUnit(view, unit) && unitOffset(view, unit) >= logMinimum ? at + i : -1;
       }
       at += got;
-      // Fillers usually follow one another, so larger reads pay from here on.
+      // Fillers usually follow one another, so larger reads pay off from here on.
       units = new Uint8Array(STEP_UNITS * CQ_UNIT_BYTES);
       view = new DataView(units.buffer);
     }
@@ -247,7 +248,8 @@ export function recoverQueueStart(
   const placeIsKnown = queue.minPhysicalOffset >= logMinimum || (isAsSaved && logMinimum === 0);
   if (placeIsKnown && high > queue.minOffset && queue.minOffset >= low) return;
   if (high > low && readableFrom(low) >= 0) high = low;
-  // A binary search works, because physical offsets grow with the queue offset. A filler counts like the next unit.
+  // A binary search works, because physical offsets grow with the queue offset. A filler is treated like the unit after
+  // it.
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
     if (readableFrom(middle) >= 0) high = middle;
@@ -260,7 +262,7 @@ export function recoverQueueStart(
 
 /**
  * If a queue has lost units, and retention has removed their messages from the log, the queue continues at its saved
- * end, so that no queue offset is given twice. This is unlike RocketMQ, which lets such a queue begin at 0 again.
+ * end, so that no queue offset is assigned twice. This is unlike RocketMQ, which lets such a queue begin at 0 again.
  */
 export function continueExpiredQueues(
   kinds: QueueKinds,
@@ -273,7 +275,7 @@ export function continueExpiredQueues(
   for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
     if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
     const { physicalEnd } = saved;
-    // Messages behind the log's end were cut, and their offsets are given again.
+    // Messages past the log's end were cut, and their offsets are reused.
     const bound = saved.minPhysicalOffset >= logEnd ? saved.minOffset : saved.bound;
     const queue = store.findOrCreate(topic, queueId);
     if (queue.nextOffset >= bound) continue;

@@ -1,5 +1,5 @@
-// With double writes, makes sure at the start that the second copy of a queue holds no other units than the leading one
-// (combined-queues.ts).
+// With double writes, makes sure at the start that the second copy of a queue holds only units that the leading copy
+// has too (combined-queues.ts).
 
 import type { CombinedQueues, ConsumeQueue, QueueStore } from '../consume-queue/index.ts';
 import { lastPhysicalEnd } from '../cut/cut-queues.ts';
@@ -36,8 +36,8 @@ export function findShortCopies(queues: CombinedQueues, logMinimum: number): voi
 }
 
 /**
- * Whether two sides of a queue name different records at the last queue offset that both have. Expired records don't
- * count.
+ * Whether two sides of a queue name different records at the last queue offset that both have. Expired records are
+ * ignored.
  */
 export function differ(
   store: QueueStore,

@@ -1,6 +1,6 @@
-// The scan of a start (start.ts): reads the log as the plan says, and dispatches its records again. A record that its
-// queue has already is skipped as a repeat. After a crash no unit of a scanned record is trusted, since a torn unit can
-// look valid.
+// The scan of a start (start.ts): reads the log as the plan says, and dispatches its records again. If a record is
+// already in its queue, it is skipped as a repeat. After a crash no unit of a scanned record is trusted, since a torn
+// unit can look valid.
 
 import type { RecordView } from '../../message/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
@@ -18,7 +18,7 @@ import type { ScanPlan } from './plan.ts';
 import { ProgressSaver } from './save-progress.ts';
 import type { FoundStore } from './survey.ts';
 
-/** What the scan and the steps behind it share. */
+/** What the scan and the steps after it share. */
 export interface Recovery extends FoundStore {
   readonly index: IndexService | undefined;
   readonly dispatcher: LogDispatcher;
@@ -36,7 +36,10 @@ export interface Replayed extends ScanResult {
   dispatched: number;
   /** The start of the first record that other brokers have yet to confirm; Infinity if there is none. */
   unconfirmedFrom: number;
-  /** A queue that turned out to lack units of records that lie before the scan. The scan has stopped early then. */
+  /**
+   * A queue that turned out to lack units for records before the start of the scan. If there is one, the scan has
+   * stopped early.
+   */
   gap: AnyQueue | undefined;
 }
 
@@ -48,7 +51,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   input.syncs?.also(first);
   const { at, records, last } = behindChecked(input, plan);
   const total = files.at(-1)!.end - at;
-  // These units are put again and not durable until the next flush, so the checkpoint must not claim them.
+  // The units from `dispatchFrom` on are about to be rewritten, and won't be durable until the next flush, so the
+  // checkpoint must not claim them.
   if (dispatchFrom < claimOf(files, input.checkpoint)) lowerClaim(input.checkpoint, dispatchFrom);
   kinds.queues.doubtFrom?.(dispatchFrom);
   if (dispatchFrom < dispatcher.times.from) dispatcher.times.beginAt(dispatchFrom);
@@ -79,7 +83,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
-  // Nothing behind a torn record was synced. A replica cuts its log there and copies the rest again. Otherwise its log
+  // Nothing after a torn record was synced. A replica cuts its log there and copies the rest again. Otherwise its log
   // would differ from the master's for ever.
   const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
   const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
@@ -99,8 +103,9 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
       if (mayBeTorn(record) && hasLostBytes(bytes, record, config.mappedFileSizeCommitLog)) {
         isTorn = isReplica;
         if (isTorn) return false;
-        // A light queue may have a unit of this record, which is removed only after the scan. So no progress may be
-        // saved.
+        // A light queue may still have a unit that points to this torn record. That unit is removed only after the
+        // scan. Stop saving progress: if this start were killed, the next one would resume past the record and keep the
+        // unit.
         saver.stop();
       }
       if (record.physicalOffset < damage.checked.to) again++;
@@ -147,7 +152,8 @@ function behindChecked(
     checked.from === scanFrom &&
     (clean || dispatchFrom <= damage.tornFrom);
   if (isKnown) {
-    // The index's progress is saved as one byte behind the start of its last record.
+    // `dispatchFrom` may come from the index, which saves its progress as the offset of its last record plus 1. So also
+    // look for a record at `dispatchFrom - 1`.
     for (const at of [dispatchFrom, dispatchFrom - 1]) {
       if (at < scanFrom || at > checked.to) continue;
       if (at === checked.to || recordBeginsAt(file, at)) return { at, records: damage.records, last };

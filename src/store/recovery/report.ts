@@ -16,7 +16,7 @@ export interface RecoveryReport {
   /** The number of sound records, and of those that were dispatched again. */
   records: number;
   dispatched: number;
-  /** The number of queues that got records again. */
+  /** The number of queues to which records were dispatched again. */
   queuesRebuilt: number;
   /** Why the scan began where it did. */
   reason: string;
@@ -69,7 +69,7 @@ export class Stopwatch {
     return this.#clock.monotonic() - this.#started;
   }
 
-  /** Begins a phase. The time since the last one has ended counts only for the total. */
+  /** Begins a phase. The time since the previous phase ended is included only in the total. */
   restart(): void {
     this.#phaseStarted = this.total;
   }

@@ -28,7 +28,7 @@ export class ProgressSaver {
   #dueAt: number;
 
   /**
-   * `recoveryFrom` is where the first of the interrupted starts began. `syncLog` tells how far the log is sound and
+   * `recoveryFrom` is where the first of the interrupted starts began. `syncLog` returns how far the log is sound and
    * durable.
    */
   constructor(input: ProgressInput, recoveryFrom: number, syncLog: () => Promise<Durable>) {
@@ -65,7 +65,7 @@ export class ProgressSaver {
 
   async #flush(): Promise<void> {
     const { kinds, index, logger } = this.#input;
-    // Behind the units that were put again, the files may hold old ones, torn ones among them. The next start would
+    // After the rewritten units, the files may still hold old units, some of them torn. The next start would
     // trust these.
     for (const queue of kinds.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
     await kinds.queues.syncCuts?.();

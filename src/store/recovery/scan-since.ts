@@ -22,8 +22,8 @@ export interface ScanSinceOptions {
 }
 
 /**
- * Visits the records stored at `since` or later, except those of deleted topics. It ends at a damaged record, since
- * recovery has dealt with these.
+ * Visits the records stored at `since` or later, except those of deleted topics. It simply stops at a damaged record,
+ * since handling damage is the job of recovery.
  */
 export async function scanSince(options: ScanSinceOptions): Promise<void> {
   const { files, end, since, visit, deleted, clock, logger } = options;

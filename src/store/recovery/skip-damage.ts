@@ -6,9 +6,9 @@
 //   4 write the records and sync them             5 cut the index, and remove `skip.json` (`endSkip`)
 //
 // After a kill during 4, the next start finds damaged bytes again. It reads from `skip.json` which messages they held,
-// because the fields that told it may be overwritten by then. It writes all records of `skip.json` again, since no CRC
-// would reveal a torn mark. After a later kill it finds `skip.json` and only cuts the index. RocketMQ never replaces a
-// record.
+// because the fields that identified them may be overwritten by then. It writes all records of `skip.json` again, since
+// no CRC would reveal a torn mark. After a kill later than step 4, the next start finds `skip.json` and only cuts the
+// index. RocketMQ never replaces a record.
 
 import { sameBytes } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably, writeWhole } from '../../io/index.ts';
@@ -24,7 +24,8 @@ const INDEX_TIME = 2;
 interface Saved {
   version: 1;
   /**
-   * The checkpoint before and after. If the present one is neither, another broker was here, and nothing is written.
+   * The checkpoint before and after. If the present one is neither, another broker has run since, and nothing is
+   * written.
    */
   checkpoints: [number[], number[]];
   records: Placeholder[];

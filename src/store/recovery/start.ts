@@ -14,7 +14,7 @@
 // the start of its file. After an orderly stop, `dispatchFrom`, the durable mark and the end are one position.
 //
 // A start surveys, plans and applies. A survey is a plain value that describes the store (survey.ts). A plan is a plain
-// value that a pure function makes of it (plan.ts), and is logged at the level debug. Some facts appear only when
+// value that a pure function derives from it (plan.ts), and is logged at the level debug. Some facts appear only when
 // earlier work is done, so there are three rounds:
 //
 //       survey                          plan                            apply
@@ -26,15 +26,15 @@
 //   3   the end that the scan      ──►  planCut: what to remove,    ──► cut the log, the saved positions,
 //       has found                       which claims to take back       the queues and the index (finish.ts)
 //
-// Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that no note knew of.
-// Two decisions come before round 1, because the queues can't be opened without them: whether the log is missing
-// (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted (plan-sides.ts).
+// Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that the saved notes
+// did not reveal. Two decisions come before round 1, because the queues can't be opened without them: whether the log
+// is missing (missing-log.ts), and whether the queues in files or those in RocksDB are to be trusted (plan-sides.ts).
 //
 // Three rules fix the order of the steps:
 //
 //   - What can refuse the start comes first, so that a refused start leaves the store as it was. Above the dashed
 //     line, only the check changes files: it notes its progress if it is slow, mends damage from another copy of the
-//     log, and replaces records under gantryDamagedRecord=skip.
+//     log, and replaces records under gantryDamagedRecord=skip. Once it has passed, the index may repair its own files.
 //     Damage that only round 2 reaches refuses the start later, with the log unchanged.
 //   - A start may itself be killed at any moment. So the checkpoint's claim is lowered, durably, before the units
 //     below it are built again, and long steps save their progress (checked-ranges.ts, save-progress.ts).
@@ -42,7 +42,7 @@
 //     count as durable.
 //
 // RocketMQ calls this DefaultMessageStore#recover. Unlike RocketMQ, which scans at most commitLogRecoverMaxNum files
-// and loses older messages that lack a unit, Gantry goes back as far as something is missing.
+// and loses older messages that lack a unit, Gantry goes back as far as the oldest missing unit.
 
 import { assert } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
@@ -77,7 +77,7 @@ export interface StartOptions {
   readonly processId: number;
   /** Returns the topics that have a config. */
   readonly topicNames: () => Iterable<string>;
-  /** Opens the index without a change on disk. It returns undefined if the index is turned off. */
+  /** Opens the index, which may repair its own files. It returns undefined if the index is turned off. */
   readonly openIndex: () => Promise<IndexService | undefined>;
   readonly newDispatcher: (index: IndexService | undefined) => LogDispatcher;
 }
@@ -208,7 +208,8 @@ async function checkBeforeScan({ logger, files, index, damage }: RepairedStore, 
 
 /**
  * Removes the log's checksums (../repair) from `end` on, and those that may be outdated because another broker has run.
- * The latter must go before this start writes a checkpoint, after which the store counts as Gantry's again.
+ * The outdated ones must be removed before this start writes a checkpoint, after which the store counts as Gantry's
+ * again.
  */
 function cutSums({ fs, root, checkpoint, mender }: FoundStore, end: number): void {
   if (checkpoint.mark !== undefined && mender === undefined) checkpoint.mark.keepsSums = false;

@@ -1,4 +1,4 @@
-// The first step of a start: opens what lies on disk without changing it, and sums it up as a plain value for plan.ts.
+// The first step of a start: opens what is on disk without changing it, and sums it up as a plain value for plan.ts.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -127,7 +127,7 @@ export interface Survey extends SideFindings {
   files: ReadonlyArray<{ readonly base: number; readonly end: number }>;
   /** The name of a file that only a member of a replicated group has. */
   replicaFile?: string | undefined;
-  /** Below `claim`, every record has its durable units. `basis` tells which field of the checkpoint says so. */
+  /** Below `claim`, every record has its durable units. `basis` names the field of the checkpoint that says so. */
   checkpoint: { claim: number; basis: 'offset' | 'time' | 'nothing' };
   bounds: Pick<QueueBounds, 'known' | 'lost' | 'recovered' | 'logMinimum'>;
   /** The end of the newest record that has a unit in any queue. */

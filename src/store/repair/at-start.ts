@@ -25,7 +25,7 @@ export function removeSums(fs: FileSystem, root: string): void {
 
 /**
  * Returns the offset below which the sums are still valid after a program has run that does not keep them, such as a
- * Java broker. That program may have cut the log anywhere, and written other records behind the cut.
+ * Java broker. That program may have cut the log anywhere, and written other records after the cut.
  *
  * A cut removes all later files. So if a block still fits its sum, no cut has reached the files before the block's own.
  * Two cases need care:
@@ -52,8 +52,8 @@ export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): numbe
 
 /**
  * Compares [from, to) of the log with its sums, and mends what differs if a source has the bytes. Nothing from
- * `durableTo` on is mended. A cut lowers that mark first and removes the sums last, so after an interrupted cut the
- * sums behind the mark may describe bytes that were cut.
+ * `durableTo` on is mended. A cut lowers the durable mark first and removes the sums last, so after an interrupted cut
+ * the sums past the mark may describe bytes that were cut.
  */
 export async function mendBlocks(
   mender: Mender,
@@ -77,13 +77,13 @@ export async function mendBlocks(
 
 /**
  * Mends damaged records, and returns whether any were mended. The newest come first, because a repair needs sound
- * records behind the damage to prove that the source has the same history.
+ * records after the damage to prove that the source has the same history.
  */
 export async function mendRuns(mender: Mender, runs: readonly DamagedRun[]): Promise<boolean> {
   const before = mender.book.mended.log;
   for (const { file, start, end, reason } of runs.toReversed()) {
     // A damaged run ends where the next sound record begins. In a DLedger log, the sound head of that record's entry
-    // lies before it, and is left out of the repair.
+    // precedes the record, and is left out of the repair.
     const entry = end - ENTRY_HEAD_BYTES;
     const isEntry = entry > start && (frameAt(file, entry, Verify.STRUCTURE)?.record.headBytes ?? 0) > 0;
     if (end > start) await mender.mend({ kind: 'records', start, end: isEntry ? entry : end, reason });

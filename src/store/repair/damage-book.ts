@@ -1,4 +1,4 @@
-// Remembers what was mended and what could not be, and tells of both: in the broker's log, as findings for `doctor`,
+// Remembers what was mended and what could not be, and reports both: in the broker's log, as findings for `doctor`,
 // and as figures for the metrics.
 
 import { bytesText, type Clock, clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';

@@ -2,8 +2,8 @@
 // different records at one offset: one of them was cut there, or is yet to be. Such bytes must never be put back.
 //
 // The proof rests on one fact. A log grows only at its end, and a replica copies it in order. So if two logs have the
-// same record at one offset, they have the same bytes before it. A record is told from others by its identity: queue
-// offset, physical offset, flags, the producer's time and address with its port, and the store time.
+// same record at one offset, they have the same bytes before it. A record is distinguished from others by its identity:
+// queue offset, physical offset, flags, the producer's time and address with its port, and the store time.
 
 import { peekI64, sameBytes, viewOf } from '../../common/index.ts';
 import {
@@ -31,7 +31,9 @@ const BORN_HOST_AT = 48;
 /** These bytes from the start of a frame include the identity of its record. */
 export const WITNESS_BYTES: number = ENTRY_HEAD_BYTES + MIN_RECORD_BYTES;
 
-/** Tells whether both have the same record in the frame that begins at their first byte, which lies at `offset`. */
+/**
+ * Tells whether `ours` and `theirs` begin with a frame of the same record. Both arrays start at `offset` of the log.
+ */
 export function isSameRecord(ours: Uint8Array, theirs: Uint8Array, offset: number): boolean {
   if (theirs.length < MIN_RECORD_BYTES) return false;
   const view = viewOf(theirs);
@@ -49,8 +51,8 @@ export function hasWholeHead(bytes: Uint8Array, offset: number): boolean {
 
 /**
  * Tells whether another log contradicts one of our records whose body passes its CRC. It does so if it has no record at
- * that offset, one with another body, or one with another time of birth and another store time. Damage does not produce
- * such differences. Both arrays hold at least MIN_RECORD_BYTES from `offset` on.
+ * that offset, one with another body, or one with another time of birth and another store time. Such differences
+ * indicate another history, not damage. Both arrays hold at least MIN_RECORD_BYTES from `offset` on.
  */
 export function contradicts(ours: Uint8Array, theirs: Uint8Array, offset: number): boolean {
   const [theirStart] = recordStarts(theirs, offset);
@@ -120,10 +122,10 @@ export function framesOf(
   return { frames, used: end - start };
 }
 
-/** Returns the start of the file's filler, if it lies in `bytes`. Its size field is the distance to the file's end. */
+/** Returns the start of the file's filler, if it is in `bytes`. Its size field is the distance to the file's end. */
 export function fillerIn(bytes: Uint8Array, start: number, file: SegmentFile): number | undefined {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  // The plain filler has its magic behind the size, and DLedger's has it in front.
+  // The plain filler has its magic after the size, and DLedger's has it before the size.
   for (const [magic, before] of [['cbd43194', 4] as const, ['ffffffff', 0] as const]) {
     const needle = Buffer.from(magic, 'hex');
     for (let at = buffer.indexOf(needle, before); at >= 0; at = buffer.indexOf(needle, at + 1)) {

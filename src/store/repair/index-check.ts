@@ -37,7 +37,7 @@ export class IndexCheck {
     }
   }
 
-  /** Looks for what was noted. The result counts only if `holds` says that the log is as it was. */
+  /** Looks up the noted keys in the index. The result is used only if `holds` says that the log is unchanged. */
   async compare(holds: () => boolean): Promise<void> {
     const keys = this.#keys;
     this.#keys = [];

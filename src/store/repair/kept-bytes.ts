@@ -4,7 +4,7 @@ import type { Clock } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, writeWhole } from '../../io/index.ts';
 import { segmentName } from '../segment/index.ts';
 
-/** Beyond these the oldest files are removed. */
+/** Beyond these limits, the oldest files are removed. */
 export const MAX_KEPT_BYTES: number = 64 * 1024 * 1024;
 export const MAX_KEPT_FILES = 1000;
 

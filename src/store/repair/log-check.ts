@@ -79,7 +79,7 @@ export class LogCheck {
     if (!holds()) return from;
     if (reached > from) return reached;
     if (found === Found.TOO_FEW_BYTES) {
-      // The limit may lie inside of a record, since a Java master confirms any offset.
+      // The limit may fall inside a record, since a Java master confirms any offset.
       if (from + wantedBytes > limit && from + wantedBytes <= log.committed && limit < file.end) return from;
       const isLong = wantedBytes > wanted && from + wantedBytes <= Math.min(limit, file.end);
       if (isLong && wantedBytes <= MAX_RECORD_BYTES) return await this.step(from, limit, wantedBytes);
@@ -87,7 +87,7 @@ export class LogCheck {
     const why = found === Found.DAMAGE ? reason : `a record claims ${wantedBytes} bytes`;
     const place = await this.damagedFrom(file, from, why);
     if (!holds()) return from;
-    // After a repair the caller comes back to the same place, which gives these records their sums and units.
+    // After a repair the caller checks the same place again, and that step gives these records their sums and units.
     this.hasMended = await mender.mend(place);
     return this.hasMended ? from : place.end;
   }

@@ -2,11 +2,12 @@
 
 /** Another copy of the log, such as a replica or a bucket. Nothing that it returns is trusted without a check. */
 export interface LogSource {
-  /** Names it in messages, as in "the replica 10.0.0.2:10911". */
+  /** Names the source in messages, as in "the replica 10.0.0.2:10911". */
   readonly name: string;
   /**
-   * Returns its bytes from a physical offset on. The range lies in one file of the log. It may return fewer, and none
-   * if its log ends there. It rejects, within a time limit of its own, if it is away or knows them to be damaged.
+   * Returns its bytes from a physical offset on. The range is within one file of the log. It may return fewer, and none
+   * if its log ends there. It rejects if it is unreachable or knows that the bytes are damaged. It must enforce its own
+   * time limit.
    */
   read(offset: number, length: number): Promise<Uint8Array>;
 }
@@ -14,7 +15,7 @@ export interface LogSource {
 /** Finds the sources that there are at present, in the order in which they are tried. */
 export type FindSources = () => Promise<readonly LogSource[]>;
 
-/** Reads on until it has `length` bytes or the source has no more. */
+/** Keeps reading until it has `length` bytes or the source has no more. */
 export async function readFrom(source: LogSource, offset: number, length: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(length);
   let got = 0;

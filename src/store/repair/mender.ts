@@ -1,8 +1,8 @@
 // Replaces damaged bytes of the log with bytes from another copy, which is called a source. Both a start and the
 // running store use it.
 //
-//   what is damaged       the fetched bytes count if                             after a power cut in the middle
-//   a block with a sum    they have that sum                                     the sum still fails
+//   what is damaged       the fetched bytes are used if                              after a power cut in the middle
+//   a block with a sum    they have that sum                                         the sum still fails
 //   records without one   they are sound, and provably of our history (history.ts)   the records are still invalid
 //
 // So a repair needs no journal: an interrupted one leaves damage that is found and mended again. Repairs run one at a
@@ -24,10 +24,10 @@ import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable } fro
 export const RETRY_MS = 10_000;
 /** The sources are looked up again after this time. */
 const SOURCES_MS = 2000;
-/** A failure that took this long was a wait for a source that is away. */
+/** A failure that took this long was a wait for a source that is unreachable. */
 const SLOW_FAILURE_MS = 1000;
 /**
- * A witness is a record behind the damage that both logs have, which proves that they share their history (history.ts).
+ * A witness is a record after the damage that both logs have, which proves that they share their history (history.ts).
  * Up to this many records are tried, since one of ours may have damage that has not been noticed.
  */
 const MAX_WITNESSES = 4;
@@ -100,8 +100,8 @@ export class Mender {
   }
 
   /**
-   * Returns the blocks that fail their sums. `bytes` must begin at the start of a block. A block is not checked if its
-   * sum covers more than `bytes` hold of it.
+   * Returns the blocks that fail their sums. `bytes` must begin at the start of a block. A block is not checked if
+   * `bytes` ends before the range that the block's sum covers.
    */
   badBlocks(start: number, bytes: Uint8Array): Place[] {
     const { sums } = this;

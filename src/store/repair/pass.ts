@@ -19,7 +19,7 @@ const REST_FACTOR = 99;
 const MAX_REST_MS = 10_000;
 /** The position is saved this often, so that a broker which restarts daily still reaches the end of a long log. */
 const SAVE_MS = 60_000;
-/** So many mended places wait for the check of their queues. The others are left to the pass. */
+/** At most this many mended places wait for the check of their queues. The others are left to the pass. */
 const MAX_REVISITS = 1000;
 
 export interface PassDependencies {
@@ -41,7 +41,7 @@ export class Pass {
   readonly #path: string;
   /** The next step begins here. */
   #position: number;
-  /** After a start or a cut, `#position` may lie inside of a record. */
+  /** After a start or a cut, `#position` may be inside a record. */
   #isAtFrame = false;
   /** The present pass ends here, or else it would follow a busy log for ever. */
   #goal: number | undefined;
@@ -75,7 +75,7 @@ export class Pass {
     if (offset < this.#position) [this.#position, this.#isAtFrame] = [0, false];
   }
 
-  /** @throws GantryError IO, DISK_FULL. The pass then goes on behind the step's place. */
+  /** @throws GantryError IO, DISK_FULL. The pass then goes on after the place where the step failed. */
   async step(): Promise<void> {
     const { clock, config, log, check } = this.#deps;
     const [began, bytesBefore] = [clock.monotonic(), check.checkedBytes];

@@ -1,5 +1,5 @@
 // Compares the units of plain queues with the records of the log, and writes wrong ones anew. It needs no checksum:
-// each record says which unit there must be.
+// each record determines what its unit must be.
 
 import {
   clearFinding,
@@ -24,7 +24,7 @@ import {
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import type { DamageBook } from './damage-book.ts';
 
-/** More wrong units than this are not counted. */
+/** At most this many wrong units are counted. */
 const MAX_WRONG = 10_000;
 
 export interface QueueCheckDependencies {
@@ -77,7 +77,10 @@ export class QueueCheck {
     run.units.push(physicalOffset, record.totalSize, tagsEnd > tagsStart ? javaHashUtf8(bytes, tagsStart, tagsEnd) : 0);
   }
 
-  /** Compares what was noted, as long as `holds` says that the log is as it was. @throws GantryError IO, DISK_FULL. */
+  /**
+   * Compares the noted units with the queues, as long as `holds` says that the log is unchanged.
+   * @throws GantryError IO, DISK_FULL.
+   */
   async compare(holds: () => boolean): Promise<void> {
     const runs = this.#runs;
     this.#runs = [];

@@ -106,7 +106,7 @@ export class RepairingGuard implements ReadGuard {
     for (let at = offset; at < end; ) {
       const block = sums.blockOf(at);
       const wholeEnd = sums.blockEnd(end - 1) === end ? end : sums.blockOf(end - 1);
-      // Whole blocks are read straight into the target. One of which only a part is wanted needs a buffer.
+      // Whole blocks are read straight into the target. A block that is wanted only in part needs a buffer.
       const isWhole = at === block && wholeEnd > at;
       const to = isWhole ? wholeEnd : Math.min(log.committed, sums.blockEnd(at));
       const bytes = isWhole ? target.subarray(at - offset, to - offset) : Buffer.allocUnsafe(Math.max(0, to - block));
@@ -173,8 +173,8 @@ export class RepairingGuard implements ReadGuard {
     reader.setWindow(bytes.subarray(frame - start), frame, offset + size - frame, file.end);
     // The record is sound. Another repair may have mended it after the reader got its bytes, so a second read can help.
     if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) return mender.book.mended.log > 0;
-    // The fault may lie in the queue's unit, which can point into the middle of a sound record. So the log is mended
-    // only if a record does begin here, which shows by its size or its physical offset.
+    // The fault may be in the queue's unit, which can point into the middle of a sound record. So the log is mended
+    // only if a record does begin here, as shown by its size field or its physical offset.
     const view = viewOf(bytes);
     const isThere = view.getInt32(offset - start) === size || [...recordStarts(bytes, start)].includes(offset);
     if (isThere) await mender.mend(await this.#check.damagedFrom(file, frame, reader.reason || 'its size is wrong'));

@@ -5,7 +5,7 @@
 //                                                                        └── a start (at-start.ts)
 //   what differs ──► mender.ts ◄── a replica or the bucket (log-source.ts)
 //
-// The sums are made from memory, so they describe what was meant to be written, whatever the disk has made of it.
+// The sums are made from memory, so they describe what was meant to be written, whatever the disk has actually stored.
 
 import {
   type Clock,
@@ -34,7 +34,7 @@ import { QueueCheck } from './queue-check.ts';
 import { RepairingGuard } from './read-guard.ts';
 import { BLOCK_BYTES, Rest } from './sum-table.ts';
 
-/** This often new sums are saved, and the pass is woken. */
+/** At this interval, new sums are saved and the pass is woken. */
 const TICK_MS = 1000;
 
 export interface SelfRepairDependencies {
@@ -112,7 +112,7 @@ export class SelfRepair {
     });
   }
 
-  /** Ends the pass and all repairs. The sums go on until the last `save`. */
+  /** Ends the pass and all repairs. The sums keep being updated until the last `save`. */
   async stop(): Promise<void> {
     if (!this.#isRunning) return;
     this.#isRunning = false;
@@ -165,7 +165,8 @@ export class SelfRepair {
         sums.extend(at, chunk.bytes.subarray(at - chunk.start, end - chunk.start));
         at = end;
       } else if (at % log.fileSize !== 0 && log.chunkAt(at - 1) !== undefined) {
-        // Chunks leave the memory oldest first, so a gap behind one is the rest of a file behind its filler.
+        // Chunks leave the memory oldest first, so a gap after a chunk must be the unused rest of a file, after its
+        // filler.
         sums.endFile(at, Rest.ZEROS);
         at += log.fileSize - (at % log.fileSize);
       } else {

@@ -15,10 +15,10 @@ export const BLOCK_BYTES: number = 64 * 1024;
 const ENTRY_BYTES = 16;
 const PAGE_ENTRIES = 256;
 const PAGE_BYTES = PAGE_ENTRIES * ENTRY_BYTES;
-/** So many pages of entries stay in memory. Each describes 16 MiB of the log. */
+/** At most this many pages of entries stay in memory. Each describes 16 MiB of the log. */
 const MAX_PAGES = 64;
 
-/** What lies in a block behind the bytes that its sum covers. */
+/** What a block holds after the bytes that its sum covers. */
 export const Rest = {
   /** Later records, or nothing yet. */
   OPEN: 1,
@@ -111,7 +111,9 @@ export class SumTable {
     }
   }
 
-  /** Writes the entries of bytes below `durableTo`. The others wait, as a power cut could take their bytes. */
+  /**
+   * Writes the entries of bytes below `durableTo`. The others wait, as their bytes could still be lost in a power cut.
+   */
   save(durableTo: number): void {
     const due = [...this.#unsaved].filter(([block, { used }]) => block + used <= durableTo);
     due.sort(([a], [b]) => a - b);
@@ -129,7 +131,7 @@ export class SumTable {
     this.#unsaved.clear();
   }
 
-  /** Durably removes the sums of the blocks that hold a byte of [start, end), which lies in one file. */
+  /** Durably removes the sums of the blocks that hold a byte of [start, end). The range must be within one file. */
   drop(start: number, end: number): void {
     const blocks: Array<[number, undefined]> = [];
     for (let at = start; at < end; at = this.blockEnd(at)) blocks.push([this.blockOf(at), undefined]);
@@ -217,7 +219,7 @@ export class SumTable {
     return page;
   }
 
-  /** The check includes the block's offset, so that an entry counts only in its own place. */
+  /** The check includes the block's offset, so that an entry is valid only in its own place. */
   #checkOf(block: number, { used, crc, rest }: BlockSum): number {
     const view = this.#checkedView;
     writeI64(view, 0, block);

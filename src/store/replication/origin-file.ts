@@ -1,7 +1,7 @@
-// By the file gantry/replica, a replica tells its own store from an empty one and from a copy, such as a restored
-// backup (docs/formats/replication.md). The file holds the number and the birth time that the file system gave to this
-// very file. A copy gets others, and so no longer fits its content. A snapshot of the whole disk keeps both, and is not
-// noticed.
+// The file gantry/replica lets a replica distinguish its own store from an empty one and from a copy, such as a
+// restored backup (docs/formats/replication.md). The file holds the number and the birth time that the file system gave
+// to this very file. A copy of the file gets different ones, which no longer match its content. A snapshot of the whole
+// disk keeps both, and is not noticed.
 
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
 
@@ -10,17 +10,20 @@ export interface Origin {
   /** Whether the store last ran as a master. */
   readonly isMaster: boolean;
   /**
-   * Where the log ended when a master started on this store and found it empty or a copy. Slaves may have messages
-   * behind this offset.
+   * Where the log ended when a master started on this store and found it empty or a copy. Slaves may have messages past
+   * this offset.
    */
   readonly foundAt: number;
-  /** At these places this master went on after a crash or a promotion. The oldest comes first. */
+  /** The offsets at which this master continued after a crash or a promotion. The oldest comes first. */
   readonly forks: readonly number[];
 }
 
 const CONTENT = /^file=(.+)\nmaster=(true|false)\nfoundAt=(\d+)\nforks=([\d,]*)\n$/;
 
-/** Makes a store that was built from another's log count as a copy of that one. @throws GantryError IO, DISK_FULL */
+/**
+ * Makes a store that was built from another's log count as a copy of that other store.
+ * @throws GantryError IO, DISK_FULL
+ */
 export function markAsCopy(fs: FileSystem, root: string): void {
   makeDirectoryDurably(fs, `${root}/gantry`);
   writeWhole(fs, `${root}/gantry/replica`, 'file=restored\nmaster=false\nfoundAt=0\nforks=\n', true);

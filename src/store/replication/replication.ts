@@ -84,7 +84,7 @@ export class Replication {
     this.#deps.replicas.needed = count;
   }
 
-  /** While this has a text, messages whose senders wait are refused with IN_SYNC_REPLICAS_NOT_ENOUGH. */
+  /** While this is set, messages whose senders wait are refused with IN_SYNC_REPLICAS_NOT_ENOUGH. */
   get shortage(): string | undefined {
     return this.#deps.replicas.shortage;
   }
@@ -99,7 +99,7 @@ export class Replication {
 
   /**
    * Writes and dispatches the bytes from the master now. A slave calls this after each read from the socket, because a
-   * whole turn of the event loop can bring many megabytes.
+   * whole turn of the event loop can deliver many megabytes.
    */
   endRead(): void {
     this.#deps.turns.endTurn();
@@ -145,7 +145,8 @@ export class Replication {
   }
 
   /**
-   * Works like `settle`, before a slave becomes a master: new messages get queue offsets behind all that the log holds.
+   * Works like `settle`, before a slave becomes a master: new messages get queue offsets after those of all records in
+   * the log.
    */
   async prepareToLead(): Promise<void> {
     const { log } = this.#deps;
@@ -197,7 +198,7 @@ export class Replication {
   }
 
   /**
-   * Returns up to `length` bytes of one file, with which another replica mends its log. There are none if this log
+   * Returns up to `length` bytes of one file, with which another replica mends its log. The array is empty if this log
    * lacks them, and the result is undefined if self-repair is off. @throws GantryError STORE_DAMAGED, REMOVED, IO.
    */
   readForRepair(offset: number, length: number): Promise<Uint8Array> | undefined {
@@ -228,7 +229,7 @@ export class Replication {
     throw new GantryError('REMOVED', `the log cannot be cut at ${offset}: that file has expired`);
   }
 
-  /** Lets an empty log begin at `base`, the start of one of the master's files. @throws GantryError IO, DISK_FULL. */
+  /** Makes an empty log begin at `base`, the start of one of the master's files. @throws GantryError IO, DISK_FULL. */
   async beginAt(base: number): Promise<void> {
     const { clock } = this.#deps;
     const deadline = clock.monotonic() + NEW_FILES_MS;

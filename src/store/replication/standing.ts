@@ -1,7 +1,7 @@
 // Decides how far a group may rely on this replica. A replica that starts can't know whether its log still has all that
-// it once acknowledged: the disk may have been replaced, or put back from a backup. If it decided an election together
-// with a replica that lags, the one complete log would lose. So it counts only after it has compared itself with the
-// others.
+// it once acknowledged: the disk may have been replaced, or restored from a backup. If it decided an election together
+// with a replica that lags, the one complete log would lose. So it is trusted only after it has compared itself with
+// the others.
 //
 //   waiting ──► waited    it runs on its own store, and gantryElectionWaitMillis have passed
 //      └──────────┴─────► current    it has caught up with a master, or no other member has more
@@ -23,11 +23,11 @@ export interface StandingDependencies {
   readonly config: MessageStoreConfig;
 }
 
-/** A replica warns that it is waiting only after this time, by which an ordinary start of a group is over. */
+/** A replica warns that it is waiting only after this time. An ordinary start of a group is over by then. */
 const QUIET_WAIT_MS = 5000;
 /**
- * A disk fault counts once it has lasted this long. A failed write is tried again after a second, so one failure causes
- * no election.
+ * A disk fault is acted on once it has lasted this long. A failed write is tried again after a second, so one failure
+ * causes no election.
  */
 const LASTING_FAULT_MS = 1500;
 
@@ -130,7 +130,7 @@ export class Standing {
     });
   }
 
-  /** Tells why this replica copies nothing from its master. It is undefined if it has not stopped. */
+  /** Returns why this replica copies nothing from its master. It is undefined if it has not stopped. */
   get stopped(): string | undefined {
     return this.#stopped;
   }

@@ -3,8 +3,8 @@
 import { GantryError } from '../../common/index.ts';
 
 /**
- * Parses `deleteWhen`: one hour such as "04", several separated by semicolons, or none. Unlike RocketMQ, which fails
- * every ten seconds if the value is no number, it refuses that at once.
+ * Parses `deleteWhen`: one hour such as "04", several separated by semicolons, or none. A value that is not a number is
+ * refused immediately. RocketMQ instead fails on it every ten seconds.
  * @throws GantryError CONFIG_VALUE.
  */
 export function parseHours(deleteWhen: string): number[] {

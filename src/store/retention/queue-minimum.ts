@@ -44,8 +44,8 @@ export async function findQueueStart(
     queue.minPhysicalOffset = first.physicalOffset;
     return undefined;
   }
-  // A binary search works, because physical offsets grow with the queue offset. A filler counts like the next message.
-  // Below `low`, all messages are gone from the log; from `high` on, none is.
+  // A binary search works, because physical offsets grow with the queue offset. A filler is treated like the message
+  // after it. Below `low`, all messages are gone from the log; from `high` on, none is.
   let low = minOffset + 1;
   let high = maxOffset;
   let found: QueueStart = { queueOffset: maxOffset, physicalOffset: -1 };
@@ -82,7 +82,7 @@ async function messageFrom(
       return { queueOffset: at + i, physicalOffset: unitOffset(view, i * CQ_UNIT_BYTES) };
     }
     at += got;
-    // Fillers usually follow one another, so larger reads pay from here on.
+    // Fillers usually follow one another, so larger reads pay off from here on.
     units = new Uint8Array(FILLER_STEP_UNITS * CQ_UNIT_BYTES);
   }
   return { queueOffset: end, physicalOffset: -1 };

@@ -1,6 +1,6 @@
 // Defines how retention announces the removal of a file, and how others can prevent it.
 
-/** The messages of one queue with the queue offsets [from, to) go with a file. */
+/** The messages of one queue with the queue offsets [from, to) are removed together with a file. */
 export interface QueueMove {
   readonly topic: string;
   readonly queueId: number;
@@ -35,7 +35,7 @@ export interface RetentionFloor {
   /** Called before `needed` for the same file, for work that takes long and must not block. It must not reject. */
   prepare?(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void>;
   /**
-   * Tells how many of the messages are still needed (for a replica, how many bytes). With 0 the file may go. It must
+   * Returns how many of the messages are still needed (for a replica, how many bytes). With 0 the file may go. It must
    * not throw.
    */
   needed(removal: Removal): number;

@@ -79,7 +79,7 @@ export class Retention {
   readonly #deps: RetentionDependencies;
   readonly #seldom: SeldomWarning;
   readonly #floors: RetentionFloor[] = [];
-  /** These floors don't keep a file that a source of older messages holds. */
+  /** These floors let a file go if a source of older messages holds it. */
   readonly #olderReaders = new Set<RetentionFloor>();
   #listener: RemovalListener = () => {};
   #timer: { cancel(): void } | undefined;
@@ -120,8 +120,8 @@ export class Retention {
   }
 
   /**
-   * Removes expired files at once, whatever the hour. Unlike RocketMQ's executeDeleteFilesManually, it does not wait
-   * for the next look.
+   * Removes expired files immediately, whatever the hour. Unlike RocketMQ's executeDeleteFilesManually, it does not
+   * wait for the next look.
    */
   request(): void {
     this.#requested = LOOKS_OF_A_REQUEST;
@@ -147,7 +147,7 @@ export class Retention {
     return undefined;
   }
 
-  /** Tells the listener of messages that a source of older messages removes. */
+  /** Notifies the listener that a source of older messages is removing messages. */
   announce(removal: Removal): void {
     this.#listener(removal);
   }
@@ -166,7 +166,7 @@ export class Retention {
   /**
    * Removes queues whose messages are all gone from the log, if `mayGo` allows it. Returns their number. A removed
    * queue begins at 0 again if it gets new messages. Unlike RocketMQ's cleanExpiredConsumerQueue, it spares queues that
-   * are in use, because their groups' offsets would lie beyond the new end.
+   * are in use, because their groups' offsets would be beyond the new end.
    */
   async removeExpiredQueues(mayGo: (topic: string, queueId: number) => boolean): Promise<number> {
     const { log, logger, kinds, derived, dispatcher } = this.#deps;
@@ -183,7 +183,7 @@ export class Retention {
       removed++;
       logger.info(`${topic} queue ${queueId} is removed: its messages are gone from the log`);
     }
-    // The flush saves the bounds without the removed queues. Otherwise the next start would take them for lost.
+    // The flush saves the bounds without the removed queues. Otherwise the next start would think that they were lost.
     if (removed > 0) await new Promise<void>((resolve) => derived.flush(() => resolve()));
     return removed;
   }
@@ -325,7 +325,8 @@ export class Retention {
   }
 
   /**
-   * Returns the milliseconds until a file expires. As in RocketMQ, its last write counts, not the time of its messages.
+   * Returns the milliseconds until a file expires. As in RocketMQ, expiry depends on its last write, not on the time of
+   * its messages.
    */
   #timeLeft(file: SegmentFile): number {
     const { fs, clock, config } = this.#deps;
@@ -378,7 +379,7 @@ export class Retention {
   }
 
   /**
-   * Removes the file that has left the log from disk when its readers have ended or their time is over. Returns false
+   * Deletes the dropped log file from disk, once its readers have finished or their time is up. Returns false
    * if it is still there.
    */
   async #removeDropped(): Promise<boolean> {

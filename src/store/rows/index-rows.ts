@@ -52,7 +52,7 @@ export class IndexRows implements RowMaker {
     this.follower = new LogFollower(deps, this);
   }
 
-  /** Continues behind the last record that has rows, if the log still has that record. */
+  /** Continues after the last record that has rows, if the log still has that record. */
   async load(): Promise<void> {
     const { db, log, logger, recordAt } = this.#deps;
     this.lastOffset = readPosition(db, this.#family, LAST_OFFSET) ?? -1;
@@ -122,7 +122,7 @@ export class IndexRows implements RowMaker {
       [from, hour] = [undefined, Number.POSITIVE_INFINITY];
       await this.#deps.db.scan(this.#family, range, (row, value) => {
         this.#check(row, value);
-        // The first row without the prefix tells the next hour that has rows, so empty hours are skipped.
+        // The first row without the prefix reveals the next hour that has rows, so empty hours are skipped.
         if (!prefix.equals(row.subarray(0, prefix.length))) hour = Math.max(numberAt(prefix) + HOUR_MS, numberAt(row));
         else if (offsets.length === ROWS_PER_SCAN) [from, hour] = [Buffer.from(row), numberAt(row)];
         else if (numberAt(value) >= begin && numberAt(value) <= end) offsets.push(numberAt(row, row.length - 8));
@@ -175,7 +175,7 @@ export class IndexRows implements RowMaker {
   }
 
   /**
-   * Returns a key that sorts before the rows of all records from the log file at `base` on. It lies an hour before that
+   * Returns a key that sorts before the rows of all records from the log file at `base` on. It is an hour before that
    * file's first record, in case the clock was set back later.
    */
   async #firstRowOf(base: number): Promise<Buffer> {

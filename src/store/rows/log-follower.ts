@@ -127,7 +127,7 @@ class LogWalk {
     this.#window = new LogWindow(clock, logger, () => this.#onRead());
   }
 
-  /** Visits as many records of [from, end) as one read brings. Returns where they end. */
+  /** Visits as many records of [from, end) as one read returns. Returns where they end. */
   async some(from: number, end: number, visit: Visit): Promise<number> {
     for (;;) {
       if (from < this.#log.minimum) return this.#log.minimum;

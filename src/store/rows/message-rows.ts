@@ -15,7 +15,7 @@ import { TransRows } from './trans-rows.ts';
 
 /** A start that finds this file builds the database again. */
 export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
-/** A search, and a stop, wait at most this long for rows that are behind the log. */
+/** A search, and a stop, wait at most this long for rows that lag behind the log. */
 const PATIENCE_MS = 2000;
 
 export interface MessageRowsDependencies extends RowDependencies {

@@ -1,6 +1,6 @@
-// Opens the database `rocksdbstore/`, and has what its three families share. Besides its rows, each family holds saved
-// positions, which say how far it has come. The key of a row begins with a time or an offset, whose first byte is 0.
-// The key of a position is a word, so positions sort after all rows.
+// Opens the database `rocksdbstore/`, and provides what its three families share. Besides its rows, each family holds
+// saved positions, which say how far it has come. The key of a row begins with a time or an offset, whose first byte is
+// 0. The key of a position is a word, so positions sort after all rows.
 
 import { type Clock, GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

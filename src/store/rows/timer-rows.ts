@@ -153,7 +153,7 @@ export class TimerRows implements RetentionFloor {
     this.doneMs = doneMs;
   }
 
-  /** Durably removes the rows of [fromMs, toMs) whose records lie before `offset`. */
+  /** Durably removes the rows of [fromMs, toMs) whose records start before `offset`. */
   async removeBefore(fromMs: number, toMs: number, offset: number): Promise<void> {
     const batch = new WriteBatch();
     await this.scan(fromMs, toMs, (_timeMs, place, _size, key) => {

@@ -1,5 +1,5 @@
 // The one reader of the CommitLog. It steps from record to record through bytes that are in memory, and it alone says
-// what a sound record is, what ends a file, and where a record may begin behind damage. It understands plain records
+// what a sound record is, what ends a file, and where a record may begin after damage. It understands plain records
 // and DLedger entries.
 //
 // The reader does no I/O. Its users fetch the bytes in the way that suits them, and decide what damage means to them:
@@ -21,13 +21,13 @@ import {
 
 /** The length of a record's head up to and including its physical offset. */
 export const RECORD_HEAD_BYTES: number = PHYSICAL_OFFSET_AT + 8;
-/** The magics of all record versions begin with these bytes. A magic lies behind the size, 4 bytes into the record. */
+/** The magics of all record versions begin with these bytes. The magic follows the size, 4 bytes into the record. */
 const MAGIC_PREFIX = Buffer.from([0xda, 0xa3, 0x20]);
 const MAGIC_AT = 4;
 
 /** What `LogReader.next` has found. */
 export const Found = {
-  /** A sound record. The position is now behind it. */
+  /** A sound record. The position is now just past it. */
   RECORD: 0,
   /** The filler that ends the file. The position is now the start of the next file. */
   FILE_END: 1,
@@ -41,7 +41,7 @@ export type Found = (typeof Found)[keyof typeof Found];
 export const ZEROS = 'zeros';
 
 export class LogReader {
-  /** The physical offset at which `next` reads. It must lie in the window, or at its end. */
+  /** The physical offset at which `next` reads. It must be in the window, or at its end. */
   position = 0;
   reason = '';
   /** The window: `bytes[0, length)` are the bytes of the log from the physical offset `start` on. */
@@ -51,7 +51,7 @@ export class LogReader {
   length = 0;
   #fileEnd = 0;
 
-  /** Sets the window, and the position to its start. A window lies within one file, which ends at `fileEnd`. */
+  /** Sets the window, and the position to its start. A window is within one file, which ends at `fileEnd`. */
   setWindow(bytes: Uint8Array, start: number, length: number, fileEnd: number): void {
     if (bytes !== this.bytes) this.view = viewOf(bytes);
     this.bytes = bytes;
@@ -71,7 +71,7 @@ export class LogReader {
     return this.bytesLeft < BLANK_BYTES ? BLANK_BYTES : frameSizeAt(this.view, this.position - this.start);
   }
 
-  /** Reads what lies at the position into `record`, whose ranges then point into `bytes`. */
+  /** Reads what is at the position into `record`, whose ranges then point into `bytes`. */
   next(verify: Verify, record: RecordView): Found {
     const { position } = this;
     // Without `| 0`, V8 would keep this index and all that are derived from it as doubles.
@@ -98,11 +98,11 @@ export class LogReader {
 }
 
 /**
- * Yields the physical offsets at which a record may begin in `bytes`, which lie at `start` of the log. The size of a
- * damaged record can't be trusted, so the next record is searched for: it has a record's magic, and its PHYSICALOFFSET
- * field equals its position. That rules out stale records, and copies of records inside message bodies. The caller
- * checks the rest of the record. A head that is cut off by the end of `bytes` is not found, so searches must overlap by
- * `RECORD_HEAD_BYTES`.
+ * Yields the physical offsets at which a record may begin in `bytes`, whose first byte is at offset `start` of the log.
+ * The size of a damaged record can't be trusted, so the next record is searched for: it has a record's magic, and its
+ * PHYSICALOFFSET field equals its position. That rules out stale records, and copies of records inside message bodies.
+ * The caller checks the rest of the record. A head that is cut off by the end of `bytes` is not found, so searches must
+ * overlap by `RECORD_HEAD_BYTES`.
  */
 export function* recordStarts(bytes: Uint8Array, start: number): Generator<number> {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

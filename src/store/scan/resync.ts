@@ -1,4 +1,4 @@
-// Looks at single places of a log file, and finds the next sound record behind damaged bytes.
+// Looks at single places of a log file, and finds the next sound record after damaged bytes.
 
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, isFillerAt, MIN_RECORD_BYTES, RecordView, Verify } from '../../message/index.ts';
@@ -90,7 +90,7 @@ export function frameAt(
   return undefined;
 }
 
-/** Reads [offset, offset + length). Returns undefined if the file ends before. */
+/** Reads [offset, offset + length). Returns undefined if the file is too short. */
 export function bytesAt(file: SegmentFile, offset: number, length: number): Uint8Array | undefined {
   if (offset + length > file.end) return undefined;
   const bytes = new Uint8Array(length);
@@ -102,7 +102,7 @@ export function isFiller(file: SegmentFile, offset: number): boolean {
   return head !== undefined && isFillerAt(viewOf(head), 0) && frameSizeAt(viewOf(head), 0) === file.end - offset;
 }
 
-/** Returns whether the head of a record lies at an offset. The rest of the record may be damaged. */
+/** Returns whether the head of a record is at an offset. The rest of the record may be damaged. */
 function hasRecordHead(file: SegmentFile, offset: number): boolean {
   const head = bytesAt(file, offset, RECORD_HEAD_BYTES);
   return head !== undefined && [...recordStarts(head, offset)].length > 0;

@@ -10,9 +10,9 @@ import { SharesScan } from './scan-shares.ts';
 import type { ShareParser } from './share-parser.ts';
 import { looksTorn, propertyCrcHolds } from './torn-records.ts';
 
-/** The number of bytes read at once. */
+/** The number of bytes in one read. */
 const WINDOW_BYTES = 4 * 1024 * 1024;
-/** The room in front of a window for a record that began in the previous one. */
+/** The room left before a window, for a record that began in the previous one. */
 const CARRY_BYTES = 512 * 1024;
 const PROGRESS_EVERY_MS = 1000;
 /** After this many bytes other work gets a turn, such as writing the index that was collected so far. */
@@ -28,7 +28,7 @@ export interface ScanResult {
   records: number;
   /** Counts the bytes that were read. */
   scannedBytes: number;
-  /** This equals `end`, unless a filler lies there with no file behind it. Then it is the end of that filler. */
+  /** This equals `end`, unless a filler is there and no file follows it. Then it is the end of that filler. */
   fillerEnd: number;
   /**
    * What is wrong with the bytes at `end`. It is undefined if the log simply ends there, with zeros or with a
@@ -43,12 +43,12 @@ export interface ScanOptions {
   first: number;
   /** The physical offset in that file to begin at, where a record starts; by default its first byte. */
   from?: number;
-  /** The scan ends at the first record that starts here or behind. */
+  /** The scan ends at the first record that starts at or after this offset. */
   to?: number;
   verify: Verify;
   /**
    * Set this after an unclean stop. The last record then counts as torn if its topic or properties contain zeros,
-   * because no CRC covers these bytes. Unlike Gantry, RocketMQ keeps such a record, without its keys and tag.
+   * because no CRC covers these bytes. RocketMQ, by contrast, keeps such a record, without its keys and tag.
    */
   tornTail?: boolean;
   /** Records below this offset were synced and can't be torn. */
@@ -130,12 +130,12 @@ class LogScan {
   readonly #reader = new LogReader();
   #fileIndex: number;
   #file: SegmentFile;
-  /** The running read of the bytes behind the window. It puts them into `#aheadBytes`, behind `CARRY_BYTES` of room. */
+  /** The running read of the bytes after the window. It puts them into `#aheadBytes`, after `CARRY_BYTES` of room. */
   #ahead: Promise<number> | undefined;
   #aheadBytes: Uint8Array = new Uint8Array(0);
 
   #record: RecordView = new RecordView();
-  /** A record that was read but not visited yet. What stands behind it decides whether it may be torn. */
+  /** A record that was read but not visited yet. What follows it decides whether it may be torn. */
   #pending: RecordView = new RecordView();
   #isPending = false;
 
@@ -245,7 +245,7 @@ class LogScan {
       const got = await this.#ahead;
       this.#ahead = undefined;
       if (got !== undefined && bytesLeft <= CARRY_BYTES && wantedBytes <= bytesLeft + WINDOW_BYTES) {
-        // The beginning of the record is copied in front of the bytes that were read ahead, and the buffers swap roles.
+        // The beginning of the record is copied just before the bytes that were read ahead, and the buffers swap roles.
         const at = CARRY_BYTES - bytesLeft;
         this.#aheadBytes.set(bytes.subarray(length - bytesLeft, length), at);
         reader.setWindow(this.#aheadBytes, position - at, CARRY_BYTES + got, end);
@@ -260,7 +260,7 @@ class LogScan {
     return false;
   }
 
-  /** Reads a window from a physical offset on, of `minBytes` if the file has them. */
+  /** Reads a window from a physical offset on, with at least `minBytes` if the file has that many. */
   #fill(offset: number, minBytes: number): void {
     const file = this.#file;
     const length = Math.min(file.end - offset, Math.max(WINDOW_BYTES, minBytes));
@@ -271,7 +271,7 @@ class LogScan {
     this.#result.scannedBytes += got;
   }
 
-  /** Starts to read the bytes behind the window, if there are any. */
+  /** Starts to read the bytes after the window, if there are any. */
   #readAhead(): void {
     const file = this.#file;
     const position = this.#reader.start + this.#reader.length - file.base;
@@ -298,7 +298,7 @@ class LogScan {
 }
 
 /**
- * Returns whether a sound record lies at a physical offset in `files[index]`. If a filler lies there, the start of the
+ * Returns whether a sound record starts at a physical offset in `files[index]`. If a filler is there, the start of the
  * next file is checked instead.
  */
 function soundFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {

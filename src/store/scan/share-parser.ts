@@ -1,5 +1,5 @@
 // These threads parse the log if much of it must be scanned (RocketMQ calls this enableBuildConsumeQueueConcurrently).
-// They are created with the first share and end with the start of the store. If a thread can't be created, or dies, its
+// They are created with the first share and end when the store has started. If a thread can't be created, or dies, its
 // shares are parsed on the main thread instead.
 
 import { SHARE_ENV, Worker } from 'node:worker_threads';

@@ -1,8 +1,8 @@
 // A share is a part of the log that one thread parses: about 4 MiB of whole records, and their parsed fields in arrays
 // of numbers. The memory is shared between the threads, so nothing is copied.
 //
-//   bytes   |-- record --|-- record --|-- record --|          `length` bytes; bytes[0] lies at `base` of the log
-//   ints    12 for each record: where its parts lie in `bytes`, and its small fields
+//   bytes   |-- record --|-- record --|-- record --|          `length` bytes; bytes[0] is at `base` of the log
+//   ints    12 for each record: where its parts are in `bytes`, and its small fields
 //   floats   4 for each record: its 64-bit fields
 
 import { viewOf } from '../../common/index.ts';

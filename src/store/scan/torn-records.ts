@@ -7,7 +7,7 @@ import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/ind
 /** A disk writes a sector completely or not at all. */
 const SECTOR_BYTES = 512;
 /**
- * `hasLostBytes` takes a run of zeros for lost bytes only if it is at least this long. A client may have sent a shorter
+ * `hasLostBytes` treats a run of zeros as lost bytes only if it is at least this long. A client may have sent a shorter
  * one.
  */
 const MIN_LOST_BYTES = 8;
@@ -36,8 +36,8 @@ export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, 
 }
 
 /**
- * Works as `looksTorn`, for a record anywhere in the part of the log that was not synced. It demands a longer run of
- * zeros, because a false alarm would also cut off the records behind this one. Lost bytes reach to the end of a sector
+ * Works like `looksTorn`, for a record anywhere in the part of the log that was not synced. It demands a longer run of
+ * zeros, because a false alarm would also cut off the records after this one. Lost bytes reach to the end of a sector
  * or of the record.
  */
 export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: number): boolean {

@@ -1,4 +1,4 @@
-// Caches single records, called pieces, for readers whose records lie far apart. A whole block would hold mostly bytes
+// Caches single records, called pieces, for readers whose records are far apart. A whole block would hold mostly bytes
 // that these readers don't need. Pieces are grouped by the block in which they begin. When many pieces of one block are
 // wanted, the whole block is read instead.
 

@@ -15,9 +15,9 @@ import { type SegmentFile, shortRead } from './segment-directory.ts';
 export interface Block {
   readonly bytes: Uint8Array;
   readonly view: DataView;
-  /** The buffer behind `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`. */
+  /** The buffer underlying `bytes`, from offset 0. `new Uint8Array(buffer, ...)` costs half as much as `subarray`. */
   readonly buffer: ArrayBufferLike;
-  /** So many bytes are usable: those that were committed when the block was read, or none once it is dropped. */
+  /** This many bytes are usable: those that were committed when the block was read, or none once it is dropped. */
   valid: number;
   loading: boolean;
   isUsed: boolean;
@@ -88,7 +88,7 @@ export class ReadCache {
   /**
    * Copies file bytes to `target[at...]`, and returns how many. Bytes below `limit` are final. If a block is missing,
    * it returns fewer than `length`, and calls `ready` once the block is cached or its read has failed. `isDense` says
-   * that the reader's records lie close together. If they don't, no block is read ahead.
+   * that the reader's records are close together. If they aren't, no block is read ahead.
    */
   copy(
     file: SegmentFile,
@@ -124,8 +124,8 @@ export class ReadCache {
   }
 
   /**
-   * Works as `PieceCache.get`. The bytes must be committed. It also returns undefined if their block is cached or being
-   * read.
+   * Works like `PieceCache.get`. The bytes must be committed. It also returns undefined if their block is cached or
+   * being read.
    */
   piece(file: SegmentFile, position: number, length: number, isEarly: boolean): Piece | undefined {
     const key = this.#keyOf(file, Math.floor(position / this.blockBytes));

@@ -1,5 +1,5 @@
-// Runs disk reads in order, with a limit on the bytes in flight. So a sync never waits behind more than that limit,
-// however many consumers read old messages.
+// Runs disk reads in order, with a limit on the bytes in flight. So a sync never has to wait for more than that many
+// bytes to be read, however many consumers read old messages.
 //
 //   asked ─► waiting ··· ─► in flight (at most `maxBytes`; one read while a sync is under way) ─► done
 //

@@ -10,7 +10,7 @@
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 
-/** An object, such as a queue, that can tell the folder of its files. The files then need no copy of that path. */
+/** An object, such as a queue, that knows the folder of its files. The files then need no copy of that path. */
 export interface InFolder {
   readonly folder: string;
 }
@@ -51,7 +51,7 @@ export class SegmentFile {
     return this.base + this.size;
   }
 
-  /** Gives a file that does not exist yet another folder. */
+  /** Assigns another folder to a file that has not been created yet. */
   placeIn(folder: string): void {
     assert(!this.ready, 'a file that exists gets another folder');
     this.#folder = folder;
@@ -147,7 +147,7 @@ export interface SegmentFolder {
  * Lists the files, oldest first. Removes an empty last file, left by a kill between creating and sizing it.
  * Foreign files are logged once. Nothing else is changed.
  * @throws GantryError STORE_FILE_SIZE for a file of another length, STORE_DAMAGED for a gap between files, or for a
- * file that lies in two folders.
+ * file that exists in two folders.
  */
 export function loadSegments(folder: SegmentFolder): SegmentFile[] {
   const { fs, size, logger } = folder;
@@ -201,7 +201,7 @@ export function loadSegments(folder: SegmentFolder): SegmentFile[] {
   return files;
 }
 
-/** Returns the folder of each file by its name. @throws GantryError STORE_DAMAGED if two folders have the same. */
+/** Returns the folder of each file by its name. @throws GantryError STORE_DAMAGED if two folders have the same file. */
 function findSegments({ fs, paths, size, logger }: SegmentFolder): Map<string, string> {
   const folderOf = new Map<string, string>();
   for (const path of paths) {
@@ -218,7 +218,7 @@ function findSegments({ fs, paths, size, logger }: SegmentFolder): Map<string, s
 }
 
 /**
- * Returns the error for a file that lies in two folders. RocketMQ can leave an empty duplicate: it makes a file ahead
+ * Returns the error for a file that exists in two folders. RocketMQ can leave an empty duplicate: it makes a file ahead
  * on one disk, and then again on another when the first fills up.
  */
 function twoFiles(files: readonly SegmentFile[]): GantryError {

@@ -37,11 +37,11 @@ export interface SegmentMemory {
   /** Returns an uncleared buffer of at least `size` bytes. It must become a chunk or be given back. */
   takeBuffer(size: number): Uint8Array;
   giveBuffer(bytes: Uint8Array): void;
-  /** Called as the log moves on: `next` is the file behind the one that `offset` lies in. */
+  /** Called as the log moves on: `next` is the file after the one that contains `offset`. */
   advance(file: SegmentFile, offset: number, next: SegmentFile | undefined): void;
   /**
-   * Releases everything held for a file, except chunks. It is called before a cut or removal, and without a file when
-   * the log closes.
+   * Releases everything held for a file, except chunks. It is called before a cut or removal, and, with no `file`
+   * argument, when the log closes.
    */
   forget(file?: SegmentFile): void;
 }

@@ -30,7 +30,7 @@ export function planSegments(config: MessageStoreConfig, fs: FileSystem, logger:
       );
     }
   }
-  // Unlike RocketMQ, which ignores the pool in silence, this warns.
+  // RocketMQ silently ignores the pool in this case; Gantry warns.
   if (writeWithoutMmap && transientStorePoolEnable) {
     logger.warn('transientStorePoolEnable=true has no effect: writeWithoutMmap=true switches the pool off');
   }
@@ -56,7 +56,10 @@ export function segmentMemory(
   return new MappedMemory({ ...deps, mapper, fileSize, writable: flushDiskType === 'ASYNC_FLUSH', lock });
 }
 
-/** Returns what fills new files with zeros, if that is enabled. As in RocketMQ, writeWithoutMmap turns it off. */
+/**
+ * Returns the object that fills new files with zeros, if that is enabled. As in RocketMQ, writeWithoutMmap turns it
+ * off.
+ */
 export function warmFiles(config: MessageStoreConfig, fs: FileSystem, logger: Logger): WarmFiles | undefined {
   if (!config.warmMapedFileEnable || config.writeWithoutMmap) return undefined;
   const syncPages = config.flushDiskType === 'SYNC_FLUSH' ? config.flushLeastPagesWhenWarmMapedFile : 0;

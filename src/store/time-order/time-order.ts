@@ -12,8 +12,8 @@
 // the `slack` of the present stretch instead, and a search allows for that much disorder there.
 
 /**
- * Steps back of up to a second get a lower limit of stretches. There can be very many of them, because a Java broker
- * with DLedger reads the clock before it locks the log.
+ * A step back of up to a second begins a new stretch only while there are few stretches. There can be very many such
+ * steps, because a Java broker with DLedger reads the clock before it locks the log.
  */
 const SMALL_STEP_MS = 1000;
 const MAX_STRETCHES_FOR_SMALL_STEPS = 64;
@@ -96,7 +96,7 @@ export class TimeOrder {
     this.#open = undefined;
   }
 
-  /** Adds what is known of the records that lie right before `from`. */
+  /** Adds what is known of the records that come right before `from`. */
   prepend(older: TimeOrder): void {
     const newer = this.#stretches;
     this.from = older.from;
@@ -120,8 +120,8 @@ export class TimeOrder {
   }
 
   /**
-   * Returns the stretches of a log that begins at `minimum`. The part that is not known counts as one, with rising
-   * times.
+   * Returns the stretches of a log that begins at `minimum`. The part that is not known is treated as one stretch, with
+   * rising times.
    */
   stretches(minimum: number): Stretch[] {
     this.dropBelow(minimum);

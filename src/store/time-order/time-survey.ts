@@ -75,7 +75,7 @@ export class TimeSurvey {
     }
   }
 
-  /** Adds the records of one file that lie before the known part. Only their heads are looked at. */
+  /** Adds the records of one file that precede the known part. Only their heads are looked at. */
   async #addFile(window: Uint8Array): Promise<void> {
     const log = this.#log;
     const end = this.#order.from;

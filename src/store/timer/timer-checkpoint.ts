@@ -1,4 +1,4 @@
-// config/timercheck: the timer's saved progress (docs/formats/timer.md). All fields lie in one sector, so a power cut
+// config/timercheck: the timer's saved progress (docs/formats/timer.md). All fields are in one sector, so a power cut
 // leaves the old or the new values. Set a field only after syncing what it describes. RocketMQ calls this
 // TimerCheckpoint.
 //

@@ -23,7 +23,7 @@ export class TimerUnit {
   magic = 0;
   /** This was the wheel's time, in ms, when the unit was written. */
   writeTime = 0;
-  /** The unit's slot lies this many ms after `writeTime`. */
+  /** The unit's slot is this many ms after `writeTime`. */
   delay = 0;
   /** The physical offset and bytes of the record in the timer's topic. */
   offset = 0;
@@ -49,7 +49,7 @@ export function writeUnit(view: DataView, at: number, unit: TimerUnit): void {
   writeI64(view, at + 44, 0);
 }
 
-/** Reads a unit. Returns false if what lies there is no unit. */
+/** Reads a unit. Returns false if the bytes there are not a unit. */
 export function readUnit(view: DataView, at: number, unit: TimerUnit): boolean {
   unit.magic = view.getInt32(at + 12);
   if (view.getInt32(at) !== UNIT_BYTES || (unit.magic & ~0xf) !== 0) return false;
@@ -62,7 +62,7 @@ export function readUnit(view: DataView, at: number, unit: TimerUnit): boolean {
   return unit.offset >= 0 && unit.size > 0 && Number.isSafeInteger(unit.offset) && Number.isSafeInteger(unit.writeTime);
 }
 
-/** Returns whether a filler lies there: the rest of the file holds nothing. */
+/** Returns whether a filler is there: the rest of the file holds nothing. */
 export function isFiller(view: DataView, at: number): boolean {
   return view.getInt32(at + 12) === FILLER_MAGIC;
 }

@@ -304,7 +304,7 @@ export class TimerLog {
   }
 
   /**
-   * Removes old files whose records all lie below `minimum`, except the last file. Returns their number. If a file's
+   * Removes old files whose records are all below `minimum`, except the last file. Returns their number. If a file's
    * last unit is unreadable, the next unit decides.
    */
   removeBelow(minimum: number, unit: TimerUnit): number {

@@ -5,7 +5,7 @@
 //            CommitLog lacks.
 //   wheel    A slot that points beyond that end is set back along its chain, to its last unit before the end. If the
 //            wheel is a snapshot, the newer units are added. Without a usable wheel, one is built from the timer log.
-//   queue    Reading goes on behind the message of the last unit, or where the checkpoint says if that is earlier.
+//   queue    Reading goes on after the message of the last unit, or where the checkpoint says if that is earlier.
 //
 // By contrast, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
 // days at most.
@@ -36,7 +36,7 @@ export interface TimerTruth {
   readonly queueMin: number;
   readonly queueMax: number;
   readonly nowMs: number;
-  /** Returns the queue offset of the timer message whose record lies there, or undefined if there is none. */
+  /** Returns the queue offset of the timer message whose record is at `offset`, or undefined if there is none. */
   ordinalOf(offset: number, size: number): Promise<number | undefined>;
 }
 
@@ -148,7 +148,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   let checkpointWaits = false;
   if (known && (checkpoint.lastTimerLogFlushPos !== end || saved > truth.queueMax)) {
     // The log now ends before the position in the checkpoint. That position is lowered first, or a later start would
-    // take new, unsynced units there for synced ones.
+    // mistake new, unsynced units there for synced ones.
     checkpoint.lastTimerLogFlushPos = end;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
@@ -241,7 +241,7 @@ function shortenSlots(wheel: TimerWheel, log: TimerLog, end: number, readMs: num
 }
 
 /**
- * Returns whether each slot's newest unit belongs to that slot. A slot whose newest unit lies in a removed file is not
+ * Returns whether each slot's newest unit belongs to that slot. A slot whose newest unit is in a removed file is not
  * checked.
  */
 function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: number, oldest: number): boolean {
