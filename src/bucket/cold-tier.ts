@@ -3,8 +3,9 @@
 //
 //   a file is finished and uploaded ─► it is indexed (cold/) ─► it may leave the disk ─► it expires (repack/)
 //
-// Each step changes a draft of the catalog, and counts once that is saved. Objects are stored before a catalog names
-// them, and removed after one has ceased to. So a stop at any point leaves only objects that a later sweep removes.
+// The catalog is the object that lists what the tier has (cold/catalog.ts). Each step changes a draft of it, and takes
+// effect when that draft is saved. An object is stored before a catalog names it, and is removed only after a newer
+// catalog no longer does. So a stop at any point leaves at most some unused objects, which are removed later.
 
 import {
   type Clock,
@@ -24,12 +25,14 @@ import {
   ByteCache,
   Catalog,
   type ColdQueue,
+  FetchBuffers,
   followFork,
   forkIn,
   indexNextFile,
   type LookUpDependencies,
   QueueReads,
   queryKey,
+  readPieces,
   recordAt,
   type SectionDependencies,
 } from './cold/index.ts';
@@ -69,21 +72,25 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly name = 'the bucket, which does not have these bytes and their index yet';
   readonly #deps: ColdTierDependencies;
   readonly #cache: ByteCache;
+  readonly #buffers = new FetchBuffers();
   readonly #sections: SectionDependencies;
   readonly #reads: QueueReads;
   readonly #seldom: SeldomWarning;
   /**
-   * It is `unknown` until the bucket has answered. Meanwhile it may hold anything, and so readers wait. It is `none` if
-   * the bucket is empty or holds another store's log, and this store has never had a backup.
+   * This is `unknown` until the bucket has answered. Until then the bucket may hold any message, and so readers wait.
+   * It is `none` if the bucket is empty or holds another store's log, and this store has no old messages in a bucket.
    */
   #catalog: Catalog | 'unknown' | 'none' = 'unknown';
   #refreshing: Promise<void> | undefined;
   #refreshedAt = Number.NEGATIVE_INFINITY;
   /** The id of the backup whose bytes were found equal to this store's. */
   #provenId: string | undefined;
-  /** The id under which this broker wrote the backup when it last read the catalog. */
+  /**
+   * The id that this broker had as the backup's writer when it last loaded the catalog. It may change the catalog only
+   * while that is still its id, because another master may have changed it in between.
+   */
   #seenBy: string | undefined;
-  /** It is part of the names of new sections. */
+  /** A random part of the names of new sections, so that no attempt overwrites the objects of another. */
   #token: string;
   #looking: Promise<void> | undefined;
   #timers: Timer[] = [];
@@ -94,8 +101,13 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const { bucket, clock, logger, store } = deps;
     this.#deps = deps;
     this.#cache = new ByteCache(() => store.config.gantryColdCacheBytes);
-    this.#sections = { bucket, cache: this.#cache, readLog: (from, to) => this.#readLog(from, to) };
-    this.#reads = new QueueReads({ ...this.#sections, pace: (bytes) => store.older.pace(bytes) });
+    this.#sections = { bucket, cache: this.#cache, readLog: (from, to, buffer) => this.#readLog(from, to, buffer) };
+    this.#reads = new QueueReads({
+      ...this.#sections,
+      buffers: this.#buffers,
+      pace: (bytes) => store.older.pace(bytes),
+      maxRunBytes: () => store.config.maxTransferBytesOnMessageInMemory,
+    });
     this.#seldom = new SeldomWarning(clock, logger);
     this.#token = this.#newToken();
     store.older.add(this);
@@ -128,14 +140,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const { uploader, isMaster } = this.#deps;
     const { from, to } = catalog.log;
     if (!isMaster()) return { from, to };
-    // A master that may not write can't know that its files are those in the bucket.
+    // A master that is not the backup's writer can't know that the bucket has the same files, so it claims none.
     const manifest = uploader.isWriter ? uploader.manifest : undefined;
     return { from, to: manifest === undefined ? from : (forkIn(catalog, manifest) ?? to) };
   }
 
   needed({ start, end }: { start: number; end: number }): number {
     const range = this.logRange;
-    // The bucket begins where the disk of its first master began, so a slave may have files that it never gets.
+    // Files below `range.from` are not held back. A slave may have files older than the backup, which never get there.
     return range !== undefined && end <= range.to ? 0 : end - start;
   }
 
@@ -193,7 +205,10 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return queue !== undefined && queue.last >= this.#deps.store.deletedBelow(topic) ? queue : undefined;
   }
 
-  /** Tells whether the log begins behind the catalog's end, as on a new slave, or after a full disk has forced files out. */
+  /**
+   * Tells whether the log begins behind the catalog's end, as on a new slave, or after a full disk has forced files
+   * out.
+   */
   #isBehind(catalog: Catalog): boolean {
     return catalog.log.to < this.#deps.store.watermarks.minimum;
   }
@@ -207,12 +222,13 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   async #reading<T>(nothing: T, read: (catalog: Catalog) => Promise<T>): Promise<T> {
     const { bucket, clock, logger } = this.#deps;
     try {
-      if (this.#catalog === 'unknown') await this.#refresh();
+      if (this.#catalog === 'unknown') await this.refresh();
       const catalog = this.#catalog;
       return typeof catalog === 'string' ? nothing : await read(catalog);
     } catch (error) {
-      // The master may have let expire what this catalog still names. The next try then finds the new beginning.
-      if (clock.monotonic() - this.#refreshedAt >= MIN_REFRESH_MS && !this.#isStopped) this.#refresh().catch(() => {});
+      // This catalog may name sections that have expired since. With a newer one, the next try finds the queue's new
+      // start.
+      if (clock.monotonic() - this.#refreshedAt >= MIN_REFRESH_MS && !this.#isStopped) this.refresh().catch(() => {});
       raiseFinding(logger, {
         id: 'cold-read-failed',
         severity: 'error',
@@ -251,17 +267,19 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return log;
   }
 
-  async #readLog(from: number, to: number): Promise<Uint8Array> {
+  async #readLog(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
     const log = await this.#logUpTo(to);
-    // Readers of the store pass over what is REMOVED, or ask again at once. Here they must wait for a newer catalog.
+    // `log.read` would throw REMOVED, on which the store's readers skip the messages or ask again at once. They must
+    // wait for a newer catalog instead, so the error gets another code.
     if (!log.has(from, to))
       throw new GantryError('BUCKET', `${log.bucket.url} no longer has the log from ${from} to ${to}`);
-    return await log.read(from, to);
+    return await (buffer === undefined ? log.read(from, to) : readPieces(log, from, to, buffer));
   }
 
   // --- The catalog
 
-  #refresh(): Promise<void> {
+  /** Loads the newest catalog, or joins the load that is under way. @throws GantryError BUCKET */
+  refresh(): Promise<void> {
     this.#refreshing ??= this.#load().finally(() => {
       this.#refreshing = undefined;
     });
@@ -273,7 +291,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     this.#refreshedAt = clock.monotonic();
     const log = await this.#deps.log();
     if (log === undefined || !(await this.#isOurs(log))) {
-      // A mount that is missing or a wrong prefix looks like this, too. Consumers must not pass over what it hides.
+      // A missing mount or a wrong prefix looks like an empty bucket. If this store has had a backup, its old messages
+      // may still exist, and consumers must not skip them.
       if (store.watermarks.minimum > 0 && readStoreNote(fs, store.config.storePathRootDir) !== undefined) {
         this.#catalog = 'unknown';
         throw new GantryError(
@@ -295,7 +314,9 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     else this.#catalog = Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
   }
 
-  /** Tells whether the bucket has this store's log. Where both have the same place, their bytes decide. */
+  /**
+   * Tells whether the bucket has this store's log. If both have a common physical offset, the bytes there are compared.
+   */
   async #isOurs(log: BucketLog): Promise<boolean> {
     const { store, uploader, isOfGroup } = this.#deps;
     if (uploader.manifest !== undefined || this.#provenId === log.manifest.storeId) return true;
@@ -333,7 +354,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       const writer = uploader.manifest?.writer;
       // A refresh that began before this broker became the writer may have missed its predecessor's last catalog.
       await this.#refreshing?.catch(() => {});
-      await this.#refresh();
+      await this.refresh();
       this.#seenBy = writer;
     }
     while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
@@ -363,6 +384,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       const deps = {
         logger,
         log,
+        buffers: this.#buffers,
         token: this.#token,
         isBatch,
         hasLightQueues,
@@ -428,7 +450,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   #failed(error: unknown): void {
     const { bucket, logger } = this.#deps;
-    // A request that has failed may still arrive. So its catalog may exist, and its names must not be used again.
+    // A PUT that was reported as failed may still take effect. So the catalog is loaded again before the next change,
+    // and new sections get other names.
     this.#seenBy = undefined;
     this.#token = this.#newToken();
     if (this.#isStopped || error instanceof Ended || reportBroken(logger, error)) return;
@@ -445,4 +468,5 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 }
 
+/** Ends the background work without a finding, when the broker has stopped or is no longer the writer. */
 class Ended extends Error {}

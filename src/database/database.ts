@@ -21,8 +21,9 @@ export interface DatabaseOptions {
   /** Changes nothing in the folder, and takes no lock. */
   readOnly?: boolean;
   /**
-   * Set this for rows that nothing can rebuild. A damaged part of the write-ahead log (WAL) is then skipped and logged
-   * here, and the WAL is kept. Without it, the WAL silently ends at the damage.
+   * Set this for rows that nothing can rebuild. A damaged part of the write-ahead log (WAL) is then skipped and
+   * reported to this logger, and a copy of the WAL is kept. Without it, all changes from the damage on are dropped in
+   * silence.
    */
   damageLogger?: Logger;
 }
@@ -32,7 +33,10 @@ export interface Family {
   readonly id: number;
 }
 
-/** When a write is durable: at the next `flush`, at the next `syncWal` or `flush`, or when it returns. */
+/**
+ * Says when a write is durable. With `no-wal` that is after the next `flush`, with `wal` after the next `syncWal` or
+ * `flush`, and with `synced` when the write returns.
+ */
 export type Durability = 'no-wal' | 'wal' | 'synced';
 
 /** The keys in [from, to). An absent bound is open. */

@@ -62,7 +62,10 @@ const BLOCK = 32_768;
 const HEAD = 7;
 const Fragment = { WHOLE: 1, FIRST: 2, MIDDLE: 3, LAST: 4 } as const;
 
-/** Returns the records of a log or a manifest. RocketMQ skips damaged ones, which could bring a deleted user back. */
+/**
+ * Returns the records of RocksDB's write-ahead log or manifest. Unlike RocketMQ, it throws at a damaged record, because
+ * skipping one in the database of users could bring a deleted user back.
+ */
 export function readRecords(file: Buffer): Buffer[] {
   const records: Buffer[] = [];
   const parts: Buffer[] = [];

@@ -1,4 +1,6 @@
-// This is what the library and its simulation each provide. OrderedDatabase adds order, grouping and a safe close.
+// An engine is the low-level part of a Database. RocksDB's library provides one, and so does the disk in memory.
+// OrderedDatabase (src/rocksdb) wraps it: it keeps writes in order, joins them, and waits for open calls before a
+// close.
 
 import { type ErrorCode, GantryError } from '../common/index.ts';
 import type { Database, Family, KeyRange, RowVisitor } from './database.ts';

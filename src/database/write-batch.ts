@@ -10,7 +10,9 @@ const HEADER_BYTES = 12;
 /** A change takes at most this many bytes for its tag and its three varints. */
 const MAX_FRAMING_BYTES = 16;
 
-/** Each change has one tag for the default family, and one that a family's id follows. */
+/**
+ * Each kind of change has two tags: one for the default family, and one for the others, followed by the family's id.
+ */
 const BatchTag = {
   DELETE: 0x0,
   PUT: 0x1,

@@ -4,7 +4,7 @@
 import { assert, loadKoffi } from '../common/index.ts';
 
 const RWF_NOWAIT = 8;
-/** On these, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
+/** On these architectures, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
 const ARCHITECTURES = ['x64', 'arm64'];
 const TWO_32 = 2 ** 32;
 

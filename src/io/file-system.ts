@@ -62,8 +62,8 @@ export interface FileStat {
   /** Identifies a file for as long as it exists. A copy has a different id. */
   id: number;
   /**
-   * The time at which the file was made, if the system tells. Unlike `id`, it is not used again after the file
-   * is removed.
+   * The time at which the file was made, if the system tells. A new file may get the `id` of a removed one, and
+   * this time tells the two apart.
    */
   bornMs?: number;
   /** Identifies the partition, if the system tells. */
@@ -102,7 +102,7 @@ export interface FileSystem {
   bootId(): string | undefined;
   /** Tells how many files and sockets this process may have open. It is Infinity if the system does not tell. */
   openLimit(): number;
-  /** Opens a lane for syncs that callers wait for. Logs one line if it has to use a fallback. */
+  /** Opens a lane for the syncs that senders wait for. It logs one line if it gets no thread of its own. */
   openSyncLane(logger: Logger): SyncLane;
   /** Returns the used fraction of the partition, from 0 to 1, or -1 if the system does not tell. */
   usedFraction(path: string): number;

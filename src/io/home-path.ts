@@ -6,7 +6,10 @@ import { resolve } from 'node:path';
 
 const HOME = /^~(?=$|[/\\])/;
 
-/** Java takes ~ for the name of a folder, and so may have put a store there. What exists under that name is kept. */
+/**
+ * Replaces a leading ~ with the home folder. Java takes ~ for the name of an ordinary folder, and may have put a store
+ * there. So a path that exists as it is written stays unchanged, with a warning.
+ */
 export function withHomeFolder(path: string, warn: (text: string) => void): string {
   if (!HOME.test(path)) return path;
   if (path === '~' || !existsSync(path)) return path.replace(HOME, homedir);

@@ -1,10 +1,10 @@
 // Calls mmap through the optional package koffi, on 64-bit Linux. Everything that can wait for a disk runs in libuv's
 // pool:
 //
-//   posix_fallocate ─► mmap over a range of addresses that is ours (MAP_FIXED) ─► madvise populates it ─► mlock
-//   end: anonymous memory is mapped over it, so that a stale reference reads zeros and never faults
+//   posix_fallocate ─► mmap into addresses that we have reserved (MAP_FIXED) ─► madvise loads the pages ─► mlock
 //
-// Address ranges are reused together with their ArrayBuffer, because a buffer over foreign memory can't be revoked.
+// When a mapping ends, anonymous memory is mapped over it, so that a stale reference reads zeros and never faults.
+// Address ranges are reused together with their ArrayBuffer, because a buffer over such memory can't be detached.
 // Callers must check the file's length regularly: touching a page of a truncated file kills the process (SIGBUS).
 //
 //   PROT_NONE 0  PROT_READ 1  PROT_WRITE 2

@@ -1,5 +1,5 @@
-// Finds out which names a real disk can hold. The system does not tell: a Mac can have a disk that heeds case, and
-// Linux one that does not. So the disk is tried.
+// Finds out which names a real disk can hold. The operating system does not decide that: a Mac can have a
+// case-sensitive disk, and Linux a case-insensitive one. So the disk itself is tested.
 
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';

@@ -11,7 +11,7 @@ import type { Done, FileHandle, SyncLane } from './file-system.ts';
 import { ioError } from './io-error.ts';
 import { LANE_WORDS, LaneState, LaneWord } from './sync-lane-words.ts';
 
-/** The thread runs a few lines: it needs a fraction of a usual heap. */
+/** The thread's program is tiny, so it needs only a fraction of the usual heap. */
 const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 8, maxYoungGenerationSizeMb: 1, stackSizeMb: 1 };
 
 interface Waiting {
@@ -125,7 +125,10 @@ export class NodeSyncLane implements SyncLane {
     for (const { file, done } of this.#waiting.splice(0)) file.sync(done);
   }
 
-  /** Never retry a sync that may have failed: the retry would falsely report success. */
+  /**
+   * Answers the sync that the thread had when it died. The sync is repeated only if it had not begun, because after a
+   * failed sync the system reports success for the next one, although the data is lost.
+   */
   #settle({ file, done }: Waiting, cause: string): void {
     const state = Atomics.load(this.#words, LaneWord.STATE);
     if (state === LaneState.WAITING) file.sync(done);

@@ -1,4 +1,5 @@
-// Turns off Linux's read-ahead by FFI (koffi, optional). It can be as large as 8 MiB, and a sync waits for all of it.
+// Turns off Linux's read-ahead by FFI (koffi, optional). A read-ahead can be as large as 8 MiB, and a sync on the same
+// disk waits until all of it has been read.
 //
 //   POSIX_FADV_RANDOM 1
 

@@ -1,8 +1,8 @@
 // A sync lane and its thread share three 32-bit words.
 //
-//   0 REQUEST     number of the last request, from 1 up; below 0: end. The thread sleeps on it
-//   1 DESCRIPTOR  file descriptor of that request
-//   2 STATE       how far it has come, should the thread die with it
+//   0 REQUEST     the number of the last request, or -1 to end the thread. The thread sleeps until it changes
+//   1 DESCRIPTOR  the file descriptor of that request
+//   2 STATE       how far the sync has come. If the thread dies, this tells whether the sync may be tried again
 
 export const LaneWord = { REQUEST: 0, DESCRIPTOR: 1, STATE: 2 } as const;
 export const LANE_WORDS = 3;

@@ -42,7 +42,7 @@ export class ConnectionMeter implements ChannelMeter {
   #opaques = new Int32Array(FIRST_SLOTS);
   readonly #others = new Map<number, Arrival>();
   #last: Arrival = { code: -1, atMs: 0, waited: false };
-  /** Equal answers in a row are counted together. */
+  /** Consecutive answers with the same arrival and the same code form a run, which is counted in one step. */
   #run: Arrival = this.#last;
   #runCode = 0;
   #runLength = 0;

@@ -1,5 +1,5 @@
-// Counts what a controller does, under the names of RocketMQ's ControllerMetricsManager. Its names speak of DLedger,
-// and here stand for the controller's Raft log.
+// Counts what a controller does, under the names of RocketMQ's ControllerMetricsManager. Where a name says DLedger,
+// it means the controller's Raft log.
 
 import type { Controller, ControllerEvents, ElectionResult } from '../controller/index.ts';
 import { RequestCode } from '../remoting/index.ts';

@@ -45,7 +45,7 @@ export function summed(points: readonly Point[]): Point[] {
 }
 
 export class Buckets {
-  /** Each bound is the greatest value of a bucket. One more bucket takes the rest. */
+  /** Each bound is the greatest value of one bucket of a histogram. A last bucket takes all greater values. */
   readonly bounds: readonly number[];
   readonly counts: number[];
   sum = 0;

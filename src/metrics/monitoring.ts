@@ -68,7 +68,9 @@ export class Monitoring {
     return this.#source;
   }
 
-  /** A broker that refuses sends is still ready: consumers must reach it. */
+  /**
+   * Publishes a broker's metrics and readiness. A broker that refuses sends is still ready, since consumers need it.
+   */
   async watchBroker(broker: Broker): Promise<void> {
     await this.count(broker);
     if (this.#source !== undefined) await this.watch(this.#source);
@@ -150,7 +152,7 @@ export class Monitoring {
   async #answer({ method, url = '' }: IncomingMessage, withMetrics: boolean): Promise<Answer> {
     if (method !== 'GET' && method !== 'HEAD') return [405, 'use GET\n'];
     const [path, query] = url.split('?');
-    // A rolling restart asks for more than clients do: the next replica may only stop when this one can stand in.
+    // A rolling restart asks for more than clients do: the next replica may stop only when this one has caught up.
     const why = this.#whyNotReady() ?? (query === 'caughtUp' ? this.#whyBehind() : undefined);
     if (path === '/healthz') return [200, 'alive\n'];
     if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];

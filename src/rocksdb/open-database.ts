@@ -1,3 +1,5 @@
+// Opens a database, and decides what happens if its files are missing or its write-ahead log (WAL) is damaged.
+
 import { type Clock, GantryError } from '../common/index.ts';
 import { type Database, type DatabaseOptions, databaseError } from '../database/index.ts';
 import { type FileSystem, makeDirectoryDurably, nodeFileSystem, readWhole, saveDurably } from '../io/index.ts';
@@ -6,7 +8,7 @@ import { NativeEngine } from './native/native-engine.ts';
 import { OrderedDatabase } from './ordered-database.ts';
 
 /**
- * Opens or creates a database: the disk's own if it has one, and otherwise that of RocksDB's library.
+ * Opens or creates a database with RocksDB's library, unless `fs` brings its own engine, as the disk in memory does.
  * @throws GantryError CONFIG_UNSUPPORTED if the library is missing. Its text names `neededBy`, such as a setting.
  */
 export function openDatabase(

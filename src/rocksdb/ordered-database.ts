@@ -152,7 +152,7 @@ function isEmpty(family: Family, { from = Buffer.alloc(0), to }: KeyRange): bool
   return family.id === ABSENT || (to !== undefined && Buffer.compare(from, to) >= 0);
 }
 
-/** Never runs `work` twice at the same time. All who ask before a run begins share that run. */
+/** Returns a function that runs `work`, never twice at the same time. All calls before a run begins share that run. */
 function shared(work: () => Promise<void>): () => Promise<void> {
   let last = Promise.resolve();
   let hasBegun = true;

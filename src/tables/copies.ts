@@ -54,7 +54,7 @@ export function openTableDatabase(
 
 /**
  * Changes nothing. Returns undefined if the layout doesn't have the table.
- * @throws GantryError if it has, and it can't be read.
+ * @throws GantryError if the table is there and can't be read.
  */
 export function readCopy(
   deps: TableDependencies,
@@ -119,7 +119,8 @@ export function keepDamaged(fs: FileSystem, copy: TableCopy | undefined): void {
 }
 
 /**
- * Writes the JSON file of a table that lives in RocksDB. A checksum in it tells later whether it has been used since.
+ * Writes the JSON file of a table that lives in RocksDB. The file gets a checksum, by which a later start can tell an
+ * unchanged export from a file that a broker or a person has changed since.
  */
 export function exportTable(fs: FileSystem, root: string, name: TableName, json: JsonObject, enableLmq: boolean): void {
   const gantryExport = crc32(toJsonBytes(parseJson(fileText(name, json, enableLmq), { exactLongs: true })));
@@ -155,7 +156,7 @@ function readFile(
   return copy;
 }
 
-/** Leaves out what no broker reads. */
+/** Merges the offsets of light queues into `offsetTable`, and leaves out the fields and keys that no broker reads. */
 function withOneOffsetTable({
   lmqOffsetTable,
   offsetTable,

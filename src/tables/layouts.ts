@@ -5,8 +5,8 @@ import type { FileSystem } from '../io/index.ts';
 import { isLightQueue } from '../store/index.ts';
 
 /**
- * The layouts are: JSON files, a database for each table, one database with families for each table, and one database
- * with binary keys.
+ * `json` keeps each table in a JSON file, and `v1` in a database of its own. `single` has one database with families
+ * for each table, and `v2` one database with binary keys.
  */
 export const TABLE_LAYOUTS = ['json', 'v1', 'single', 'v2'] as const;
 export type TableLayout = (typeof TABLE_LAYOUTS)[number];
@@ -88,8 +88,8 @@ export function layoutsIn(fs: FileSystem, root: string, names: readonly TableNam
 export const BROADCAST_SUFFIX = '@broadcast';
 
 /**
- * Returns the position of the "@" between topic and group. Names of light queues are chosen by clients and may contain
- * more of them.
+ * Returns the position of the "@" between topic and group. Clients choose the names of light queues, which may contain
+ * an "@" too.
  */
 export function groupAt(key: string): number {
   if (!isLightQueue(key)) return key.indexOf('@');

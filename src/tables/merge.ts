@@ -4,14 +4,21 @@ import { type JsonObject, type JsonValue, toJson } from '../common/index.ts';
 import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableName, versionOf } from './layouts.ts';
 
 /**
- * What another copy does to the one that the settings name. It replaces the whole table; its entries win; it
- * only adds entries and moves offsets forward; or it does nothing.
+ * Says how another copy is merged into the one that the settings name:
+ *
+ *   replaces   only the other copy's entries stay
+ *   wins       both copies' entries stay, and where both have one, the other copy's counts
+ *   adds       the other copy only adds missing entries, and moves offsets forward
+ *   outdated   the other copy is ignored
  */
 type Verdict = 'replaces' | 'wins' | 'adds' | 'outdated';
 
-/** The layouts that RocketMQ imports into each layout, if their counter is greater. The counter goes on from there. */
+/**
+ * Lists for each layout those from which RocketMQ imports a table, if the counter in their data version is greater. The
+ * imported table then goes on counting from that value.
+ */
 const IMPORTS: Record<TableLayout, readonly TableLayout[]> = { json: [], v1: ['json'], single: ['json', 'v1'], v2: [] };
-/** Most entries listed in one note. */
+/** One note names at most this many entries. */
 const NAMED = 10;
 
 function judge(own: TableCopy, other: TableCopy): Verdict {
@@ -27,7 +34,7 @@ function judge(own: TableCopy, other: TableCopy): Verdict {
   return hasImported ? 'replaces' : 'wins';
 }
 
-/** The result is newer than every copy. The notes name all entries on which the copies disagree. */
+/** The result has a higher data version than every copy. The notes name all entries on which the copies disagree. */
 export function mergeCopies(
   name: TableName,
   own: TableCopy,

@@ -1,8 +1,8 @@
 // Finds a table in whatever layouts a store has, and moves it into one of them.
 //
 // A move first makes all three tables durable in the new layout. Then it sets the other copies aside, so that they
-// can't become outdated. If it is killed, the next one finds several copies, of which none is newer than the one just
-// written.
+// can't become outdated. If the process is killed in between, the next move finds several copies, of which none is
+// newer than the one just written.
 
 import { errorText, type JsonObject } from '../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, saveDurably } from '../io/index.ts';
@@ -56,7 +56,7 @@ export function readTable(
       failures.set(layout, error);
     }
   }
-  // An export only stands in for a database that is gone.
+  // A JSON file that was exported from a database is used only if there is no other copy.
   const copies = found.length + failures.size > 1 ? found.filter((copy) => copy.isExport !== true) : found;
   copies.sort((a, b) => versionOf(a.json).timestamp - versionOf(b.json).timestamp);
   const own = copies.find(({ layout }) => layout === settings.layout) ?? copies.at(-1);
@@ -87,7 +87,10 @@ export function readTable(
   };
 }
 
-/** Returns whether a broker has run on the JSON files. It writes no file for a table that has never changed. */
+/**
+ * Returns whether a broker has run on the JSON files. Such a broker writes no file for a table that has never changed,
+ * so a missing file then means an empty table.
+ */
 function isKeptInFiles(deps: TableDependencies, root: string, { layout }: Partial<TableSettings>): boolean {
   if (layout !== 'json' || deps.fs.stat(`${root}/${MOVING}`) !== undefined) return false;
   return TABLE_NAMES.some((name) => readCopy(deps, root, name, { layout })?.isExport === false);
@@ -136,7 +139,8 @@ async function moveAll(
   const paths = new Set(others.flatMap((layout) => TABLE_NAMES.flatMap((name) => tablePaths(root, layout, name))));
   const old = [...outdated, ...[...paths].filter((path) => !staying.has(path))].filter((path) => fs.stat(path));
   if (old.length === 0) return;
-  // The files that were read go last. After a kill, a backup or the other file of offsets must not stand in for them.
+  // The files that were read are moved last. Otherwise a start after a kill could find only an older file, such as a
+  // `.bak` or the other file of offsets, and take it for the table.
   const read = tables.flatMap(({ table }) => table?.copies.flatMap(({ path }) => [`${path}.bak`, path]) ?? []);
   old.sort((a, b) => read.indexOf(a) - read.indexOf(b));
   setAside(fs, root, old, aside);

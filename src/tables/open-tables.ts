@@ -1,4 +1,5 @@
-// These are the three tables of a broker, from the checks before its start to its stop.
+// Opens, flushes and closes the databases in which a broker keeps its three tables: topics, groups and consumer
+// offsets.
 
 import { errorText, type JsonObject, silentLogger, type Timer } from '../common/index.ts';
 import { makeDirectoryDurably } from '../io/index.ts';
@@ -53,7 +54,8 @@ export class OpenTables {
   }
 
   /**
-   * Moves the tables into the layout of the settings, and opens them. A flush lets RocksDB drop its write-ahead log.
+   * Moves the tables into the layout of the settings, and opens them. The databases are then flushed at the given
+   * interval, so that RocksDB can drop its write-ahead log.
    */
   async open(flushIntervalMs: number): Promise<void> {
     const { layout } = this.#settings;

@@ -1,15 +1,15 @@
 // This is one table in an open database. It remembers the rows, so that a save writes only those that differ, in one
 // synced batch.
 //
-// A change stays pending until a batch with it has succeeded. So a save may fail, or overtake another, and nothing is
-// left out. A damaged row is not remembered, and so it is never deleted.
+// A change stays pending until a batch with it has succeeded. So no change is lost if a save fails or overtakes
+// another. A damaged row is not remembered, and so it is never deleted.
 
 import { errorText, type JsonObject, type Logger, type PrettyDocument, PrettyTable, setOwn } from '../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../rocksdb/index.ts';
 import type { DamagedRow, RowLayout, TableCopy, TableName } from './layouts.ts';
 import { type RowFormat, rowFormats, VERSION_FIELD } from './row-formats.ts';
 
-/** Gets a table with one entry. @throws if the entry is not valid. */
+/** Checks one entry, which it gets as a table that has only this entry. @throws if the entry is not valid. */
 export type CheckEntry = (json: JsonObject) => void;
 
 /** Bytes are kept as latin1 text: it is small, and can be compared and looked up. */
@@ -19,7 +19,7 @@ const SHOWN_CHARS = 300;
 
 interface KnownRow {
   readonly value: string;
-  /** The last comparison that found the row in the table. */
+  /** The number of the last call of `compare` that found the row in the table. */
   round: number;
 }
 
@@ -28,7 +28,7 @@ interface Section {
   readonly family: Family;
   /** What the database has once all pending changes are written. */
   readonly known: Map<string, KnownRow>;
-  /** The keys to write or delete, with the comparison that found them. */
+  /** The keys to write or delete, each with the number of the comparison that found the change. */
   readonly pending: Map<string, number>;
 }
 
@@ -37,7 +37,7 @@ export class TableRows {
   readonly #logger: Logger;
   readonly #layout: RowLayout;
   readonly #sections: Section[];
-  /** The row of each topic and group. Their objects are never modified, so the same object needs no new text. */
+  /** The row of each topic and group. Their objects are immutable, so a known object need not be serialized again. */
   readonly #rowOf = new WeakMap<object, KnownRow>();
   #round = 0;
 

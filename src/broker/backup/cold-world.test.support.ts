@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { type ColdTier, MemoryBucket } from '../../bucket/index.ts';
+import { type Bucket, type ColdTier, MemoryBucket } from '../../bucket/index.ts';
 import { type Clock, systemClock, withWallTime } from '../../common/index.ts';
 import { type FileSystem, MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
@@ -51,6 +51,8 @@ export interface Wishes {
   readonly config?: Partial<BrokerConfig>;
   readonly store?: Partial<MessageStoreConfig>;
   readonly fs?: FileSystem;
+  /** Takes the place of the bucket in memory. */
+  readonly bucket?: Bucket;
 }
 
 export class ColdWorld {
@@ -60,7 +62,7 @@ export class ColdWorld {
   broker!: Broker;
   readonly #brokers: Broker[] = [];
 
-  private constructor(t: TestContext) {
+  constructor(t: TestContext) {
     t.after(async () => {
       this.bucket.outage = undefined;
       for (const broker of this.#brokers.reverse()) await broker.stop();
@@ -76,14 +78,19 @@ export class ColdWorld {
     return world;
   }
 
-  async add({ config, store, fs = new MemoryFileSystem({ clock: this.clock }) }: Wishes = {}): Promise<Broker> {
+  async add({
+    config,
+    store,
+    bucket = this.bucket,
+    fs = new MemoryFileSystem({ clock: this.clock }),
+  }: Wishes = {}): Promise<Broker> {
     const broker = await Broker.start({
       config: { ...CONFIG, ...config },
       storeConfig: { ...STORE, ...store, storePathRootDir: '/store' },
       namesrvAddrs: await this.group.namesrvAddr(),
       host: '127.0.0.1',
       haPort: 0,
-      deps: { fs, clock: this.clock, peerClock: systemClock, logger: this.group.logger, bucket: this.bucket },
+      deps: { fs, clock: this.clock, peerClock: systemClock, logger: this.group.logger, bucket },
     });
     this.#brokers.push(broker);
     return broker;
@@ -107,7 +114,10 @@ export class ColdWorld {
     return this.group.ask(broker, code, fields);
   }
 
-  /** Stores messages whose bodies begin with their queue offsets. Each has the key `kOFFSET`, and the tag `odd` or `even`. */
+  /**
+   * Stores messages whose bodies begin with their queue offsets. Each has the key `kOFFSET`, and the tag `odd` or
+   * `even`.
+   */
   async fill(
     topic: string,
     count: number,

@@ -1,5 +1,5 @@
-// Keeps what was fetched from the bucket, up to a limit in bytes. What its reader has finished with goes first,
-// and then what was used longest ago.
+// Keeps what was fetched from the bucket, up to a limit in bytes. When it needs room, it first drops the entries that
+// their readers have finished with, and then those that were used longest ago.
 
 /** An entry is charged this much beyond its bytes, so that tiny ones can't pile up. */
 const ENTRY_BYTES = 512;
@@ -18,6 +18,7 @@ export class ByteCache {
   /** The entry that was finished last comes last. */
   readonly #finished = new Set<string>();
   #finishedBytes = 0;
+  readonly #onDrop = new Map<string, () => void>();
   readonly #loading = new Map<string, Promise<unknown>>();
 
   constructor(limit: () => number) {
@@ -46,10 +47,14 @@ export class ByteCache {
     this.#finishedBytes += value.byteLength;
   }
 
-  /** The newest entry stays even if it exceeds the limit alone, since its reader would fetch it again for each pull. */
-  set(key: string, value: Sized): void {
+  /**
+   * The newest entry stays even if it exceeds the limit alone, since its reader would fetch it again for each pull.
+   * `onDrop` is called when the entry leaves the cache, or is replaced.
+   */
+  set(key: string, value: Sized, onDrop?: () => void): void {
     this.#remove(key);
     this.#entries.set(key, value);
+    if (onDrop !== undefined) this.#onDrop.set(key, onDrop);
     this.bytes += value.byteLength + ENTRY_BYTES;
     const limit = this.#limit();
     for (const finished of this.#finished) {
@@ -89,5 +94,7 @@ export class ByteCache {
     this.#entries.delete(key);
     this.bytes -= value.byteLength + ENTRY_BYTES;
     if (this.#finished.delete(key)) this.#finishedBytes -= value.byteLength;
+    this.#onDrop.get(key)?.();
+    this.#onDrop.delete(key);
   }
 }

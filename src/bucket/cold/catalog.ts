@@ -1,5 +1,7 @@
 // The catalog says which sections the cold tier has, and where each queue begins and ends in them
-// (docs/formats/cold-tier.md). Its size follows the number of queues, not the number of messages.
+// (docs/formats/cold-tier.md). A section is the index of a stretch of the log. A topic that is kept longer than the log
+// is repacked into sections of its own (`packs`), which hold its records too. The catalog's size grows with the number
+// of queues, not with the number of messages.
 
 import { crc32, GantryError, isRecord } from '../../common/index.ts';
 import { BucketDamage, encodeDocument, getNeeded } from '../format/index.ts';
@@ -26,7 +28,7 @@ export interface ColdQueue {
   lastMs: number;
 }
 
-/** A row of sections with the numbers [first, end), in the order of the log. */
+/** A sequence of sections with the numbers [first, end), in the order of the log. */
 export interface Chain {
   readonly folder: string;
   first: number;
@@ -36,11 +38,14 @@ export interface Chain {
   to: number;
   /** The latest store time in the last section. */
   newest: number;
-  /** Each token is part of the names of the sections from its number on. So no writer replaces another's section. */
+  /**
+   * A token is a random part of a section's name, so that no writer replaces another's section. Each entry gives the
+   * token for the sections from the number `first` on.
+   */
   tokens: Array<readonly [first: number, token: string]>;
 }
 
-/** The objects of `folder` with lower numbers are no longer needed, and may still exist. */
+/** A removal that is still to be done: the objects in `folder` with numbers under `below` are no longer needed. */
 export interface Sweep {
   readonly folder: string;
   readonly below: number;
@@ -97,7 +102,10 @@ export class Catalog {
   /** This is 0 for a catalog that was never saved. */
   number = 0;
   readonly storeId: string;
-  /** The epoch of the backup's writer at the last save. Forks of later epochs have not been followed yet. */
+  /**
+   * The epoch of the backup's writer at the last save. The catalog does not yet reflect forks of later epochs
+   * (forks.ts).
+   */
   epoch: number;
   nextId: number;
   readonly log: Chain;
@@ -169,7 +177,8 @@ export class Catalog {
   async save(bucket: Bucket): Promise<void> {
     const key = CATALOGS + digits(this.number);
     const isNew = await bucket.put(key, encodeDocument(this.#saved()), { ifAbsent: true });
-    // A writer that is far behind finds its number free again, since old catalogs are removed. The listing shows that.
+    // Old catalogs are removed, so the PUT of a writer that is far behind can succeed. The listing then has a higher
+    // number.
     const numbers = await catalogNumbers(bucket);
     if (!isNew || numbers.at(-1) !== this.number)
       throw new GantryError('BUCKET', `${key} in ${bucket.url} is outdated`);

@@ -1,4 +1,5 @@
-// Takes back what the cold tier has indexed of a history that a later master has replaced.
+// A fork is a physical offset from which a later master has replaced the log in the bucket, as after a restore to an
+// earlier time. What the cold tier has indexed from there on is wrong, and this file takes it out of the catalog.
 
 import { epochOf, type Manifest } from '../format/index.ts';
 import type { Catalog } from './catalog.ts';
@@ -10,7 +11,7 @@ export function forkIn(catalog: Catalog, manifest: Manifest): number | undefined
   return at < catalog.log.to ? at - (at % manifest.fileSize) : undefined;
 }
 
-/** Lets the draft end at `at`, where a file begins. */
+/** Cuts the draft back so that it ends at `at`, which is the start of a file. */
 export async function followFork(
   deps: SectionDependencies,
   draft: Catalog,

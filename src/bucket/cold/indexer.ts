@@ -18,14 +18,18 @@ import {
   topicSeeds,
 } from '../../store/index.ts';
 import { BucketDamage, type BucketLog, type Piece, withPauses } from '../format/index.ts';
+import type { FetchBuffers } from './buffers.ts';
 import type { Catalog } from './catalog.ts';
+import { readPieces } from './piece-reads.ts';
 import { SectionBuilder } from './section-builder.ts';
 
-/** A section ends with the piece that brings it to this length. */
-const SECTION_BYTES = 64 * 1024 * 1024;
-/** Other work gets a turn after this many records, and after the check of one GET with this many bytes. */
+/** A section ends with the piece that brings it to this length. Each section costs a reader two GETs. */
+const SECTION_BYTES = 128 * 1024 * 1024;
+/** The usual pace. Other work gets a turn after `records` records, and one GET brings and checks at most `getBytes`. */
 const GENTLE = { records: 256, getBytes: 1024 * 1024 };
-/** That may be too slow for a busy broker or a distant bucket. So this applies while a further file waits. */
+/**
+ * The pace while a further file waits to be indexed. The usual one can be too slow for a busy broker or a far bucket.
+ */
 const HURRIED = { records: 2048, getBytes: Number.POSITIVE_INFINITY };
 /** A unit has six bytes for its queue offset. */
 const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
@@ -33,6 +37,7 @@ const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
 export interface IndexerDependencies {
   readonly logger: Logger;
   readonly log: BucketLog;
+  readonly buffers: FetchBuffers;
   readonly token: string;
   readonly hasLightQueues: boolean;
   /** The start of the log on this broker's disk. */
@@ -50,7 +55,10 @@ interface Topic {
   readonly isBatch: boolean;
 }
 
-/** Adds the file at the end of the draft's log to it. @throws BucketError, BucketDamage */
+/**
+ * Indexes the file that begins where the draft's log ends, and adds its sections to the draft.
+ * @throws BucketError, BucketDamage
+ */
 export async function indexNextFile(deps: IndexerDependencies, draft: Catalog): Promise<void> {
   await new FileIndexer(deps, draft).run();
 }
@@ -65,7 +73,6 @@ class FileIndexer {
   readonly #properties = new RecordProperties();
   readonly #topics = new ByteTable<Topic>();
   #builder: SectionBuilder;
-  #buffer: Uint8Array = new Uint8Array(0);
   #leftOut = 0;
 
   constructor(deps: IndexerDependencies, draft: Catalog) {
@@ -77,11 +84,11 @@ class FileIndexer {
   }
 
   async run(): Promise<void> {
-    const { log, logger } = this.#deps;
+    const { buffers, log, logger } = this.#deps;
     const start = this.#draft.log.to;
     for await (const piece of log.pieces(start, this.#end)) {
       if (piece.start - this.#builder.from >= SECTION_BYTES) await this.#endSection(piece.start);
-      await this.#scan(piece);
+      await buffers.lend(piece.stored, (buffer) => this.#scan(piece, buffer));
       this.#builder.endPiece(piece.end);
     }
     // Expiry goes file by file, so a section ends with each file, even if it is empty.
@@ -100,17 +107,17 @@ class FileIndexer {
     await this.#deps.log.bucket.put(key, object);
   }
 
-  async #fetch({ start, stored }: Piece): Promise<Uint8Array> {
+  async #fetch({ start, stored }: Piece, buffer: Uint8Array): Promise<Uint8Array> {
     const { log, logger, localMinimum } = this.#deps;
-    if (this.#buffer.length < stored) this.#buffer = Buffer.allocUnsafeSlow(stored);
     try {
       const { getBytes } = this.#pace;
       for (let at = 0; at < stored; at += getBytes) {
-        await log.read(start + at, start + Math.min(stored, at + getBytes), this.#buffer.subarray(at));
+        await readPieces(log, start + at, start + Math.min(stored, at + getBytes), buffer.subarray(at));
       }
-      return this.#buffer.subarray(0, stored);
+      return buffer.subarray(0, stored);
     } catch (error) {
-      // While the disk has the file, it is the only sound copy and must stay. Afterwards waiting would save nothing.
+      // If the disk still has the file, that is the only sound copy, and the failure keeps it there. If the file has
+      // left the disk, its messages are lost either way, and indexing goes on behind the damaged piece.
       if (!(error instanceof BucketDamage) || start >= localMinimum) throw error;
       logger.error(
         `${error.message}, and its file has left the disk: the messages from ${start} to ${start + stored} are lost`,
@@ -119,8 +126,8 @@ class FileIndexer {
     }
   }
 
-  async #scan(piece: Piece): Promise<void> {
-    const bytes = await this.#fetch(piece);
+  async #scan(piece: Piece, buffer: Uint8Array): Promise<void> {
+    const bytes = await this.#fetch(piece, buffer);
     const reader = this.#reader;
     reader.setWindow(bytes, piece.start, bytes.length, this.#end);
     while (reader.bytesLeft > 0) {
@@ -187,12 +194,13 @@ class FileIndexer {
     if (position < deletedBelow) return false;
     let queue = this.#draft.find(topic, queueId);
     const isPossible = offset >= 0 && offset < MAX_QUEUE_OFFSET;
-    // The offset 0 comes again after a deletion of which this broker has no note.
+    // A queue that is at offset 0 again belongs to a topic that was deleted and created anew, even if this broker has
+    // no note of the deletion.
     if (isPossible && (queue === undefined || queue.last < deletedBelow || offset === 0)) {
       queue = this.#draft.begin(topic, queueId, offset, position);
     }
-    // No checksum of the record covers its queue offset. One that is further ahead than the log has room for would make
-    // all later ones look like repeats.
+    // No checksum of the record covers its queue offset. A damaged offset that is too high would make all later records
+    // look like repeats. So an offset is refused if it skips more messages than fit into the log since the last record.
     if (
       !isPossible ||
       queue === undefined ||

@@ -16,14 +16,15 @@ import { positionHash } from './section-format.ts';
 
 /** Timed messages that are due together often lie together. So a record is fetched with its neighbours. */
 const NEIGHBOURHOOD_BYTES = 64 * 1024;
-/** One look-up by key asks this many sections at the same time, and at most so many in all. */
+/** One look-up by key searches this many sections at the same time. */
 const SECTIONS_AT_ONCE = 16;
-export const MAX_SEARCHED_SECTIONS = 1024;
+const MAX_SEARCHED_SECTIONS = 1024;
 
 export interface LookUpDependencies extends SectionDependencies {
   readonly fileSize: number;
   /** Returns the unbroken range that the bucket has of the log around a physical offset, if it has that offset. */
   rangeAround(position: number): readonly [from: number, to: number] | undefined;
+  /** Called when a look-up by key has reached its limit of sections, and returns what it has found so far. */
   onSearchCut(text: string): void;
 }
 

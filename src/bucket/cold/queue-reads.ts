@@ -4,9 +4,10 @@
 
 import type { GetRequest, OlderRecord, OlderRun } from '../../store/index.ts';
 import type { Catalog, Chain, ColdQueue } from './catalog.ts';
+import type { Extract } from './extract.ts';
 import { Section, type SectionDependencies } from './section.ts';
 import type { Units } from './section-format.ts';
-import { type Extract, Windows, type WindowsDependencies } from './windows.ts';
+import { extractKey, type Window, Windows, type WindowsDependencies, windowAt } from './windows.ts';
 
 /** The places of this many queues are remembered. */
 const MAX_PLACES = 4096;
@@ -17,26 +18,34 @@ interface Place {
   readonly section: number;
   /** The key of the extract in the cache. */
   readonly key: string;
-  /** The extract has the queue offsets from here on. */
+  /** The extract has the queue offsets [from, end). */
   readonly from: number;
   readonly end: number;
-  /** The key of the extract that follows, if the queue is read in a row. */
+  /** The key of the extract that follows, if the queue is read sequentially. */
   nextKey: string | undefined;
 }
 
-/** The unit `at` is the first one that a reader wants. */
+/** Where the first message lies that a reader wants. */
 interface Spot {
   readonly section: Section;
+  /** The section's units for each queue of the topic. */
+  readonly topic: readonly Units[];
+  /** The units of the reader's queue, and the number of the wanted one among them. */
   readonly units: Units;
   readonly at: number;
 }
 
+export interface QueueReadsDependencies extends SectionDependencies, WindowsDependencies {
+  /** Returns how many bytes the store puts into one answer. More are not copied out of the cache. */
+  maxRunBytes(): number;
+}
+
 export class QueueReads {
-  readonly #deps: SectionDependencies & WindowsDependencies;
+  readonly #deps: QueueReadsDependencies;
   readonly #windows: Windows;
   readonly #places = new Map<number, Place>();
 
-  constructor(deps: SectionDependencies & WindowsDependencies) {
+  constructor(deps: QueueReadsDependencies) {
     this.#deps = deps;
     this.#windows = new Windows(deps);
   }
@@ -47,54 +56,56 @@ export class QueueReads {
     const { cache } = this.#deps;
     const place = this.#places.get(queue.id);
     if (place !== undefined && offset >= place.from && offset < place.end) {
-      // What was read ahead counts as used. It would otherwise be the oldest entry, and go just before its turn.
+      // This marks the extract that was read ahead as used. The cache would otherwise drop it just before it is needed.
       if (place.nextKey !== undefined) cache.get(place.nextKey);
       const extract = cache.get<Extract>(place.key);
-      if (extract !== undefined) return runOf(extract, request);
+      if (extract !== undefined) return runOf(extract, request, this.#deps.maxRunBytes());
     }
     const spot = await this.#find(catalog, queue, offset);
     if (spot === undefined) return { records: [], next: offset < queue.packedEnd ? queue.packedEnd : queue.end };
-    const { section, units } = spot;
+    const { section, topic, units } = spot;
     let { at } = spot;
     // No window is fetched for messages with other tags.
     while (!filter.all && at < units.length && !filter.codes.has(units.tag(at))) at++;
     if (at === units.length) return { records: [], next: units.end(at - 1) };
-    const window = section.head.windows.findIndex((end) => units.at(at) < end);
-    const key = Windows.keyOf(section, window, queue);
-    // Revives and look-ups of times want one message, for which a window is too much. `maxBytes` tells them from a
-    // consumer that takes one message after the other.
+    const window = windowAt(section, topic, units.at(at));
+    const key = extractKey(window, queue);
+    // Revives and look-ups of a store time want a single record, and fetch only that. They pass a `maxBytes` of 1,
+    // unlike a consumer that pulls one message at a time, for which the whole window is worth its GET.
     if (request.maxBytes <= 1 && !cache.has(key)) {
       const bytes = await section.record(units, at);
       return { records: [{ bytes, queueOffset: units.queueOffset(at), count: units.count(at) }], next: units.end(at) };
     }
-    const isInRow = place?.end === offset;
-    // This leaves room for the extracts of the topic's slower queues, each of which would cost a whole window again.
-    if (isInRow) cache.finish(place.key);
-    const extract = await this.#windows.extract(section, window, queue, catalog.queuesOf(queue.topic));
-    const [from, end] = [extract.units.queueOffset(0), extract.units.end(extract.units.length - 1)];
-    if (this.#places.size >= MAX_PLACES) this.#places.clear();
-    const { folder } = chainOf(catalog, queue, offset);
-    const reached: Place = { folder, section: section.number, key, from, end, nextKey: undefined };
-    this.#places.set(queue.id, reached);
-    // A failure here is met again by the read that wants these records, and is reported there.
-    if (isInRow && filter.all) this.#readAhead(catalog, queue, reached, section, window).catch(() => {});
-    return runOf(extract, request);
+    const isSequential = place?.end === offset;
+    // The cache drops the finished extract first. It would otherwise drop those of the topic's slower queues, and each
+    // of them would cost the GET of a whole window again.
+    if (isSequential) cache.finish(place.key);
+    return await this.#windows.read(window, queue, catalog.queuesOf(queue.topic), (extract) => {
+      const [from, end] = [extract.units.queueOffset(0), extract.units.end(extract.units.length - 1)];
+      if (this.#places.size >= MAX_PLACES) this.#places.clear();
+      const { folder } = chainOf(catalog, queue, offset);
+      const reached: Place = { folder, section: section.number, key, from, end, nextKey: undefined };
+      this.#places.set(queue.id, reached);
+      // If this fails, the read that wants these records meets the same failure and reports it.
+      if (isSequential && filter.all) this.#readAhead(catalog, queue, reached, window).catch(() => {});
+      return runOf(extract, request, this.#deps.maxRunBytes());
+    });
   }
 
   /**
-   * Fetches the window behind the one that a queue has reached. If another queue of the topic is one step behind, that
-   * is left to it. A queue that runs away then has to wait for its GETs, which keeps the queues close enough together
-   * to share them.
+   * Fetches the window that follows the one which a queue has reached. If another queue of the topic is still in the
+   * window before, the fetch is left to that slower queue. The faster queue then has to wait for its GETs, which keeps
+   * the queues close enough together to share them.
    */
-  async #readAhead(catalog: Catalog, queue: ColdQueue, place: Place, section: Section, window: number): Promise<void> {
+  async #readAhead(catalog: Catalog, queue: ColdQueue, place: Place, window: Window): Promise<void> {
     if (place.end >= queue.end || !this.#windows.isIdle) return;
     const spot = await this.#find(catalog, queue, place.end);
     if (spot === undefined) return;
-    const next = spot.section.head.windows.findIndex((end) => spot.units.at(spot.at) < end);
-    place.nextKey = Windows.keyOf(spot.section, next, queue);
+    const next = windowAt(spot.section, spot.topic, spot.units.at(spot.at));
+    place.nextKey = extractKey(next, queue);
     const siblings = catalog.queuesOf(queue.topic);
-    if (siblings.some((other) => this.#places.get(other.id)?.nextKey === Windows.keyOf(section, window, other))) return;
-    await this.#windows.extract(spot.section, next, queue, siblings);
+    if (siblings.some((other) => this.#places.get(other.id)?.nextKey === extractKey(window, other))) return;
+    await this.#windows.read(next, queue, siblings, () => {});
   }
 
   /** Finds the first unit with a message at `offset` or behind it. */
@@ -107,9 +118,9 @@ export class QueueReads {
     const passes = async (section: Section): Promise<boolean> => (await section.directory()).runOf(queue).end > offset;
     const section = await Section.first(this.#deps, chain, guess, passes);
     if (section === undefined) return undefined;
-    const units = await unitsIn(section, catalog, queue);
+    const { topic, units } = await unitsIn(section, catalog, queue);
     const at = units.firstWith((i) => units.end(i) > offset);
-    return at < units.length ? { section, units, at } : undefined;
+    return at < units.length ? { section, topic, units, at } : undefined;
   }
 
   /** See `OlderMessages.firstSince`. */
@@ -118,7 +129,7 @@ export class QueueReads {
     for (const chain of packs === undefined ? [catalog.log] : [packs, catalog.log]) {
       const section = await Section.first(this.#deps, chain, chain.first, ({ head }) => head.newest >= time);
       if (section === undefined) continue;
-      const units = await unitsIn(section, catalog, queue);
+      const { units } = await unitsIn(section, catalog, queue);
       const at = units.firstWith((i) => units.time(i) >= time);
       const offset = at < units.length ? units.queueOffset(at) : (await section.directory()).runOf(queue).end;
       return Math.max(offset, queue.first);
@@ -131,23 +142,33 @@ function chainOf(catalog: Catalog, queue: ColdQueue, offset: number): Chain {
   return (offset < queue.packedEnd ? catalog.packs.get(queue.topic) : undefined) ?? catalog.log;
 }
 
-async function unitsIn(section: Section, catalog: Catalog, queue: ColdQueue): Promise<Units> {
+async function unitsIn(section: Section, catalog: Catalog, queue: ColdQueue): Promise<Pick<Spot, 'topic' | 'units'>> {
   const siblings = catalog.queuesOf(queue.topic);
-  return (await section.unitsOf(siblings))[siblings.indexOf(queue)]!;
+  const topic = await section.unitsOf(siblings);
+  return { topic, units: topic[siblings.indexOf(queue)]! };
 }
 
-function runOf(extract: Extract, { offset, filter, maxMessages, maxBytes }: GetRequest): OlderRun {
+/** Returns copies of the records that a request wants from an extract. Neighbouring records are copied together. */
+function runOf(extract: Extract, { offset, filter, maxMessages, maxBytes }: GetRequest, maxRunBytes: number): OlderRun {
   const { units } = extract;
   const records: OlderRecord[] = [];
+  let [count, bytes] = [0, 0];
+  const hasRoom = (): boolean => count === 0 || (count < maxMessages && bytes < maxBytes && bytes < maxRunBytes);
   let i = units.firstWith((k) => units.end(k) > offset);
-  for (
-    let bytes = 0;
-    i < units.length && (records.length === 0 || (records.length < maxMessages && bytes < maxBytes));
-    i++
-  ) {
-    if (!filter.all && !filter.codes.has(units.tag(i))) continue;
-    records.push({ bytes: extract.record(i), queueOffset: units.queueOffset(i), count: units.count(i) });
-    bytes += units.size(i);
+  while (i < units.length && hasRoom()) {
+    const first = i;
+    for (; i < units.length && hasRoom() && (filter.all || filter.codes.has(units.tag(i))); i++, count++) {
+      bytes += units.size(i);
+    }
+    if (i === first) {
+      i++;
+      continue;
+    }
+    const { buffer, byteOffset } = extract.copy(first, i);
+    for (let k = first, at = byteOffset; k < i; at += units.size(k++)) {
+      const record = new Uint8Array(buffer, at, units.size(k));
+      records.push({ bytes: record, queueOffset: units.queueOffset(k), count: units.count(k) });
+    }
   }
   return { records, next: units.end(i - 1) };
 }

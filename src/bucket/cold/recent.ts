@@ -8,11 +8,13 @@ import { forkIn } from './forks.ts';
 export interface RecentPlan {
   /** A file of the log begins here. A broker reads all that lies before it from the bucket. */
   readonly from: number;
-  /** Where each queue goes on, if the log has no message of it from `from` on. */
+  /** The next offset of each queue at `from`. A restore needs it for queues that have no later message. */
   readonly queues: ReadonlyArray<{ readonly topic: string; readonly queueId: number; readonly end: number }>;
 }
 
-/** Returns undefined if the cold tier has nothing yet, so that all must be fetched. @throws BucketError, BucketDamage */
+/**
+ * Returns undefined if the cold tier has nothing yet, so that all must be fetched. @throws BucketError, BucketDamage
+ */
 export async function planRecent(bucket: Bucket, manifest?: Manifest): Promise<RecentPlan | undefined> {
   const catalog = await Catalog.load(bucket);
   if (catalog === undefined || catalog.log.to === catalog.log.from) return undefined;

@@ -134,7 +134,7 @@ export class SectionBuilder {
     return at;
   }
 
-  /** Lets the record's keys lead to the unit that was added last. They are those of the store's own index. */
+  /** Adds the record's keys for the unit that was added last. They are the keys that the store's own index has. */
   addKeys(seeds: TopicSeeds, bytes: Uint8Array, p: RecordProperties): void {
     if (p.uniqKeyEnd > p.uniqKeyStart) this.#addKey(keyHash(seeds.key, bytes, p.uniqKeyStart, p.uniqKeyEnd));
     for (let start = p.keysStart, end = start; start < p.keysEnd; start = ++end) {
@@ -165,8 +165,9 @@ export class SectionBuilder {
   }
 
   /**
-   * Adds the section to a chain, and returns the object to store. The directory gets all `queues`, also those without a unit here, each with its `endOf`.
-   * Their units follow one another in that order. Units of other queues are left out.
+   * Adds the section to a chain, and returns the object to store. The directory lists all `queues` with their `endOf`,
+   * also those that have no unit here. The units are sorted by queue, in the order of `queues`. Units of other queues
+   * come last, and the directory does not lead to them.
    */
   *finishInSteps(
     chain: Chain,

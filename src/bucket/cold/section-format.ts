@@ -3,6 +3,8 @@
 //
 //   [ length ][ head, JSON ][ slots ][ directory ][ keys ][ units ][ records ]
 
+import { viewOf } from '../../common/index.ts';
+
 export const SECTION_VERSION = 1;
 export const SLOTS = 1024;
 export const SLOT_TABLE_BYTES: number = (SLOTS + 1) * 4;
@@ -56,7 +58,7 @@ export function slotOf(hash: number): number {
   return Math.imul(hash, 0x9e3779b1) >>> 22;
 }
 
-/** A section that holds records finds them by their physical offsets as it does by keys. */
+/** In a section that holds records, each record has this hash as one more key, so that a look-up by id finds it. */
 export function positionHash(position: number): number {
   return position % 0x7fffffff;
 }
@@ -65,9 +67,11 @@ export function positionHash(position: number): number {
 export class Units {
   readonly bytes: Buffer;
   readonly length: number;
+  readonly #view: DataView;
 
   constructor(bytes: Buffer) {
     this.bytes = bytes;
+    this.#view = viewOf(bytes);
     this.length = bytes.length / UNIT_BYTES;
   }
 
@@ -76,7 +80,7 @@ export class Units {
   }
 
   queueOffset(i: number): number {
-    return this.bytes.readUIntBE(i * UNIT_BYTES + UnitField.QUEUE_OFFSET, WIDE);
+    return this.#wide(i * UNIT_BYTES + UnitField.QUEUE_OFFSET);
   }
 
   /** Returns the queue offset behind the unit's messages. */
@@ -85,32 +89,32 @@ export class Units {
   }
 
   position(i: number): number {
-    return this.bytes.readUIntBE(i * UNIT_BYTES + UnitField.POSITION, WIDE);
+    return this.#wide(i * UNIT_BYTES + UnitField.POSITION);
   }
 
   /** Returns the latest store time of the queue's units up to this one, so it never falls within a section. */
   time(i: number): number {
-    return this.bytes.readUIntBE(i * UNIT_BYTES + UnitField.TIME, WIDE);
+    return this.#wide(i * UNIT_BYTES + UnitField.TIME);
   }
 
   count(i: number): number {
-    return this.bytes.readUInt16BE(i * UNIT_BYTES + UnitField.COUNT);
+    return this.#view.getUint16(i * UNIT_BYTES + UnitField.COUNT);
   }
 
   size(i: number): number {
-    return this.bytes.readUInt32BE(i * UNIT_BYTES + UnitField.SIZE);
+    return this.#view.getUint32(i * UNIT_BYTES + UnitField.SIZE);
   }
 
   tag(i: number): number {
-    return this.bytes.readInt32BE(i * UNIT_BYTES + UnitField.TAG);
+    return this.#view.getInt32(i * UNIT_BYTES + UnitField.TAG);
   }
 
   /** Returns where the record lies: from the section's `from` in the log, or among the section's own records. */
   at(i: number): number {
-    return this.bytes.readUInt32BE(i * UNIT_BYTES + UnitField.AT);
+    return this.#view.getUint32(i * UNIT_BYTES + UnitField.AT);
   }
 
-  /** Returns the first unit that passes, or `length`. All units behind one that passes must pass, too. */
+  /** Returns the first unit for which `passes` is true, or `length`. It must be true for all later ones. */
   firstWith(passes: (i: number) => boolean): number {
     let [low, high] = [0, this.length];
     while (low < high) {
@@ -127,5 +131,9 @@ export class Units {
       this.firstWith((i) => this.at(i) >= from),
       this.firstWith((i) => this.at(i) >= to),
     );
+  }
+
+  #wide(at: number): number {
+    return this.#view.getUint16(at) * 2 ** 32 + this.#view.getUint32(at + 2);
   }
 }

@@ -1,11 +1,12 @@
 // Reads the parts of one section from the bucket, and finds sections in a chain. Every byte has passed a checksum.
 
 import { GantryError } from '../../common/index.ts';
-import { blockRange, takeBlocks } from '../format/blocks.ts';
+import { takeBlocks } from '../format/blocks.ts';
 import { BLOCK_BYTES, BucketDamage, getNeeded, objectBytes } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 import type { ByteCache } from './byte-cache.ts';
 import { type Chain, type ColdQueue, sectionKey } from './catalog.ts';
+import { readBlocks } from './piece-reads.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
   KEY_BYTES,
@@ -22,18 +23,20 @@ import {
 export interface SectionDependencies {
   readonly bucket: Bucket;
   readonly cache: ByteCache;
-  /** Reads the physical offsets [from, to) from the log's pieces. */
-  readLog(from: number, to: number): Promise<Uint8Array>;
+  /** Reads the physical offsets [from, to) from the log's pieces. `buffer` is one of `FetchBuffers`. */
+  readLog(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array>;
 }
 
-/** What a section has of one queue: the units [first, first + count), and the queue offset at which the queue then ends. */
+/**
+ * What a section has of one queue: the units [first, first + count), and the queue offset at which the queue then ends.
+ */
 export interface QueueRun {
   readonly first: number;
   readonly count: number;
   readonly end: number;
 }
 
-/** The queue had not begun by the section's end. */
+/** This stands for a queue that had not begun by the section's end. */
 const NO_RUN: QueueRun = { first: 0, count: 0, end: 0 };
 
 /** The queues of a section, in the order of their ids. */
@@ -89,7 +92,7 @@ export class Section {
     this.#start = start;
   }
 
-  /** This and all other functions here throw BucketError and BucketDamage. */
+  /** Fetches the first block of a section. Like all methods of this class, it throws BucketError and BucketDamage. */
   static open(deps: SectionDependencies, chain: Chain, number: number): Promise<Section> {
     const { bucket, cache } = deps;
     const key = sectionKey(chain, number);
@@ -104,7 +107,7 @@ export class Section {
   }
 
   /**
-   * Returns the first section of a chain that passes, or undefined. All sections behind one that passes must pass, too.
+   * Returns the first section of a chain for which `passes` is true, or undefined. It must be true for all later ones.
    * The search begins at the number `guess` and widens its steps, so a good guess saves most of the GETs.
    */
   static async first(
@@ -167,10 +170,13 @@ export class Section {
     return [...found];
   }
 
-  /** Fetches the bytes [from, to) of the records, counted like `Units.at`. They are not cached. */
-  records(from: number, to: number): Promise<Uint8Array> {
-    if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to);
-    return this.#fetch(this.#layout.records + from, this.#layout.records + to);
+  /**
+   * Fetches the bytes [from, to) of the records, counted like `Units.at`. They are not cached. If a buffer of
+   * `FetchBuffers` is given, the result is a part of it.
+   */
+  records(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
+    if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to, buffer);
+    return this.#fetch(this.#layout.records + from, this.#layout.records + to, buffer);
   }
 
   record(units: Units, i: number): Promise<Uint8Array> {
@@ -179,16 +185,11 @@ export class Section {
 
   async #cached(from: number, to: number): Promise<Buffer> {
     if (to <= this.#start.length || from === to) return this.#start.subarray(from, to);
-    return await this.#deps.cache.load(`${this.key} ${from} ${to}`, () => this.#fetch(from, to));
+    const bytes = await this.#deps.cache.load(`${this.key} ${from} ${to}`, () => this.#fetch(from, to));
+    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  async #fetch(from: number, to: number): Promise<Buffer> {
-    const { bucket } = this.#deps;
-    const range = blockRange(from, to, this.#layout.end);
-    const answer = await getNeeded(bucket, this.key, range);
-    const bytes = Buffer.allocUnsafeSlow(to - from);
-    const fault = takeBlocks(this.key, range, answer, from, bytes);
-    if (fault !== undefined) throw new BucketDamage(bucket.url, this.key, fault);
-    return bytes;
+  #fetch(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
+    return readBlocks(this.#deps.bucket, { key: this.key, stored: this.#layout.end }, from, to, buffer);
   }
 }

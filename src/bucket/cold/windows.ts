@@ -1,54 +1,65 @@
-// Fetches records a window at a time. In a window the records of all topics lie mixed. One GET brings those of the
-// wanted topic, and they are sorted into one extract for each of its queues. Only the extracts are cached. So a topic
-// that is a hundredth of the log needs a hundredth of the memory, and queues that are read at different places don't
-// push each other out.
+// Fetches records one window at a time. A window is a range of the log, usually one piece, in which the records of all
+// topics lie mixed. One GET brings the range, and the records of the wanted topic are sorted into one extract for each
+// of its queues. Only the extracts are cached. So a topic that is a hundredth of the log needs a hundredth of the
+// memory, and queues that are read at different places don't push each other out of the cache.
 
+import { type FetchBuffers, Pages } from './buffers.ts';
 import type { ByteCache } from './byte-cache.ts';
 import type { ColdQueue } from './catalog.ts';
+import { Extract } from './extract.ts';
 import type { Section } from './section.ts';
-import { Units } from './section-format.ts';
+import type { Units } from './section-format.ts';
 
-/** At most this many bytes are fetched at the same time, unless one window is longer. */
-const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
+/**
+ * A longer window is fetched in parts if the topic fills much of it. Otherwise the cache could not hold two windows.
+ */
+const MAX_DENSE_WINDOW_BYTES = 8 * 1024 * 1024;
+/**
+ * At most this many bytes are fetched at the same time, unless one window is longer. Two windows fit with room to
+ * spare.
+ */
+const MAX_BYTES_IN_FLIGHT = 17 * 1024 * 1024;
 
-/** The records that one queue has in one window. */
-export class Extract {
-  readonly units: Units;
-  readonly #bytes: Uint8Array;
-  readonly #starts: Uint32Array;
+/** The records of a section that begin in [from, to), counted like `Units.at`. */
+export interface Window {
+  readonly section: Section;
+  readonly from: number;
+  readonly to: number;
+}
 
-  /** `window` has the records from `base` on, counted like `Units.at`. */
-  constructor(units: Units, window: Uint8Array, base: number) {
-    // A part of the cached units would keep all of them in memory.
-    this.units = new Units(Buffer.from(units.bytes));
-    this.#starts = new Uint32Array(units.length + 1);
-    for (let i = 0; i < units.length; i++) this.#starts[i + 1] = this.#starts[i]! + units.size(i);
-    const length = this.#starts[units.length]!;
-    this.#bytes = length === window.length ? window : Buffer.allocUnsafeSlow(length);
-    if (this.#bytes === window) return;
-    for (let i = 0; i < units.length; i++) {
-      const at = units.at(i) - base;
-      this.#bytes.set(window.subarray(at, at + units.size(i)), this.#starts[i]);
-    }
+/** Returns the window of the record at `at`. `topic` has the section's units for each queue of the record's topic. */
+export function windowAt(section: Section, topic: readonly Units[], at: number): Window {
+  const { windows } = section.head;
+  const number = windows.findIndex((end) => at < end);
+  const [from, to] = [windows[number - 1] ?? 0, windows[number]!];
+  const parts = Math.ceil((to - from) / MAX_DENSE_WINDOW_BYTES);
+  if (parts === 1 || bytesOf(topic.map((units) => units.within(from, to))) <= MAX_DENSE_WINDOW_BYTES / 2) {
+    return { section, from, to };
   }
+  const length = Math.ceil((to - from) / parts);
+  const start = at - ((at - from) % length);
+  return { section, from: start, to: Math.min(to, start + length) };
+}
 
-  get byteLength(): number {
-    return this.#bytes.length + this.units.bytes.length + this.#starts.byteLength;
-  }
-
-  record(i: number): Uint8Array {
-    return this.#bytes.subarray(this.#starts[i], this.#starts[i + 1]);
-  }
+/** Returns the cache's key for the extract of a queue in a window. */
+export function extractKey({ section, from, to }: Window, queue: ColdQueue): string {
+  return `${section.key} window ${from} ${to} of ${queue.id}`;
 }
 
 export interface WindowsDependencies {
   readonly cache: ByteCache;
+  readonly buffers: FetchBuffers;
   /** Resolves when the budget for cold reads allows this many bytes. */
   pace(bytes: number): Promise<void>;
 }
 
 export class Windows {
   readonly #deps: WindowsDependencies;
+  readonly #pages = new Pages();
+  /**
+   * Counts the readers that wait for each extract, by its key. Such an extract keeps its pages if the cache drops it.
+   */
+  readonly #readers = new Map<string, number>();
   #inFlight = 0;
   readonly #waiting: Array<{ bytes: number; start: () => void }> = [];
 
@@ -56,59 +67,76 @@ export class Windows {
     this.#deps = deps;
   }
 
-  /** Whether a read ahead would delay nobody. */
+  /** Tells whether a window could be fetched ahead without delaying one that a consumer waits for. */
   get isIdle(): boolean {
     return this.#waiting.length === 0 && this.#inFlight <= MAX_BYTES_IN_FLIGHT / 2;
   }
 
-  static keyOf(section: Section, window: number, queue: ColdQueue): string {
-    return `${section.key} window ${window} of ${queue.id}`;
-  }
-
-  /** Returns a queue's records in a window, of which there must be some. `siblings` are all queues of its topic. */
-  async extract(section: Section, window: number, queue: ColdQueue, siblings: readonly ColdQueue[]): Promise<Extract> {
+  /**
+   * Calls `use` with the records of a queue in a window, of which there must be some. The extract is valid only during
+   * that call. `siblings` are all queues of the topic.
+   */
+  async read<T>(
+    window: Window,
+    queue: ColdQueue,
+    siblings: readonly ColdQueue[],
+    use: (extract: Extract) => T,
+  ): Promise<T> {
     const { cache } = this.#deps;
-    const key = Windows.keyOf(section, window, queue);
-    for (;;) {
-      const known = cache.get<Extract>(key);
-      if (known !== undefined) return known;
-      // A fetch that is under way leaves out the queues that were cached when it began, and this may be one of them.
-      const made = await cache.once(`${section.key} window ${window} ${queue.topic}`, () =>
-        this.#fetch(section, window, queue, siblings),
-      );
-      const extract = made.get(queue.id);
-      if (extract === undefined) continue;
-      cache.set(key, extract);
-      return extract;
+    const key = extractKey(window, queue);
+    this.#readers.set(key, (this.#readers.get(key) ?? 0) + 1);
+    try {
+      for (;;) {
+        const known = cache.get<Extract>(key);
+        if (known !== undefined) return use(known);
+        const made = await cache.once(`${window.section.key} window ${window.from} ${window.to} ${queue.topic}`, () =>
+          this.#fetch(window, queue, siblings),
+        );
+        const extract = made.get(queue.id);
+        // A fetch that another reader began may have left this queue out, or its extract may have left the cache again.
+        if (extract?.hasPages !== true) continue;
+        this.#keep(key, extract);
+        return use(extract);
+      }
+    } finally {
+      const others = this.#readers.get(key)! - 1;
+      if (others > 0) this.#readers.set(key, others);
+      else this.#readers.delete(key);
     }
   }
 
-  async #fetch(
-    section: Section,
-    window: number,
-    wanted: ColdQueue,
-    siblings: readonly ColdQueue[],
-  ): Promise<Map<number, Extract>> {
-    const { cache, pace } = this.#deps;
-    const { windows } = section.head;
-    const parts = (await section.unitsOf(siblings))
-      .map((all, i) => ({ queue: siblings[i]!, units: all.within(windows[window - 1] ?? 0, windows[window]!) }))
-      .filter(
-        ({ queue, units }) =>
-          units.length > 0 && (queue === wanted || !cache.has(Windows.keyOf(section, window, queue))),
-      );
+  /**
+   * Makes the extracts of `wanted` and of those siblings that have none in the cache. Returns them by `ColdQueue.id`.
+   */
+  async #fetch(window: Window, wanted: ColdQueue, siblings: readonly ColdQueue[]): Promise<Map<number, Extract>> {
+    const { buffers, cache, pace } = this.#deps;
+    const parts = (await window.section.unitsOf(siblings))
+      .map((all, i) => ({ queue: siblings[i]!, units: all.within(window.from, window.to) }))
+      .filter(({ queue, units }) => units.length > 0 && (queue === wanted || !cache.has(extractKey(window, queue))));
     const [from, to] = spanOf(parts.map(({ units }) => units));
     await this.#admit(to - from);
     try {
       await pace(to - from);
-      const bytes = await section.records(from, to);
-      const made = new Map(parts.map(({ queue, units }) => [queue.id, new Extract(units, bytes, from)]));
-      for (const { queue } of parts) cache.set(Windows.keyOf(section, window, queue), made.get(queue.id)!);
-      return made;
+      return await buffers.lend(to - from, async (buffer) => {
+        const bytes = await window.section.records(from, to, buffer);
+        const made = new Map<number, Extract>();
+        for (const { queue, units } of parts) {
+          const extract = new Extract(units, bytes, from, this.#pages);
+          made.set(queue.id, extract);
+          this.#keep(extractKey(window, queue), extract);
+        }
+        return made;
+      });
     } finally {
       this.#inFlight -= to - from;
       this.#startWaiting();
     }
+  }
+
+  #keep(key: string, extract: Extract): void {
+    this.#deps.cache.set(key, extract, () => {
+      if (!this.#readers.has(key)) extract.release(this.#pages);
+    });
   }
 
   #admit(bytes: number): Promise<void> {
@@ -135,4 +163,10 @@ export function spanOf(lists: readonly Units[]): [from: number, to: number] {
     to = Math.max(to, units.at(units.length - 1) + units.size(units.length - 1));
   }
   return [from, to];
+}
+
+function bytesOf(lists: readonly Units[]): number {
+  let bytes = 0;
+  for (const units of lists) for (let i = 0; i < units.length; i++) bytes += units.size(i);
+  return bytes;
 }

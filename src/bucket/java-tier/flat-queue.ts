@@ -1,4 +1,5 @@
-// Reads one queue of a tier, which is two streams: its units, and its records one behind the other.
+// Reads one queue of a Java broker's tier. The queue has two streams of bytes: its units, and its records one behind
+// the other. RocketMQ calls the second one the queue's flat log.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -14,7 +15,7 @@ import { CQ_UNIT_BYTES, type OlderRecord, type OlderRun, unitOffset, unitSize } 
 import { endOf, readFile, segmentOf } from './segments.ts';
 import type { ListedQueue, Segment } from './tier-list.ts';
 
-/** One read takes at most this many messages, and bytes unless its first record is longer. */
+/** These limit one read. Its first record is read even if it is longer. */
 const MAX_RUN_MESSAGES = 1024;
 const MAX_RUN_BYTES = 4 * 1024 * 1024;
 /** A unit that claims more is damaged. */
@@ -61,7 +62,8 @@ export class FlatQueue {
       const head = await readFile(this.#deps.fs, log.path, QUEUE_OFFSET_AT, 8);
       this.#firstSegment = { segment: log, offset: peekI64(viewOf(head), 0) };
     }
-    // No checksum covers that queue offset. One that lies behind the queue must not hide it.
+    // No checksum covers that queue offset. If it lies beyond the queue's end, it is damaged and would hide all
+    // messages.
     const { offset } = this.#firstSegment;
     this.first = Math.max(Math.ceil(units.base / CQ_UNIT_BYTES), offset < this.end ? offset : 0);
   }
@@ -85,7 +87,8 @@ export class FlatQueue {
     const segment = this.#segmentOf(start, unitSize(units, 0));
     if (segment === undefined) return leaveOut(offset, `its unit in ${file.path} names no record`);
     let [count, end] = [1, start + unitSize(units, 0)];
-    // After a crash of Java the log may hold records twice, and a unit then passes over the first ones.
+    // After a crash of Java the flat log may hold records twice. The units name only the later copies, so there can be
+    // gaps.
     for (; count < wanted; count++) {
       const [position, size] = [unitOffset(units, count * CQ_UNIT_BYTES), unitSize(units, count * CQ_UNIT_BYTES)];
       const fits = position + size - start <= Math.min(maxBytes, MAX_RUN_BYTES);
@@ -126,7 +129,7 @@ export class FlatQueue {
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
       const [record] = (await this.read(middle, 1, 1)).records;
-      // A damaged message counts as young enough, so that a consumer rather gets one too many.
+      // A damaged message counts as new enough, so that the result errs towards too many messages and skips none.
       if (record !== undefined && storeTimeOf(record.bytes) < time) low = middle + 1;
       else high = middle;
     }

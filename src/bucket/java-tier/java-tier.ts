@@ -2,7 +2,8 @@
 //
 // In the tier a record has its position in its queue's own log as its physical offset. Unlike RocketMQ, Gantry doesn't
 // hand that number out: a consumer that sends the message back would name another record of the broker's log with it.
-// The queues of the tier get ranges of offsets from 2^52 on instead, far behind any log, and `recordAt` finds them there.
+// The queues of the tier get ranges of offsets from 2^52 on instead, far behind any log, and `recordAt` finds them
+// there.
 
 import {
   type Clock,
@@ -202,7 +203,7 @@ export class JavaTier implements OlderMessages {
     return this.#list.topics.get(topic)?.id ?? -1;
   }
 
-  /** Passes a result on, and reports a failure to `doctor` as well. */
+  /** Returns the result of `work`. If it fails, the failure is also reported to `doctor`. */
   #told<T>(work: Promise<T>): Promise<T> {
     return work.catch((error: unknown) => {
       this.#unreadable(error);

@@ -34,7 +34,10 @@ export function openIndexFiles(fs: FileSystem, root: string): IndexFile[] {
   return names.map((name) => ({ path: `${folder}/${name}`, isCompacted: false }));
 }
 
-/** `slots` is tieredStoreIndexFileMaxHashSlotNum, which no file tells. @throws GantryError IO. */
+/**
+ * Returns the items whose hash is that of `text`. `slots` is tieredStoreIndexFileMaxHashSlotNum, which the file does
+ * not record. @throws GantryError IO.
+ */
 export async function candidatesIn(fs: FileSystem, file: IndexFile, slots: number, text: string): Promise<Candidate[]> {
   const read = async (position: number, length: number) => viewOf(await readFile(fs, file.path, position, length));
   const header = await read(0, HEADER_BYTES);

@@ -80,7 +80,8 @@ function listOf(fs: FileSystem, json: JsonObject, settings: TierSettings): TierL
       return { path: `${folder}/${path}/${kind}/${name}`, base, size, endTime };
     });
     segments.sort((a, b) => a.base - b.base);
-    // As in RocketMQ, the last segment has the length of its file, since a crash may have come before the list's save.
+    // As in RocketMQ, the last segment has the length of its file, since Java may have crashed before it saved the
+    // list.
     const last = segments.pop();
     if (last !== undefined) segments.push({ ...last, size: Math.max(last.size, fs.stat(last.path)?.size ?? 0) });
     return segments.filter(({ size }) => size > 0);

@@ -77,8 +77,14 @@ export interface Bucket {
   /** Names the bucket and prefix for people. It holds no secret. */
   readonly url: string;
   readonly counts: Readonly<BucketCounts>;
-  /** Returns an object or a part of it. A range that reaches past the end gives fewer bytes, or none. */
-  get(key: string, range?: ByteRange): Promise<Uint8Array>;
+  /**
+   * Returns an object or a part of it. A range that reaches past the end gives fewer bytes, or none.
+   *
+   * `into` saves an allocation: if the bytes fit, a target may read them to its start and return that part of it. The
+   * caller must use the result in any case. After a failure other than `missing`, the request may still write to
+   * `into`.
+   */
+  get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array>;
   /**
    * Stores an object, which may be given in parts. They must not change until the promise settles. The result is false
    * if `ifAbsent` found an object, and that may be the caller's own, from an attempt whose answer was lost.

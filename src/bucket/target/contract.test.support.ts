@@ -21,6 +21,10 @@ export async function checkContract(bucket: Bucket): Promise<void> {
   assert.equal(text(await bucket.get('log/1', { start: 2, length: 3 })), '234');
   assert.equal(text(await bucket.get('log/1', { start: 8, length: 30 })), '89');
   assert.equal(text(await bucket.get('log/1', { start: 10, length: 1 })), '');
+  const into = Buffer.alloc(8, '.');
+  assert.equal(text(await bucket.get('log/1', { start: 7, length: 5 }, into.subarray(1, 6))), '789');
+  assert.equal(text(await bucket.get('log/1', { start: 0, length: 9 }, into.subarray(1, 6))), '012345678');
+  assert.match(text(into), /^\.(789|\.{3})\.{4}$/);
 
   assert.equal(await bucket.put('log/1', Buffer.from('other'), { ifAbsent: true }), false);
   assert.equal(text(await bucket.get('log/1')), '0123456789');

@@ -29,7 +29,7 @@ export interface DirectoryBucketDependencies {
 const PARTIAL = '.partial';
 /** A partial file of this age was left by a writer that was killed. */
 const ABANDONED_MS = 3_600_000;
-/** A request to a hanging disk holds one of Node's four threads, and the store needs them too. */
+/** A request to a hanging disk holds one of Node's four threads, which the store needs too. So only two run at once. */
 const MAX_RUNNING = 2;
 /** A request fails if it has not ended after this time, its wait for a turn included. */
 export const MAX_REQUEST_MS = 60_000;
@@ -57,11 +57,11 @@ export class DirectoryBucket implements Bucket {
     this.#files = directoryFilesOf(deps.fs);
   }
 
-  get(key: string, range?: ByteRange): Promise<Uint8Array> {
+  get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array> {
     this.counts.gets++;
     return this.#request('read', key, async () => {
       const { start = 0, length = Number.POSITIVE_INFINITY } = range ?? {};
-      const bytes = await this.#files.read(this.#pathOf(key), start, length);
+      const bytes = await this.#files.read(this.#pathOf(key), start, length, into);
       if (bytes === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
       this.counts.bytesRead += bytes.length;
       return bytes;
@@ -89,7 +89,8 @@ export class DirectoryBucket implements Bucket {
       } finally {
         await files.remove(partial);
       }
-      // An object that was found may be from an attempt that failed just here, so its name is synced as well.
+      // The folder is synced even if the object existed, because an earlier attempt may have failed just before this
+      // sync.
       await files.syncDirectory(posix.dirname(path));
       if (stored) this.counts.bytesWritten += parts.reduce((sum, part) => sum + part.length, 0);
       return stored;
@@ -120,7 +121,10 @@ export class DirectoryBucket implements Bucket {
     return `${this.#root}/${key}`;
   }
 
-  /** A folder that is there may have been made by a process that was killed before it had synced the name. */
+  /**
+   * Makes a folder and its parents, with durable names. The name of an existing folder is synced once too, because the
+   * process that made it may have been killed before its sync.
+   */
   async #makeFolder(folder: string): Promise<void> {
     const files = this.#files;
     const isThere = (await files.stat(folder)) !== undefined;
@@ -129,15 +133,16 @@ export class DirectoryBucket implements Bucket {
     if (parent === folder) return;
     await this.#makeFolder(parent);
     if (!isThere) await files.makeDirectory(folder);
-    // The folder above the bucket may not be ours to read.
+    // We may lack the right to open the folder above the bucket, so it is synced only if we have made the bucket's.
     if (!isThere || folder !== this.#root) await files.syncDirectory(parent);
     if (this.#durableFolders.size >= MAX_REMEMBERED_FOLDERS) this.#durableFolders.clear();
     this.#durableFolders.add(folder);
   }
 
   /**
-   * Adds the files below `folder` in the order of their keys, until there is one more than a page holds. The keys of a
-   * sub-folder go on with `/`, so they sort after a neighbour such as `name-1`, and such a sub-folder is put off.
+   * Adds the files below `folder` in the order of their keys, until there is one more than a page holds. The keys in
+   * a sub-folder `name` begin with `name/`, which sorts after a neighbour such as `name-1`. So a sub-folder waits in
+   * `putOff` until those neighbours have been added.
    */
   async #collect(folder: string, prefix: string, after: string, sizes: Map<string, number>): Promise<void> {
     if (sizes.size > MAX_PAGE_OBJECTS) return;
@@ -155,6 +160,7 @@ export class DirectoryBucket implements Bucket {
     while (putOff.length > 0) await this.#collect(putOff.pop()!, prefix, after, sizes);
   }
 
+  /** Removes the partial files that killed writers have left, at most once an hour. */
   async #sweep(): Promise<void> {
     const { clock } = this.#deps;
     if (clock.monotonic() < this.#nextSweepAt) return;
@@ -166,7 +172,9 @@ export class DirectoryBucket implements Bucket {
     }
   }
 
-  /** A request that is given up keeps its turn until the disk answers, since its thread is held until then. */
+  /**
+   * A request that has timed out still counts as running until the disk answers, since it holds a thread until then.
+   */
   #request<T>(action: string, key: string, run: (isGivenUp: () => boolean) => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       let isGivenUp = false;

@@ -1,5 +1,5 @@
-// The file operations of a bucket in a directory. On the machine's disk each of them runs off the event loop, because on
-// NFS even a `stat` waits for as long as the server is away. FileSystem has most of them only as blocking calls.
+// The file operations of a bucket in a directory. On the machine's disk each of them runs off the event loop, because
+// on NFS even a `stat` waits for as long as the server is away. FileSystem has most of them only as blocking calls.
 
 import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { type Done, type FileSystem, nodeFileSystem } from '../../io/index.ts';
@@ -9,8 +9,8 @@ export interface DirectoryFiles {
   stat(path: string): Promise<{ size: number; isDirectory: boolean; modifiedMs: number } | undefined>;
   /** A folder that does not exist has no names. */
   list(folder: string): Promise<string[]>;
-  /** Returns undefined if there is no such file, and fewer bytes at its end. */
-  read(path: string, start: number, length: number): Promise<Uint8Array | undefined>;
+  /** Returns undefined if there is no such file, and fewer bytes at its end. `Bucket.get` explains `into`. */
+  read(path: string, start: number, length: number, into?: Uint8Array): Promise<Uint8Array | undefined>;
   /** Makes a new file whose content is durable. */
   write(path: string, parts: readonly Uint8Array[]): Promise<void>;
   rename(from: string, to: string): Promise<void>;
@@ -21,6 +21,9 @@ export interface DirectoryFiles {
   makeDirectory(path: string): Promise<void>;
   syncDirectory(path: string): Promise<void>;
 }
+
+/** One write holds a thread, and with it a core, until the system has copied its bytes. So a piece takes several. */
+const MAX_WRITE_BYTES = 1024 * 1024;
 
 export function directoryFilesOf(fs: FileSystem): DirectoryFiles {
   return fs === nodeFileSystem ? MACHINE_FILES : filesOn(fs);
@@ -38,11 +41,14 @@ const MACHINE_FILES: DirectoryFiles = {
     return found && { size: found.size, isDirectory: found.isDirectory(), modifiedMs: found.mtimeMs };
   },
   list: async (folder) => (await readdir(folder).catch(unlessMissing)) ?? [],
-  async read(path, start, length) {
+  async read(path, start, length, into) {
     const file = await open(path, 'r').catch(unlessMissing);
     if (file === undefined) return undefined;
     try {
-      const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min((await file.stat()).size - start, length)));
+      const bytes =
+        into !== undefined && length <= into.length
+          ? into.subarray(0, length)
+          : Buffer.allocUnsafeSlow(Math.max(0, Math.min((await file.stat()).size - start, length)));
       let filled = 0;
       for (let got = -1; got !== 0 && filled < bytes.length; filled += got) {
         got = (await file.read(bytes, filled, bytes.length - filled, start + filled)).bytesRead;
@@ -57,7 +63,9 @@ const MACHINE_FILES: DirectoryFiles = {
     const file = await open(path, 'wx', 0o660);
     try {
       for (const part of parts) {
-        for (let at = 0; at < part.length; ) at += (await file.write(part, at)).bytesWritten;
+        for (let at = 0; at < part.length; ) {
+          at += (await file.write(part, at, Math.min(part.length - at, MAX_WRITE_BYTES))).bytesWritten;
+        }
       }
       await file.datasync();
     } finally {
@@ -67,7 +75,7 @@ const MACHINE_FILES: DirectoryFiles = {
   rename,
   async nameIfAbsent(from, to) {
     try {
-      // A hard link looks and names in one step, even on NFS.
+      // Making a hard link fails if the name is taken, and is one atomic step, even on NFS.
       await link(from, to);
       return true;
     } catch (error) {

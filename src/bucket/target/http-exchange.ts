@@ -16,6 +16,8 @@ export interface HttpRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: readonly Uint8Array[];
   readonly maxAnswerBytes: number;
+  /** The body of a partial answer (206) is read into this buffer, if its length is announced and fits. */
+  readonly into?: Uint8Array | undefined;
 }
 
 export interface HttpAnswer {
@@ -24,7 +26,9 @@ export interface HttpAnswer {
   readonly body: Buffer;
 }
 
-/** A request is given up if it moves less than one slice in this time. So a large object may take as long as it needs. */
+/**
+ * A request is given up if it moves less than one slice in this time. So a large object may take as long as it needs.
+ */
 export const STALL_MS = 20_000;
 const SLICE_BYTES = 128 * 1024;
 
@@ -40,17 +44,19 @@ export class HttpConnections {
   }
 
   /** Rejects if no whole answer comes. The body is no longer read once the promise has settled. */
-  exchange({ method, path, headers, body, maxAnswerBytes }: HttpRequest): Promise<HttpAnswer> {
+  exchange({ method, path, headers, body, maxAnswerBytes, into }: HttpRequest): Promise<HttpAnswer> {
     const { isTls, hostname, port } = this.#server;
     return new Promise((resolve, reject) => {
       const send = isTls ? httpsRequest : httpRequest;
       const request = send({ hostname, port, method, path, headers, agent: this.#agent });
       let moved = 0;
+      let hasFailed = false;
       const watch = this.#clock.every(STALL_MS, () => {
         if (moved < SLICE_BYTES) fail(new Error(`no answer for ${durationText(STALL_MS)}`));
         moved = 0;
       });
       const fail = (error: Error): void => {
+        hasFailed = true;
         watch.cancel();
         request.destroy();
         reject(error);
@@ -62,10 +68,12 @@ export class HttpConnections {
         response.on('error', () => fail(new Error('the connection broke in the middle of the answer')));
         if (announced > maxAnswerBytes) return tooLarge();
         // With a known length, each chunk is copied at once, and memory holds the object only once.
-        const whole = announced >= 0 ? Buffer.allocUnsafeSlow(announced) : undefined;
+        const whole = announced >= 0 ? bufferFor(announced, response.statusCode === 206 ? into : undefined) : undefined;
         const chunks: Buffer[] = [];
         let size = 0;
         response.on('data', (chunk: Buffer) => {
+          // The next attempt may have begun, and the buffer belongs to it.
+          if (hasFailed) return;
           if (whole === undefined) chunks.push(chunk);
           else chunk.copy(whole, size);
           size += chunk.length;
@@ -89,6 +97,11 @@ export class HttpConnections {
   close(): void {
     this.#agent.destroy();
   }
+}
+
+function bufferFor(length: number, into: Uint8Array | undefined): Buffer {
+  if (into === undefined || into.length < length) return Buffer.allocUnsafeSlow(length);
+  return Buffer.from(into.buffer, into.byteOffset, length);
 }
 
 function* slicesOf(parts: readonly Uint8Array[]): Generator<Uint8Array> {

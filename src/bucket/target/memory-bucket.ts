@@ -51,13 +51,15 @@ export class MemoryBucket implements Bucket {
     this.objects = objects;
   }
 
-  get(key: string, range?: ByteRange): Promise<Uint8Array> {
+  get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array> {
     return this.#request('get', key, () => {
       const whole = this.objects.get(key);
       if (whole === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
-      const bytes = Buffer.from(range === undefined ? whole : whole.subarray(range.start, range.start + range.length));
+      const bytes = range === undefined ? whole : whole.subarray(range.start, range.start + range.length);
       this.counts.bytesRead += bytes.length;
-      return bytes;
+      if (into === undefined || into.length < bytes.length) return Buffer.from(bytes);
+      into.set(bytes);
+      return into.subarray(0, bytes.length);
     });
   }
 

@@ -35,7 +35,7 @@ function textOf(value: unknown): string {
   return typeof value === 'string' ? value : '';
 }
 
-/** `secrets` are taken out of the server's words. */
+/** Describes an error answer. Each of `secrets` is masked wherever the server's text repeats it. */
 export function failureOf({ status, headers, body }: HttpAnswer, secrets: readonly string[]): S3Failure {
   const error = elementOf(body, 'Error');
   const said = (value: unknown): string =>
@@ -55,7 +55,7 @@ export function failureOf({ status, headers, body }: HttpAnswer, secrets: readon
   return { fault, code, text: parts.join(''), isAboutCredentials };
 }
 
-/** A bare 404 may come from a proxy or from the wrong server, so only S3's own word makes an object missing. */
+/** A bare 404 may come from a proxy or from the wrong server, so an object is missing only with the code NoSuchKey. */
 function faultOfAnswer(status: number, code: string): BucketFault {
   if (code === 'NoSuchKey') return 'missing';
   if (status === 507 || FULL.test(code)) return 'full';
@@ -72,7 +72,8 @@ export function listPageOf(body: Buffer, prefix: string): ListPage | undefined {
     if (!isRecord(entry)) return undefined;
     const [key, size] = [textOf(entry['Key']), textOf(entry['Size'])];
     if (!key.startsWith(prefix) || !/^\d{1,15}$/.test(size)) return undefined;
-    // Folders that a console has made, and the objects that test a server, are nobody's data.
+    // This leaves out the folder markers of web consoles, and the `.probe` objects with which s3-client.ts tests a
+    // server.
     const name = key.slice(prefix.length);
     if (!/(^|\/)(\.|$)/.test(name)) objects.push({ key: name, size: Number(size) });
   }

@@ -33,9 +33,9 @@ export class S3Bucket implements Bucket {
     this.#deps = deps;
   }
 
-  async get(key: string, range?: ByteRange): Promise<Uint8Array> {
+  async get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array> {
     checkKey(this.url, key);
-    return (await this.#loaded()).get(key, range);
+    return (await this.#loaded()).get(key, range, into);
   }
 
   async put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {

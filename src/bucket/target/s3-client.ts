@@ -28,6 +28,7 @@ interface Call<T> {
   readonly query?: Record<string, string>;
   readonly headers?: Record<string, string>;
   readonly body?: readonly Uint8Array[];
+  readonly into?: Uint8Array | undefined;
   /** Returns undefined for an answer that is a failure. `code` is S3's name for an error. */
   read(answer: HttpAnswer, code: string): T | undefined;
 }
@@ -39,7 +40,7 @@ const KINDS = {
   deletes: { method: 'DELETE', verb: 'remove', maxAnswerBytes: 1024 ** 2 },
 } as const;
 
-/** The longest pauses before the second and third attempt. They bridge a hiccup; an outage is the caller's matter. */
+/** The longest pauses before the second and third attempt. The caller handles longer outages. */
 const PAUSES_MS = [200, 800];
 const SHA256_OF_NOTHING = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
 
@@ -62,10 +63,11 @@ export class S3Client {
     this.#connections = new HttpConnections(address, deps.clock);
   }
 
-  async get(key: string, range: ByteRange | undefined): Promise<Uint8Array> {
+  async get(key: string, range: ByteRange | undefined, into: Uint8Array | undefined): Promise<Uint8Array> {
     const bytes = await this.#call({
       kind: 'gets',
       key,
+      into,
       headers: range === undefined ? {} : { Range: `bytes=${range.start}-${range.start + range.length - 1}` },
       read: (answer) => (range !== undefined ? partOf(answer, range) : answer.status === 200 ? answer.body : undefined),
     });
@@ -99,7 +101,7 @@ export class S3Client {
       query,
       read: ({ status, body }) => {
         const found = status === 200 ? listPageOf(body, base) : undefined;
-        // A page that leads to itself would be asked for for ever.
+        // A page that names itself as the next one would make the listing endless.
         return page !== undefined && found?.next === page ? undefined : found;
       },
     });
@@ -188,7 +190,13 @@ export class S3Client {
     let answer: HttpAnswer;
     try {
       const signed = this.#sign(call, credentials);
-      answer = await this.#connections.exchange({ method, ...signed, body: call.body ?? [], maxAnswerBytes });
+      answer = await this.#connections.exchange({
+        method,
+        ...signed,
+        body: call.body ?? [],
+        maxAnswerBytes,
+        into: call.into,
+      });
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException;
       const isAboutTls = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|ERR_SSL|EPROTO/.test(code);

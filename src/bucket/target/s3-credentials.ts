@@ -25,7 +25,7 @@ export interface CredentialsDependencies {
 
 const READ_AGAIN_MS = 60_000;
 const MAX_FILE_BYTES = 1024 ** 2;
-/** A value with anything else could not stand in a header. */
+/** The key's id and the session token are sent in HTTP headers, which allow only these characters. */
 const PRINTABLE = /^[!-~]+$/;
 
 export class CredentialsSource {
@@ -48,7 +48,7 @@ export class CredentialsSource {
     return `the credentials are from ${this.#file ?? 'the environment'}${expired}`;
   }
 
-  /** @throws BucketError if there never were any. */
+  /** Returns the credentials to sign with. @throws BucketError if none could ever be loaded. */
   current(): S3Credentials {
     const { clock } = this.#deps;
     const isOld = clock.monotonic() - this.#loadedAt >= READ_AGAIN_MS;

@@ -1,5 +1,6 @@
 // Calls outside the event loop run in libuv's small pool, which the CommitLog needs too. So all databases share three
-// of its four threads. Flushes and compactions are slow, and get only one each.
+// of its four threads. A lane limits how many calls of one kind run at once. Flushes and compactions are slow, and get
+// only one thread each.
 
 import { Fifo } from '../../common/index.ts';
 import type { CFunction } from './c-api.ts';

@@ -24,7 +24,7 @@ export class Library extends CApi {
     this.c.writeoptions_disable_WAL(this.withoutWal, 1);
   }
 
-  /** Lends `use` an options object for each of `settings`. */
+  /** Calls `use` with one options object for each of `settings`, and frees them afterwards. */
   withOptions<T>(path: string, settings: Settings[], use: (options: Pointer[]) => T): T {
     const options = settings.map(() => this.c.options_create());
     try {

@@ -18,7 +18,7 @@ import { NativeIterator } from './native-iterator.ts';
 import { NativeWrite } from './native-write.ts';
 import { databaseSettings, familySettings, type WalRecovery } from './options.ts';
 
-/** A flush that RocksDB did not wait for gets 20 s. */
+/** If RocksDB returns before a flush has ended, we poll for its end at this interval, for 20 s in all. */
 const LOOK_MICROSECONDS = 5000;
 const MAX_LOOKS = 4000;
 
@@ -134,7 +134,7 @@ export class NativeEngine implements Engine {
   *#flushCalls(): Generator<PreparedCall> {
     const library = this.#library;
     let unflushed = [...this.#handles.values()];
-    // The default family counts them for the whole database.
+    // The default family counts the background errors of the whole database.
     const errors = (): number => this.#property(this.#handles.get(0)!, 'background-errors');
     const errorsBefore = errors();
     yield library.flushAll(this.#path, this.#db, unflushed);

@@ -1,3 +1,5 @@
+// Walks over a range of rows with an iterator of RocksDB's library.
+
 import type { KeyRange, RowIterator, RowVisitor } from '../../database/index.ts';
 import { type CApi, type CFunction, newSlot, type Pointer, slotValue } from './c-api.ts';
 import { lanes } from './lanes.ts';

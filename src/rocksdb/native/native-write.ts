@@ -35,7 +35,8 @@ export class NativeWrite {
   }
 
   /**
-   * Writes now, or waits for the thread that does. That thread either raises the sequence number or leaves an error.
+   * Blocks until the batch is written. If a thread has begun the write, its callback can't run meanwhile. So this polls
+   * for the write's effect: either the database's sequence number rises, or the error slot is filled.
    */
   finish(): void {
     const { c } = this.#library;

@@ -23,8 +23,8 @@ const COMPRESSIONS: Record<Compression, string> = {
 export type Settings = Record<string, string | number | boolean>;
 
 /**
- * What an open does at a bad record of the WAL: it ends there, fails unless that is a torn last one, or goes on
- * behind it.
+ * Says what opening a database does at a bad record of the WAL. The first mode drops all records from there on. The
+ * second fails, unless the bad record is the last one and only incomplete. The third skips it and goes on.
  */
 export type WalRecovery = 'kPointInTimeRecovery' | 'kTolerateCorruptedTailRecords' | 'kSkipAnyCorruptedRecords';
 
