@@ -1,9 +1,11 @@
 // A sequential read from the cold tier, beside a plain download of the same pieces:
-// node dist/bench/cold-tier.js [--dir /where] [--megabytes 512] [--size 1024] [--bucket s3://NAME/PREFIX --endpoint URL]
+// node dist/bench/cold-tier.js [--dir /where] [--megabytes 512] [--size 1024]
+//   [--bucket s3://NAME/PREFIX --endpoint URL]
 //
-// One topic is sent, and pulled once while it is on disk. Then its files leave the disk, and a new broker process pulls
-// it from the bucket. Without --bucket, that is a directory beside the store. An S3 prefix must be empty, and stays.
-// A directory is as fast as the processor allows, so the last row serves its objects over S3 at a network's speed.
+// One topic is sent, indexed, and pulled once while it is on disk. Then its files leave the disk, and a new broker
+// process serves it from the bucket. Without --bucket, that is a directory beside the store. An S3 prefix must be
+// empty, and stays. A directory is as fast as the processor allows, so the last row serves its objects over S3 at a
+// network's speed.
 
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -20,7 +22,7 @@ import { FAKE_BUCKET, FAKE_CREDENTIALS, startFakeS3 } from '../src/bucket/target
 import { systemClock, systemRandom } from '../src/common/index.ts';
 import { nodeFileSystem } from '../src/io/index.ts';
 import { RequestCode } from '../src/remoting/index.ts';
-import { memory } from '../src/tools/bench/index.ts';
+import { cpuMicros, memory } from '../src/tools/bench/index.ts';
 import { GantrySystem } from '../test/interop/gantry-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import { call } from '../test/interop/probe.ts';
@@ -67,17 +69,32 @@ function start(
   return system.startBroker({ storeDir, plain: true, conf });
 }
 
-/** Pulls the whole topic. Returns the messages a second, and by how many MB the broker grew meanwhile. */
-async function pullAll({ brokerAddr: addr, pid }: RunningBroker, sent: number): Promise<[number, number]> {
-  const before = memory(pid).anonMb;
+/** Runs `work`, and returns a text that says how much the broker grew meanwhile, and how much CPU time it took. */
+async function costOf({ pid }: RunningBroker, work: () => Promise<void>): Promise<string> {
+  const [before, cpuBefore] = [memory(pid).anonMb, cpuMicros(pid)];
   let peak = before;
   const sampler = setInterval(() => (peak = Math.max(peak, memory(pid).anonMb)), 20);
+  await work().finally(() => clearInterval(sampler));
+  const seconds = (cpuMicros(pid) - cpuBefore) / 1e6;
+  return `the broker grew by ${(peak - before).toFixed(0)} MB and took ${seconds.toFixed(1)} s of CPU`;
+}
+
+/** Pulls the whole topic. Returns the messages a second, and what that cost the broker. */
+async function pullAll(running: RunningBroker, sent: number): Promise<[number, string]> {
+  const { brokerAddr: addr, pid } = running;
   const read = { ...TOPICS, conns: TOPICS.queues, group: 'GID_bench', batch: 32, mode: 'once', tags: false } as const;
-  const { reads } = await loadOn({ addr, pid }, { read, warmup: 0, seconds: MAX_SECONDS }).finally(() =>
-    clearInterval(sampler),
-  );
-  if (reads.accepted !== sent) throw new Error(`${reads.accepted} of ${sent} messages were read`);
-  return [reads.figures().perSecond, peak - before];
+  let rate = 0;
+  const cost = await costOf(running, async () => {
+    const { reads } = await loadOn({ addr, pid }, { read, warmup: 0, seconds: MAX_SECONDS });
+    if (reads.accepted !== sent) throw new Error(`${reads.accepted} of ${sent} messages were read`);
+    rate = reads.figures().perSecond;
+  });
+  return [rate, cost];
+}
+
+async function untilIndexed(): Promise<void> {
+  const finished = Number(logFiles().at(-2) ?? 0);
+  while (((await Catalog.load(bucket, undefined, () => {}))?.log.to ?? 0) < finished) await delay(200);
 }
 
 /** Returns the bytes of the log's pieces, and the seconds that their download takes. */
@@ -121,13 +138,13 @@ async function compareThroughNetwork(sent: number): Promise<void> {
     const [bytes, seconds] = await download(far);
     broker = await start(1, farUrl, endpoint);
     moved = 0;
-    const [rate, growth] = await pullAll(broker, sent);
+    const [rate, cost] = await pullAll(broker, sent);
     // The newest files are read from the disk, faster than the line could bring them, so their bytes don't count.
     const coldBytes = Number(logFiles()[0]);
     const [plain, cold] = [bytes / seconds, (rate * coldBytes) / sent];
     console.log(
       `through a network: download ${text(plain)}, pulls ${text(cold)} (${(cold / plain).toFixed(2)} ×); ` +
-        `the broker fetched ${(moved / coldBytes).toFixed(2)} × the bytes, and grew by ${growth.toFixed(0)} MB`,
+        `the GETs brought ${(moved / coldBytes).toFixed(2)} × the bytes; ${cost}`,
     );
     await broker.stop();
   } finally {
@@ -146,12 +163,15 @@ try {
     { addr: broker.brokerAddr, pid: broker.pid },
     { send, warmup: 0, seconds: MAX_SECONDS },
   );
-  // Indexing would otherwise go on during the pulls from the disk, and count as their time and memory.
-  const finished = Number(logFiles().at(-2) ?? 0);
-  while (((await Catalog.load(bucket, undefined, () => {}))?.log.to ?? 0) < finished) await delay(200);
+  await untilIndexed();
+  await broker.stop();
+  // The index is made once more, by a broker that does nothing else.
+  for await (const { key } of listAll(bucket, 'cold/')) await bucket.delete(key);
+  broker = await start(0);
+  console.log(`indexing: ${await costOf(broker, untilIndexed)}`);
   await broker.stop();
   broker = await start(0);
-  const [localRate, localGrowth] = await pullAll(broker, sends.accepted);
+  const [localRate, localCost] = await pullAll(broker, sends.accepted);
   await broker.stop();
 
   broker = await start(1);
@@ -162,14 +182,14 @@ try {
   await broker.stop();
   broker = await start(1);
   const [bytes, seconds] = await download(bucket);
-  const [coldRate, coldGrowth] = await pullAll(broker, sends.accepted);
+  const [coldRate, coldCost] = await pullAll(broker, sends.accepted);
   const [plain, local, cold] = [
     bytes / seconds,
     ...[localRate, coldRate].map((rate) => (rate * bytes) / sends.accepted),
   ];
   console.log(`plain download: ${text(plain)}`);
-  console.log(`pulls from the disk: ${text(local!)}; the broker grew by ${localGrowth.toFixed(0)} MB`);
-  console.log(`pulls from the bucket: ${text(cold!)}; the broker grew by ${coldGrowth.toFixed(0)} MB`);
+  console.log(`pulls from the disk: ${text(local!)}; ${localCost}`);
+  console.log(`pulls from the bucket: ${text(cold!)}; ${coldCost}`);
   console.log(`that is ${(cold! / plain).toFixed(2)} × the download, and ${(cold! / local!).toFixed(2)} × the disk`);
   await broker.stop();
   if (values.bucket === undefined) await compareThroughNetwork(sends.accepted);

@@ -6,6 +6,7 @@ import { BucketLog, openBucket } from '../../bucket/index.ts';
 import { FAKE_BUCKET, FAKE_CREDENTIALS, refuse, startFakeS3 } from '../../bucket/target/fake-s3.test.support.ts';
 import { readNamesrvSettings } from '../../common/config/index.ts';
 import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { Controller } from '../../controller/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
@@ -23,7 +24,7 @@ const PER_PIECE = 30;
 
 /** The topic T lies in pieces of a little over 1 MiB, each of which is a window. `fetched` lists their GETs. */
 async function inPieces(t: TestContext) {
-  const store = { mappedFileSizeCommitLog: 6 * MIB, gantrySelfRepair: false };
+  const store = { mappedFileSizeCommitLog: 6 * MIB, gantrySelfRepair: false, gantryColdReadBytesPerSecond: 0 };
   const world = await ColdWorld.start(t, { store });
   await world.setTopic('T', '', 2);
   for (const _ of range(0, PIECES)) {
@@ -143,11 +144,17 @@ test('under a controller, the next master goes on with the cold tier, and the ol
     brokers.push(await world.add({ config, store }));
     await world.group.until(() => brokers[i]!.context.role.isOnline);
   }
-  await untilFit(world.group, brokers[0]!);
-  await checkFailover(world, brokers, ({ context }) => world.add({ config, store, fs: context.fs }));
+  const [first, second] = brokers as [Broker, Broker];
+  await untilFit(world.group, first);
+  await checkFailover(world, brokers, async () => {
+    await untilFit(world.group, first);
+    await first.stop();
+    await world.group.until(() => !second.context.role.isSlave);
+    return [second, await world.add({ config, store, fs: first.context.fs })];
+  });
 });
 
-test('in a DLedger group, the next leader goes on with the cold tier, and the old one reads it', async (t) => {
+test('in a DLedger group, the next leader goes on with the cold tier, and its follower reads it', async (t) => {
   const world = new ColdWorld(t);
   // Each port stays taken until its broker needs it.
   const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
@@ -160,18 +167,21 @@ test('in a DLedger group, the next leader goes on with the cold tier, and the ol
     await holder.close(0);
     brokers.push(await world.add({ store: store(i) }));
   }
-  await checkFailover(world, brokers);
+  await checkFailover(world, brokers, async (leader) => {
+    await leader.stop();
+    return brokers.filter((broker) => broker !== leader);
+  });
 });
 
 /**
- * Lets two masters move messages to the bucket, one after the other, and reads them all on each broker. `restart`
- * brings the first master back. A loaded machine may cause an election at any time, so each step looks for the master
- * anew.
+ * Lets two masters move messages to the bucket, one after the other, and reads them all on each broker. `failOver`
+ * stops the first master, and returns the brokers that run afterwards. A loaded machine may cause an election at any
+ * time, so each step looks for the master anew.
  */
 async function checkFailover(
   world: ColdWorld,
   all: readonly Broker[],
-  restart?: (stopped: Broker) => Promise<Broker>,
+  failOver: (master: Broker) => Promise<readonly Broker[]>,
 ): Promise<void> {
   const { group } = world;
   let brokers = all;
@@ -183,6 +193,8 @@ async function checkFailover(
     }
     await group.until(async () => {
       const { backup, store } = master().context;
+      // A replica can't catch up once its master has removed the files that it lacks.
+      if (brokers.some(({ context }) => context.store.watermarks.dispatched !== store.watermarks.wrote)) return false;
       await backup!.uploader.uploadNow().catch(() => {});
       await backup!.cold.look();
       // By itself, a slave asks for a newer catalog only once a minute.
@@ -193,18 +205,14 @@ async function checkFailover(
     });
   };
   await sendAndFreeze();
-  const first = master();
-  brokers = all.filter((broker) => broker !== first);
-  await first.stop();
-  await group.until(() => !master().context.role.isSlave);
-  if (restart !== undefined) brokers = [...brokers, await restart(first)];
+  brokers = await failOver(master());
   await sendAndFreeze();
 
   const count = master().context.store.maxOffsetInQueue('T', 0);
   assert.ok(count >= 6);
   for (const broker of brokers) {
     await group.until(() => broker.context.topics.has('T'));
-    const messages = await world.drain('T', {}, broker);
+    const messages = await until(() => world.drain('T', {}, broker).catch(() => undefined), { limitMs: 60_000 });
     assert.deepEqual(
       messages.map(({ queueOffset }) => queueOffset),
       range(0, count),
