@@ -1,7 +1,7 @@
 // Calls mmap through the optional package koffi, on 64-bit Linux. Everything that can wait for a disk runs in libuv's
 // pool:
 //
-//   posix_fallocate ─► mmap into addresses that we have reserved (MAP_FIXED) ─► madvise loads the pages ─► mlock
+//   posix_fallocate ─► mmap into reserved addresses (MAP_FIXED) ─► madvise loads the pages ─► mlock
 //
 // When a mapping ends, anonymous memory is mapped over it, so that a stale reference reads zeros and never faults.
 // Address ranges are reused together with their ArrayBuffer, because a buffer over such memory can't be detached.
