@@ -1,4 +1,4 @@
-// The logger of clients that were given none. Without it a wrong address would fail in silence.
+// The logger of clients that were given none. Without it a wrong address would fail silently.
 
 import type { Logger } from '../common/index.ts';
 

@@ -3,7 +3,10 @@
 //
 // `gantry/broker` exports this file as `topicNames`, so nothing in it may be renamed or removed.
 
-/** A topic that a send creates copies the settings of this one. Only brokers that create topics on demand have it. */
+/**
+ * When a send creates a topic, the new topic copies its settings from this one. Only brokers that create topics on
+ * demand have this topic.
+ */
 export const AUTO_CREATE_TOPIC_KEY_TOPIC = 'TBW102';
 /** Messages with a delay level wait here, in one queue for each level. */
 export const SCHEDULE_TOPIC = 'SCHEDULE_TOPIC_XXXX';
@@ -27,9 +30,9 @@ export const OFFSET_MOVED_EVENT_TOPIC = 'OFFSET_MOVED_EVENT';
 export const CHECKPOINT_TOPIC = 'CHECKPOINT_TOPIC';
 
 export const SYSTEM_TOPIC_PREFIX = 'rmq_sys_';
-/** The name of the cluster follows. The topic holds the records of what pops handed out. */
+/** The cluster's name follows this prefix. The topic holds the records of what pops handed out. */
 export const REVIVE_TOPIC_PREFIX = 'rmq_sys_REVIVE_LOG_';
-/** The name of a broker group follows. Its members find each other by the route of this topic. */
+/** A broker group's name follows this prefix. The group's members find each other by the route of this topic. */
 export const SYNC_BROKER_MEMBER_PREFIX = 'rmq_sys_SYNC_BROKER_MEMBER_';
 export const RETRY_GROUP_TOPIC_PREFIX = '%RETRY%';
 export const DLQ_GROUP_TOPIC_PREFIX = '%DLQ%';
@@ -47,10 +50,10 @@ export const REVIVE_GROUP = 'CID_RMQ_SYS_REVIVE_GROUP';
 export const INNER_PRODUCER_GROUP = 'CLIENT_INNER_PRODUCER';
 
 export const MAX_TOPIC_LENGTH = 127;
-/** The name of a retry topic holds those of a group and a topic, so it may be longer. */
+/** The name of a retry topic contains the names of a group and a topic, so it may be longer. */
 export const MAX_RETRY_TOPIC_LENGTH = 255;
 export const MAX_GROUP_LENGTH = 120;
-/** The names of topics and groups must match this. RocketMQ's refusals quote its source text. */
+/** The names of topics and groups must match this. RocketMQ's error messages quote this pattern literally. */
 export const LEGAL_NAME: RegExp = /^[%|a-zA-Z0-9_-]+$/;
 
 const NOT_ALLOWED_SEND: ReadonlySet<string> = new Set([
@@ -79,7 +82,7 @@ const ALWAYS_SYSTEM = [
   ROCKSDB_TRANS_OP_HALF_TOPIC,
 ];
 
-/** Tells whether only brokers may write to a topic. */
+/** Returns whether only brokers may write to a topic. */
 export function isNotAllowedSendTopic(topic: string): boolean {
   return NOT_ALLOWED_SEND.has(topic);
 }
@@ -103,7 +106,7 @@ export class SystemTopics {
   }
 }
 
-/** Tells whether a topic belongs to the system on every broker, whatever the broker and its cluster are called. */
+/** Returns whether a topic belongs to the system on every broker, whatever the broker and its cluster are called. */
 export function isSystemTopic(topic: string): boolean {
   return ALWAYS_SYSTEM.includes(topic) || topic.startsWith(SYSTEM_TOPIC_PREFIX);
 }
@@ -112,12 +115,15 @@ export function isHalfTopic(topic: string): boolean {
   return topic === TRANS_HALF_TOPIC || topic === ROCKSDB_TRANS_HALF_TOPIC;
 }
 
-/** Tells whether the broker keeps messages of other topics here. Their property REAL_TOPIC says where they belong. */
+/**
+ * Returns whether the broker keeps messages of other topics in this topic. Their property REAL_TOPIC says where they
+ * belong.
+ */
 export function isWaitingTopic(topic: string): boolean {
   return isHalfTopic(topic) || [SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC].includes(topic);
 }
 
-/** Tells whether a topic is read by the services of the broker, and not by consumers. */
+/** Returns whether a topic is read by the services of the broker, and not by consumers. */
 export function isInternalTopic(topic: string): boolean {
   return /^(rmq_sys_|RMQ_SYS_\w*HALF_TOPIC$|SCHEDULE_TOPIC_XXXX$)/.test(topic);
 }
@@ -131,7 +137,10 @@ export function popRetryTopicV1(topic: string, group: string): string {
   return `${retryTopic(group)}_${topic}`;
 }
 
-/** A broker uses this name with `enableRetryTopicV2`. It can be split again, since no legal name contains a `+`. */
+/**
+ * A broker uses this name with `enableRetryTopicV2`. It can be split back into group and topic, since no legal name
+ * contains a `+`.
+ */
 export function popRetryTopicV2(topic: string, group: string): string {
   return `${retryTopic(group)}+${topic}`;
 }
@@ -157,7 +166,7 @@ export function withoutRetryPrefix(name: string): string {
   return isRetryTopic(name) ? name.slice(RETRY_GROUP_TOPIC_PREFIX.length) : name;
 }
 
-/** Tells whether a name is that of a light queue. Its queue id is always 0. */
+/** Returns whether a name is that of a light queue. Its queue id is always 0. */
 export function isLightQueue(topic: string): boolean {
   return topic.startsWith(LIGHT_QUEUE_PREFIX);
 }
@@ -168,8 +177,8 @@ export function lightQueueOf(parentTopic: string, liteTopic: string): string {
 }
 
 /**
- * Returns the limit that client and broker apply to the name of a topic. As in RocketMQ, two parts are stricter: the
- * store allows the longer name only for retry topics, and the proxy for no topic.
+ * Returns the limit that client and broker apply to the name of a topic. As in RocketMQ, two components are stricter:
+ * the store allows the longer name only for retry topics, and the proxy for no topic.
  */
 export function maxTopicLength(topic: string): number {
   return isRetryOrDeadLetterTopic(topic) ? MAX_RETRY_TOPIC_LENGTH : MAX_TOPIC_LENGTH;
@@ -218,12 +227,12 @@ const SYSTEM_PULL_GROUPS = new Set([
   '__MONITOR_CONSUMER',
 ]);
 
-/** Tells whether a group belongs to the broker itself. */
+/** Returns whether a group belongs to the broker itself. */
 export function isSystemGroup(group: string): boolean {
   return group.startsWith('CID_RMQ_SYS_');
 }
 
-/** Tells whether a group belongs to a tool or to the broker. RocketMQ calls this isSysConsumerGroupPullMessage. */
+/** Returns whether a group belongs to a tool or to the broker. RocketMQ calls this isSysConsumerGroupPullMessage. */
 export function isSystemPullGroup(group: string): boolean {
   return SYSTEM_PULL_GROUPS.has(group) || isSystemGroup(group);
 }

@@ -51,8 +51,8 @@ export const ANY_QUEUE = -1;
 
 /**
  * For pop consumers, several clients may share a queue. A client gets its own queues and those of the next
- * `shareQueueNum` clients. If that is 0 or less, or includes everybody, all clients share all queues; the result then
- * has one entry for each broker. With more clients than queues, each client gets one queue.
+ * `shareQueueNum` clients. If that number is 0 or less, or covers all other clients, all clients share all queues; the
+ * result then has one entry for each broker. With more clients than queues, each client gets one queue.
  */
 export function allocateForPop(
   strategy: AllocateStrategy,

@@ -1,8 +1,8 @@
 // A tag expression says which messages of a topic a consumer wants: `*` for all, or tags with `||` between them.
 //
 // Client and broker differ on an expression that names no tag. Gantry's client treats a blank expression as `*`, and
-// refuses any other without a tag. As in RocketMQ, the broker refuses only an expression that consists of bars alone.
-// For the others it matches no message.
+// refuses any other expression without a tag. As in RocketMQ, the broker refuses only an expression that consists of
+// bars alone. It accepts other expressions without a tag, but they match no message.
 
 /** This expression selects every message. */
 export const SUB_ALL = '*';

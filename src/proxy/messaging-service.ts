@@ -160,7 +160,7 @@ export class MessagingService {
       call.end();
     };
     const stopping = (): void => {
-      // Behind a load balancer, the client then moves to another proxy at once.
+      // Behind a load balancer, the client then moves to another proxy immediately.
       reply({ reconnectEndpointsCommand: { nonce: 'stop' } });
       end();
     };

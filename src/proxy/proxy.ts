@@ -32,8 +32,8 @@ export interface ProxyOptions {
   /** A stop waits this many ms for calls under way. The default is 1500. */
   readonly stopGraceMs?: number;
   /**
-   * A receive of a push consumer waits at most this many ms for messages. By default, only the settings limit it. Such
-   * a consumer does not finish its shutdown before its receives have ended, so tests want this short.
+   * A push consumer's ReceiveMessage call waits at most this many ms for messages. By default, only the settings limit
+   * it. Such a consumer does not finish its shutdown until those calls have ended, so tests want this short.
    */
   readonly pushPollMs?: number;
   /**
@@ -228,7 +228,7 @@ function withOwnCertificate(tls: Tls, config: ProxyConfig): Tls {
   return tls.with({ server: { ...tls.config.server, certPath, keyPassword, keyPath } });
 }
 
-/** A client of the remoting protocol may end its side and still wait for answers. */
+/** Half-open connections are allowed, because a remoting client may end its side and still wait for answers. */
 function newServer(): Server {
   return createServer({ allowHalfOpen: true, noDelay: true });
 }

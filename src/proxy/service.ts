@@ -22,7 +22,7 @@ export interface ServiceDependencies {
 /** The parts that exist from the first connection on. */
 export interface Service {
   readonly server: GrpcServer;
-  /** Whether a PROXY header from this address is believed. */
+  /** Whether a PROXY header from this address is trusted. */
   readonly trustsProxy: (ip: string) => boolean;
   /** Takes a client of the remoting protocol. */
   acceptRemoting(socket: Socket): void;

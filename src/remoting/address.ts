@@ -1,5 +1,5 @@
-// Converts the addresses of peers between text (`ip:port`, IPv6 in brackets) and the bytes that a record and a message
-// id hold.
+// Converts the addresses of peers between text (`ip:port`, IPv6 in brackets) and the byte form used in records and
+// message ids.
 
 import { isIPv4, isIPv6 } from 'node:net';
 import { GantryError } from '../common/index.ts';
@@ -52,7 +52,7 @@ function pair(high: string, low: string): string {
   return (Number(high) * 256 + Number(low)).toString(16);
 }
 
-/** Returns a host as a record holds it: the address bytes, then the port as i32. */
+/** Encodes a host in the form used in records: the address bytes, then the port as i32. */
 export function hostBytes(ip: string, port: number): Uint8Array {
   const address = ipBytes(ip);
   const bytes = new Uint8Array(address.length + 4);

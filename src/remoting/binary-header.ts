@@ -3,7 +3,7 @@
 //   code i16 · language i8 · version i16 · opaque i32 · flag i32 · remarkLength i32 · remark · extLength i32 · ext
 //   ext = { keyLength i16 · key · valueLength i32 · value } ...
 //
-// Keys may occur twice, the last one counts. A value of length 0 is an absent value, not an empty one.
+// If a key occurs twice, the last value wins. A value of length 0 is an absent value, not an empty one.
 
 import { GantryError, setOwn } from '../common/index.ts';
 import { FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode, MQ_VERSION, SerializeType } from './codes.ts';
@@ -12,7 +12,7 @@ import type { ExtFields } from './types.ts';
 
 const FIXED_LENGTH = 2 + 1 + 2 + 4 + 4 + 4 + 4;
 /**
- * The codes of pop requests do not fit into 16 bits. Without their upper bits they lie in this range, which no other
+ * The codes of pop requests do not fit into 16 bits. Without their upper bits they fall into this range, which no other
  * request uses.
  */
 const TRUNCATED_FROM = 3442;
@@ -101,7 +101,7 @@ function parseFields(buffer: Buffer, start: number, end: number, view: HeaderVie
   view.parsed = fields;
 }
 
-/** Returns the binary header of a frame that we send. `code` must fit into 16 bits or arrives truncated. */
+/** Returns the binary header of a frame that we send. A `code` that doesn't fit into 16 bits is truncated. */
 export function encodeBinaryHeader(
   code: number,
   opaque: number,

@@ -1,4 +1,5 @@
-// Limits how many requests of a server or a client await their answers at once. RocketMQ uses a semaphore for this.
+// Limits how many requests of a server or a client await their answers at the same time. RocketMQ uses a semaphore for
+// this.
 
 import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { ResponseCallback } from './types.ts';
@@ -9,7 +10,7 @@ type Send = (timeoutMs: number, done: ResponseCallback) => void;
 export class CallLimit {
   readonly #clock: Clock;
   readonly #max: number;
-  /** The requests that wait to be sent, the oldest first. A request whose time is over is removed. */
+  /** The requests that wait to be sent, the oldest first. A request that times out is removed. */
   readonly #waiting = new Set<{ readonly begin: () => void; readonly timer: Timer }>();
   #open = 0;
   #isAdmitting = false;
@@ -20,7 +21,7 @@ export class CallLimit {
   }
 
   /**
-   * Sends a request at once if the limit allows it, and otherwise when an open request has ended. The wait counts
+   * Sends a request immediately if the limit allows it, and otherwise when an open request has ended. The wait counts
    * towards `timeoutMs`.
    */
   run(code: number, timeoutMs: number, done: ResponseCallback, send: Send): void {
@@ -44,7 +45,7 @@ export class CallLimit {
   }
 
   /**
-   * Sends waiting requests while there is room. A request on a closed connection fails at once, and so calls this
+   * Sends waiting requests while there is room. A request on a closed connection fails immediately, and so calls this
    * method again. `#isAdmitting` prevents that recursion.
    */
   #admit(): void {

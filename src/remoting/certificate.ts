@@ -1,5 +1,5 @@
-// Makes a self-signed certificate for servers that have none. RocketMQ's clients accept any by default.
-// node:crypto makes key and signature; the certificate around them is a few nested lists in DER (RFC 5280).
+// Makes a self-signed certificate for servers that have none. RocketMQ's clients accept any certificate by default.
+// node:crypto makes the key and the signature; the certificate around them is a few nested lists in DER (RFC 5280).
 
 import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
 

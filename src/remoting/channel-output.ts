@@ -10,7 +10,7 @@ import type { ChannelMeter } from './types.ts';
 /** Longer bodies and frames are handed to the socket as they are instead of being copied into the turn's buffer. */
 export const COPY_LIMIT: number = 32 * 1024;
 /**
- * The first output of a turn is not copied if it has at least this many bytes and lies in a pooled buffer. Usually no
+ * The first output of a turn is not copied if it has at least this many bytes and is in a pooled buffer. Usually no
  * further output follows it in that turn, so a copy would save no write.
  */
 const OWN_PIECE_BYTES = 4 * 1024;
@@ -55,7 +55,8 @@ export class ChannelOutput {
 
   /**
    * Whether so much output waits that the peer should get no more for now. Answers that still wait for the disk are not
-   * held up by the peer. So they count only while the output of all connections together is over the memory budget.
+   * held up by the peer. So they are included only while the output of all connections together is over the memory
+   * budget.
    */
   get isBackedUp(): boolean {
     const { unsentBytes } = this;
@@ -94,7 +95,7 @@ export class ChannelOutput {
     writer.endFrame();
   }
 
-  /** Appends whole frames. If they lie in a pooled `slab`, it returns to the pool after use. */
+  /** Appends whole frames. If they are in a pooled `slab`, that buffer returns to the pool after use. */
   send(bytes: Uint8Array, slab: Buffer | undefined): void {
     assert(!this.#writer.isOpen, 'bytes are sent in the middle of a frame', this.#hub.logger);
     const isFirst = this.#pieces.length === 0 && this.#writer.length === 0;
@@ -221,7 +222,7 @@ export class ChannelOutput {
   }
 }
 
-/** The number of bytes that libuv holds because the kernel's buffer is full, or 0 where Node does not tell. */
+/** The number of bytes that libuv holds because the kernel's buffer is full, or 0 if Node doesn't expose it. */
 function queuedInKernel(socket: Socket): number {
   const handle = (socket as { _handle?: { writeQueueSize?: number } | null })._handle;
   return handle?.writeQueueSize ?? 0;

@@ -1,4 +1,4 @@
-// This is one connection, of a client or a server. It handles incoming frames in the buffer that they were read to, a
+// This is one connection, of a client or a server. It handles incoming frames in the buffer that they were read into, a
 // limited number in each loop turn, and stops reading while the peer or the server can't keep up. channel-output.ts
 // collects the output, and outgoing-requests.ts sends our own requests.
 
@@ -31,7 +31,7 @@ export interface ChannelOptions extends RequestOptions {
   handler: FrameHandler;
   /** Looks at the first bytes of an accepted connection. */
   preamble?: Preamble | undefined;
-  /** Decides by its first byte whether an accepted connection is encrypted. */
+  /** Decides whether an accepted connection is encrypted, by looking at the connection's first byte. */
   tls?: Tls | undefined;
   /** Sees each request before its handler does. */
   divert?: Diversion | undefined;
@@ -52,7 +52,10 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   #remoteAddress: string;
   #remoteHost: Uint8Array;
   #preamble: Preamble | undefined;
-  /** This is set until the first byte after a PROXY header has come. That byte tells whether the client uses TLS. */
+  /**
+   * This stays set until the first byte after any PROXY header has arrived. That byte shows whether the client uses
+   * TLS.
+   */
   #tls: Tls | undefined;
 
   #open = true;
@@ -70,8 +73,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   readonly #backlog: InputBacklog;
   #inputQueued = false;
   /**
-   * For how many ms back-pressure has kept the socket from being read, or 0 if it has not or the pressure is over. The
-   * next read reports this time to its handlers, and resets it.
+   * How long, in ms, back-pressure has kept the socket from being read. It is 0 if there was no such wait, or if the
+   * pressure is over. The next read reports this time to its handlers, and resets it.
    */
   #waitedMs = 0;
   /** True while a handler has paused the input after its request. */
@@ -225,8 +228,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   }
 
   /**
-   * Notes that a held request is handled or answered now. That may happen outside a read, so the end of a turn is
-   * scheduled here, at which the broker writes its log.
+   * Notes that a held request is handled or answered now. That may happen outside a read, so this method schedules the
+   * end of a turn, which is when the broker writes its log.
    */
   releaseRequest(): void {
     this.#waiting--;
@@ -544,7 +547,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#queueOutput();
   }
 
-  /** Closes the connection at once, and logs nothing. */
+  /** Closes the connection immediately, and logs nothing. */
   destroy(): void {
     this.#open = false;
     this.#backlog.bytes = undefined;

@@ -1,5 +1,5 @@
 // Defines the numbers of the protocol: request codes, response codes, languages, flags and versions, by RocketMQ's
-// names. They are what peers send, so none may ever be renumbered. `docs/formats/remoting.md` says where they stand in
+// names. They are what peers send, so none may ever be renumbered. `docs/formats/remoting.md` says where they appear in
 // a frame.
 
 /** What a request asks for. These are the codes of RocketMQ 5.5.0. */
@@ -309,8 +309,8 @@ export type SerializeType = (typeof SerializeType)[keyof typeof SerializeType];
 export const FRAME_LIMIT = 16_777_216;
 
 /**
- * Tells whether a broker has answered a pop without looking at its queues, because by its own clock the pop's wait
- * ended over half a second ago. Only the remark tells that from an empty queue.
+ * Returns whether a broker has answered a pop without looking at its queues, because by its own clock the pop's wait
+ * ended over half a second ago. Only the remark distinguishes this answer from the one for an empty queue.
  */
 export function isPopTooLate({ code, remark }: { code: number; remark?: string | undefined }): boolean {
   return code === ResponseCode.POLLING_TIMEOUT && remark?.includes('timeout too much') === true;

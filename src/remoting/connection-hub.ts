@@ -71,7 +71,10 @@ const SWEEP_MS = 5_000;
 /** Back-pressure holds a connection's input for at most this long. */
 const MAX_HOLD_MS = 1_000;
 const SLAB_BYTES_KEPT = 16 * 1024 * 1024;
-/** A client's largest pooled frame buffer, and that pool's total size. A server uses the pool of its budget. */
+/**
+ * These limit a client's pool of frame buffers: the size of one buffer, and the total. A server uses the pool of its
+ * memory budget instead.
+ */
 const MAX_FRAME_SLAB = 8 * 1024 * 1024;
 const FRAME_SLAB_BYTES_KEPT = 16 * 1024 * 1024;
 /** At most this many complaints about peers are logged between two sweeps. The rest are only counted. */
@@ -94,11 +97,11 @@ export class ConnectionHub {
   readonly chunk: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
   readonly members: Set<HubMember> = new Set();
   /**
-   * The monotonic time at the start of the turn. Idle and stalled connections are measured by it, so that a change of
-   * the wall clock closes none.
+   * The monotonic time at the start of the turn. It is used to detect idle and stalled connections, so that a change of
+   * the wall clock doesn't close any.
    */
   now: number;
-  /** The time by the wall clock at which the current input was read. Requests, and so messages, get this time. */
+  /** The wall-clock time at which the current input was read. Requests, and so messages, get this time. */
   wallClock = 0;
   /** The number of the current turn. */
   turn = 0;
@@ -113,9 +116,9 @@ export class ConnectionHub {
    * have used their share of a turn then wait for `ease`, and not just for the next turn.
    */
   pressed: () => boolean = () => false;
-  /** Returns the ms after which held connections get one turn anyway. More than a second counts as a second. */
+  /** Returns the ms after which held connections get one turn anyway. The hub caps this at one second. */
   holdLimitMs: () => number = () => MAX_HOLD_MS;
-  /** For how many ms the current input was held, if the back-pressure still lasts. Otherwise it is 0. */
+  /** How long, in ms, the current input was held, if the back-pressure still lasts. Otherwise it is 0. */
   heldMs = 0;
   /** The number of connections that were held during that time. */
   heldConnections = 0;
@@ -216,7 +219,7 @@ export class ConnectionHub {
     this.wake();
   }
 
-  /** Wakes held connections, because the owner may be able to keep up again. */
+  /** Wakes held connections, because the hub's owner may be able to keep up again. */
   ease(): void {
     if (this.#input.length > 0) this.wake();
   }
@@ -250,7 +253,7 @@ export class ConnectionHub {
     this.heldConnections = this.#input.length;
   }
 
-  /** Logs invalid input from a peer. If there is much of it, it is only counted. */
+  /** Logs invalid input from a peer. Complaints beyond MAX_COMPLAINTS are only counted. */
   complain(peer: string, reason: string): void {
     if (++this.#complaints <= MAX_COMPLAINTS) this.logger.warn(`closed the connection of ${peer}: ${reason}`, { peer });
   }

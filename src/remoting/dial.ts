@@ -9,7 +9,7 @@ export type Dial = typeof dial;
 
 /**
  * Opens a connection, with TLS if `tls` asks for it. TLS runs over `options.socket` if there is one. `connected` is
- * called once the connection stands and any TLS handshake has succeeded.
+ * called once the connection is established and any TLS handshake has succeeded.
  */
 export function dial(
   options: TcpNetConnectOpts & { socket?: Socket },

@@ -1,7 +1,7 @@
 // Writes to a socket's descriptor without Node's stream. For each write the stream makes a request object with a native
 // part and calls back in a later tick, which costs more than storing a short message.
 //
-// Node does not document the descriptor of a socket, so this is only a short cut. Whatever it does not write goes
+// Node does not document the descriptor of a socket, so this is only a shortcut. Whatever it does not write goes
 // through the stream, which also waits for a full socket and reports errors.
 
 import { writeSync } from 'node:fs';
@@ -22,7 +22,7 @@ export class DirectWriter {
   static of(socket: Socket): DirectWriter | undefined {
     if (IMITATES_NODE) return undefined;
     const handle = (socket as HandleOwner)._handle;
-    // The handle of a TLS socket shows the descriptor below it, where our bytes would not be encrypted.
+    // The handle of a TLS socket exposes the underlying TCP descriptor. Bytes written there would not be encrypted.
     const isPlain = !('encrypted' in socket) && handle?.constructor.name === 'TCP';
     return isPlain && isDescriptor(handle.fd) ? new DirectWriter(socket) : undefined;
   }
@@ -32,11 +32,11 @@ export class DirectWriter {
   }
 
   /**
-   * Writes as much of `bytes[0, length)` as the system takes at once, and returns that number. It never blocks and
-   * never throws. The stream must hold no unwritten bytes, or the new bytes would overtake those.
+   * Writes as much of `bytes[0, length)` as the system accepts immediately, and returns the number of bytes written. It
+   * never blocks and never throws. The stream must hold no unwritten bytes, or the new bytes would overtake those.
    */
   write(bytes: Uint8Array, length: number): number {
-    // The descriptor is asked for each time, because after a close its number may belong to any other file.
+    // The descriptor is looked up on every call, because after a close its number may belong to any other file.
     const fd = this.#socket._handle?.fd;
     if (!isDescriptor(fd) || this.#socket.writableEnded) return 0;
     try {

@@ -33,7 +33,7 @@ export type Diversion = (request: Request) => boolean;
 export interface ServedChannel extends Channel, HubMember {
   inFlight: number;
   readonly divert?: Diversion | undefined;
-  /** The time by the wall clock at which handling of the current input began. */
+  /** The wall-clock time at which handling of the current input began. */
   readonly now: number;
   /** The writer of this turn. Callers must write whole frames. */
   readonly output: FrameWriter;

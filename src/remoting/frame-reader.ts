@@ -47,7 +47,7 @@ export class FrameReader {
     return this.#claim !== undefined && !this.#claim.isGranted;
   }
 
-  /** The number of bytes of an unfinished frame that wait for the rest. */
+  /** The number of bytes of the unfinished frame that have arrived so far. */
   get carried(): number {
     return this.#carried;
   }
@@ -57,7 +57,10 @@ export class FrameReader {
     return this.#total;
   }
 
-  /** Lets the sink keep the frame's buffer. Returns it if it is the pool's, so that the sink can give it back. */
+  /**
+   * Lets the sink keep the frame's buffer. If the buffer is pooled, it is returned, and the sink should give it back to
+   * the pool later.
+   */
   takeSlab(buffer: Buffer): Buffer | undefined {
     if (this.#lent !== buffer) return undefined;
     this.#lent = undefined;
@@ -83,7 +86,7 @@ export class FrameReader {
 
   /**
    * Hands each frame that is now whole to `sink`, and returns where it stopped. That is `end`, or earlier if the sink
-   * said so or a frame waits for its claim.
+   * returned false or a frame waits for its claim.
    * @throws GantryError FRAME for an invalid length; the connection is then unusable.
    */
   read(buffer: Buffer, start: number, end: number, sink: FrameSink): number {

@@ -1,5 +1,6 @@
 // Writes outgoing frames into one growing buffer, so a loop turn's responses need one write (docs/formats/remoting.md).
-// Headers are always JSON, as from Java's server. Field values are strings, which the C++ client requires.
+// Headers are always JSON, like those from RocketMQ's Java server. Field values are strings, which the C++ client
+// requires.
 
 import { assert, setBytes, writeDigits } from '../common/index.ts';
 import { FLAG_RESPONSE, MQ_VERSION } from './codes.ts';
@@ -20,7 +21,7 @@ const FLAG = Buffer.from(',"flag":');
 const LANGUAGE_OPAQUE = Buffer.from(',"language":"JAVA","opaque":');
 const REMARK = Buffer.from(',"remark":');
 const TAIL = Buffer.from(`,"serializeTypeCurrentRPC":"JSON","version":${MQ_VERSION}}`);
-/** Room for everything in a header but its fields and remark. */
+/** Room for everything in a header except its fields and remark. */
 const FIXED_ROOM =
   8 + HEAD.length + EXT.length + FLAG.length + LANGUAGE_OPAQUE.length + REMARK.length + TAIL.length + 64;
 const DIGITS_ROOM = 20;
@@ -43,10 +44,10 @@ const SHORT_PIECE = 10;
  * ```
  */
 export class FrameWriter {
-  /** The bytes `[0, length)` of this buffer are written. It is replaced when it has to grow. */
+  /** The bytes `[0, length)` of this buffer hold the output so far. The buffer is replaced when it has to grow. */
   bytes: Buffer = EMPTY;
   length = 0;
-  /** The pool that its buffers come from. */
+  /** The pool that this writer's buffers come from. */
   slabs: SlabPool;
   /** The initial size of the next buffer. */
   #hint = 0;

@@ -1,4 +1,4 @@
-// Decodes one frame. Its header word tells how the header is encoded, and where the body begins.
+// Decodes one frame. Its header word says how the header is encoded, and where the body begins.
 //
 //   length i32 (of what follows) · headerWord i32 (serialize type in the top byte, header length below) · header · body
 
@@ -10,8 +10,8 @@ import { decodeJsonHeader } from './header-scanner.ts';
 import type { HeaderView } from './header-view.ts';
 
 /**
- * Decodes the frame whose header word is at `start` (behind the length) and that ends at `end`; returns where its body
- * begins. `layouts` remembers earlier headers, so that similar ones need no scan.
+ * Decodes the frame `buffer[start, end)`, and returns where its body begins. `start` is the position of the header
+ * word, just after the length field. `layouts` remembers earlier headers, so that similar ones need no scan.
  * @throws GantryError FRAME if it cannot be decoded.
  */
 export function decodeFrame(

@@ -7,7 +7,7 @@
 //
 // A byte that may differ is called free. A layout learns its free bytes like this:
 //
-//   1. The first header of a length is scanned. Its text and the ranges of its fields become the layout. Only the
+//   1. The first header of a given length is scanned. Its text and the ranges of its fields become the layout. Only the
 //      digits of the opaque are free.
 //   2. The next header of that length is compared with the layout (text-mask.ts). If only free bytes differ, the view
 //      borrows the layout's ranges, and nothing is scanned.
@@ -28,8 +28,8 @@ import { TextMask } from './text-mask.ts';
 const SLOTS = 128;
 const MAX_HEADER_BYTES = 2048;
 /**
- * After MAX_MISSES misses in a slot, the slot is updated only at every MAX_MISSES-th miss. Clients whose headers never
- * match then cost little.
+ * After MAX_MISSES misses in a slot, the slot is updated only at every MAX_MISSES-th miss. This keeps the cost low for
+ * clients whose headers never match.
  */
 const MAX_MISSES = 64;
 
@@ -105,7 +105,9 @@ export class HeaderLayout {
     return this.freeOf(index).includes(0xff);
   }
 
-  /** Fills `view` if the header at `start`, which has the same length, differs in free bytes alone. */
+  /**
+   * Fills `view` if the header at `start` differs from this layout only in free bytes. Both must have the same length.
+   */
   read(buffer: Buffer, words: DataView, start: number, view: HeaderView): boolean {
     if (!this.#mask.matches(words, start)) return false;
     let opaque = 0;
@@ -132,7 +134,10 @@ export class HeaderLayout {
     return true;
   }
 
-  /** Marks the bytes in which this header differs as free. Returns false if it also differs outside of values. */
+  /**
+   * Marks as free the bytes in which the header at `start` differs. Returns false if that header also differs outside
+   * of values.
+   */
   free(buffer: Uint8Array, start: number): boolean {
     const bytes = this.#bytes;
     for (let i = 0; i < this.length; i++) {

@@ -1,5 +1,5 @@
 // Scans a JSON header in one pass, and creates no string or object for it. It only notes in a HeaderView where each
-// field lies, so a handler decodes just the fields that it reads. docs/formats/remoting.md describes the header.
+// field is, so a handler decodes just the fields that it reads. docs/formats/remoting.md describes the header.
 //
 //   {"code":310,"extFields":{"a":"group","topic":"T\u0031"},"flag":0,"opaque":7}
 //           ╰─╯               ^   ╰───╯   ╰───╯   ╰─────╯          ^          ^
@@ -11,11 +11,11 @@
 //   1. A cached layout (header-layouts.ts) fits if the header is an earlier one with a few values changed.
 //   2. The scanner reads the JSON that clients write: an object of strings, integers, booleans and nulls, with one
 //      such object inside it, `extFields`.
-//   3. The general parser reads all else that Java accepts, such as fractions, nested values and escaped keys.
+//   3. The general parser reads everything else that Java accepts, such as fractions, nested values and escaped keys.
 //
 // The scanner never throws and never guesses. At anything unexpected its functions return -1 or false, and the parser
-// starts again from the first byte. So the parser alone decides what is an error, and the scanner must only agree with
-// it where it gives a result.
+// starts again from the first byte. So the parser alone decides what is an error, and the scanner has to agree with the
+// parser only on the headers that the scanner accepts.
 //
 // Three things make it fast:
 //
@@ -310,7 +310,8 @@ const HIGH_BITS = 0x80808080 | 0;
 
 /**
  * Returns the position of the first quote or backslash from `start` on. If there is none before `end`, the result is at
- * least `end`. Four bytes are tested at once, which the example shows for a quote, with the first byte on the left:
+ * least `end`. Four bytes are tested at a time. The example shows the test for a quote, with the first byte on the
+ * left:
  *
  *   the bytes           'a'  'b'  '"'  'c'
  *   q = four ^ QUOTES    43   40   00   41     A quote has become zero.
@@ -334,7 +335,9 @@ function findSpecial(buffer: Buffer, words: DataView, start: number, end: number
   return i;
 }
 
-/** Returns the end of an integer without leading zeros, or -1 if there is none, or no delimiter follows. */
+/**
+ * Returns the end of an integer without leading zeros, or -1 if there is no such integer or no delimiter follows it.
+ */
 function skipInteger(buffer: Buffer, start: number, end: number): number {
   let i = start;
   if (i < end && buffer[i] === MINUS) i++;
@@ -350,7 +353,7 @@ function skipInteger(buffer: Buffer, start: number, end: number): number {
 function integerIn(buffer: Buffer, start: number, end: number): number {
   const negative = buffer[start] === MINUS;
   let value = 0;
-  // Up to nine digits the sum stays a 32-bit number, which is the faster one.
+  // With up to nine digits, the value fits into a 32-bit integer, which makes the arithmetic faster.
   if (end - start <= 9 && !negative) {
     for (let i = start; i < end; i++) value = (Math.imul(value, 10) + (buffer[i]! - ZERO)) | 0;
     return value;

@@ -7,7 +7,7 @@ import type { HeaderLayout } from './header-layouts.ts';
 import { unescapeText } from './json-unescape.ts';
 import type { LocalFields } from './types.ts';
 
-/** More fields than this are parsed into `parsed`; a real request has at most about twenty. */
+/** If a header has more fields than this, all of them go into `parsed`. A real request has at most about twenty. */
 export const MAX_RANGES = 64;
 
 const EMPTY = Buffer.alloc(0);
@@ -52,7 +52,7 @@ export class HeaderView {
   start = 0;
   readonly #ownRanges: Int32Array = this.ranges;
   readonly #ownEscaped: Uint8Array = this.escaped;
-  /** The buffer behind `#words`. Most frames arrive in the same buffer. */
+  /** The buffer that `#words` is a view of. Most frames arrive in the same buffer. */
   #viewed: Buffer = EMPTY;
   #words: DataView = viewOf(EMPTY);
 
@@ -252,8 +252,8 @@ function notANumber(name: string, text: string): GantryError {
 }
 
 /**
- * Returns Java's text for a missing field. Unlike us, RocketMQ only logs it, and most of its handlers then fail with a
- * NullPointerException.
+ * Returns Java's text for a missing field. We send this text to the client. RocketMQ only logs it, and most of its
+ * handlers then fail with a NullPointerException.
  */
 export function missingText(name: string): string {
   return `the custom field <${name}> is null`;

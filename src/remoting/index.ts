@@ -1,4 +1,4 @@
-// Most bodies are JSON, so its functions are offered here too.
+// Most bodies are JSON, so the JSON functions are exported here too.
 
 export {
   type JsonObject,

@@ -7,7 +7,7 @@ export class InputBacklog {
   bytes: Buffer | undefined;
   at = 0;
   readonly #hub: ConnectionHub;
-  /** The pool's buffer that the bytes lie in, if it is one. */
+  /** The buffer that holds the bytes, if it came from the pool. */
   #slab: Buffer | undefined;
 
   constructor(hub: ConnectionHub) {
@@ -19,7 +19,9 @@ export class InputBacklog {
     return buffer.buffer === this.#hub.chunk.buffer || buffer.buffer === this.#slab?.buffer;
   }
 
-  /** Keeps the bytes `buffer[start, end)`. They are copied only if they lie in the buffer that all sockets read to. */
+  /**
+   * Keeps the bytes `buffer[start, end)`. They are copied only if they are in the read buffer that all sockets share.
+   */
   keep(buffer: Buffer, start: number, end: number): void {
     if (buffer.buffer !== this.#hub.chunk.buffer) {
       this.bytes = buffer;
@@ -32,7 +34,7 @@ export class InputBacklog {
     this.at = 0;
   }
 
-  /** Adds bytes behind those that wait. */
+  /** Adds bytes after those that are already waiting. */
   append(more: Buffer): void {
     this.bytes = Buffer.concat([this.bytes!.subarray(this.at), more]);
     this.at = 0;

@@ -1,5 +1,5 @@
 // This is a connection without a socket, for a client in the same process, such as the proxy. Requests are passed as
-// fields and never encoded. They reach the same handlers as requests from the network, so every rule exists once.
+// fields and never encoded. They reach the same handlers as requests from the network, so no rule is implemented twice.
 
 import { bufferOf, IdTable } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
@@ -132,7 +132,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
 
   /**
    * Works like `ask` without a promise, for callers that send thousands a second. A Buffer among the fields may be
-   * reused as soon as it returns.
+   * reused as soon as this method returns.
    */
   call(code: number, ext: LocalFields, body: Uint8Array | undefined, listener: AnswerListener, flag = 0): void {
     if (!this.#open) {
@@ -154,7 +154,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     header.version = this.version;
     header.count = -1;
     header.parsed = ext;
-    // This schedules the end of the turn, at which the broker writes what the request has appended to its log.
+    // This schedules the end of the turn, which is when the broker writes what the request has appended to its log.
     this.#hub.wake();
     const bytes = bufferOf(body);
     this.#handler(this, header, bytes, 0, bytes.length);
@@ -205,7 +205,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
 
   send(bytes: Uint8Array, answered = 0, slab?: Buffer): void {
     this.inFlight -= answered;
-    // A slab is handed over for good, and long frames never change. Only short frames without a slab lie in memory that
+    // A slab is handed over for good, and long frames never change. Only short frames without a slab are in memory that
     // the caller will reuse, so their bodies are copied.
     this.#read(bufferOf(bytes), slab === undefined && bytes.length <= COPY_LIMIT);
   }

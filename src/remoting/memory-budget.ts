@@ -1,12 +1,12 @@
 // Bounds the memory that all connections of a server hold together, whatever their protocol.
 //
-// A short request is read at once and is not counted. A long one needs a claim for its whole length before it is read.
-// Until the claim is granted, its bytes wait at the sender, held back by TCP or by HTTP/2's flow control. A claim is
-// granted in two cases:
+// A short request is read immediately and is not counted. A long one needs a claim for its whole length before it is
+// read. Until the claim is granted, its bytes wait at the sender, held back by TCP or by HTTP/2's flow control. A claim
+// is granted in two cases:
 //
-// - After it, at least as much of the budget stays free as it takes. So very long requests never crowd out shorter
-// ones. - It is the oldest of all claims. So every request gets its turn, also one that is longer than the whole
-// budget.
+// - The part of the budget that would stay free is at least as large as the claim. So very long requests never crowd
+//   out shorter ones.
+// - It is the oldest of all claims. So every request gets its turn, even one that is longer than the whole budget.
 //
 // Two kinds of bytes can't wait for a claim: answers that a peer has not read, and the first bytes of gRPC messages.
 // Each kind is added up over all connections. While such a sum is over the limit, a connection may hold only
@@ -60,8 +60,8 @@ export class Claim {
   }
 
   /**
-   * Notes that the request is whole. From now on its connection is never closed for being slow. If the answer takes
-   * long while other claims wait, the claim is only released.
+   * Notes that the request is whole. From now on its connection is never closed for being slow. If the answer is slow
+   * while other claims wait, this claim is released, but the connection stays open.
    */
   arrived(): void {
     this.claimant = undefined;
@@ -86,7 +86,7 @@ export class SharedSum {
     return this.bytes > this.#limit;
   }
 
-  /** Returns how much one connection may hold now, if it may hold `usual` bytes while there is room. */
+  /** Returns how many bytes one connection may hold now. `usual` is its allowance while the sum is within the limit. */
   share(usual: number): number {
     return this.isOverLimit ? Math.min(usual, MAX_TIGHT_BYTES) : usual;
   }
@@ -124,7 +124,7 @@ export class MemoryBudget {
     return this.#waiting;
   }
 
-  /** Asks for room. If the claim is not granted at once, `claimant.granted` is called later. */
+  /** Asks for room. If the claim is not granted immediately, `claimant.granted` is called later. */
   claim(bytes: number, claimant: Claimant): Claim {
     const claim = new Claim(this, bytes, claimant);
     this.#claims.add(claim);

@@ -1,5 +1,5 @@
 // Sends our own requests on one connection: it numbers, signs and encodes them, and applies the limits on open
-// requests. pending-calls.ts holds each request until its answer comes or its time is over.
+// requests. pending-calls.ts holds each request until it is answered or times out.
 
 import { encodeBinaryFrame } from './binary-header.ts';
 import { FLAG_ONEWAY, SerializeType } from './codes.ts';
@@ -26,7 +26,10 @@ export interface RequestOptions {
 }
 
 export class OutgoingRequests {
-  /** The requests that await their answers. The channel passes answers on to it, and fails it when it closes. */
+  /**
+   * The requests that await their answers. The channel passes answers on to this object, and calls its `fail` when the
+   * connection closes.
+   */
   readonly pending: PendingCalls;
   readonly #channel: RequestChannel;
   readonly #hub: ConnectionHub;

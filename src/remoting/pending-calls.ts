@@ -1,4 +1,4 @@
-// Holds the requests that we sent on one connection and whose answers are still to come, by their opaque.
+// Holds the unanswered requests that we have sent on one connection, keyed by their opaque.
 
 import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { HeaderView } from './header-view.ts';
@@ -48,7 +48,7 @@ export class PendingCalls {
     return opaque;
   }
 
-  /** Hands a response frame to its call; one that comes too late is dropped. */
+  /** Hands a response frame to its call. A response that comes too late is dropped. */
   answer(header: HeaderView, buffer: Buffer, bodyStart: number, end: number): void {
     if (!this.#calls.has(header.opaque)) return;
     this.settle(header.opaque, {

@@ -5,7 +5,7 @@ import { ipBytes, plainIp } from './address.ts';
 
 const V2_SIGNATURE = Buffer.from([0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a]);
 const V1_SIGNATURE = Buffer.from('PROXY ');
-/** The longest line of version 1, its end included. */
+/** The maximum length of a version 1 header, including its CRLF. */
 const V1_LIMIT = 107;
 const V2_HEAD = 16;
 /** This is more than any load balancer needs for its addresses and extensions. */
@@ -33,7 +33,7 @@ export class Preamble {
     this.#isTrusted = isTrusted;
   }
 
-  /** The number of bytes that wait for more. */
+  /** The number of bytes of an incomplete header that have arrived so far. */
   get carried(): number {
     return this.#bytes.length;
   }

@@ -31,7 +31,7 @@ export interface RemotingClientOptions {
   credentials?: Credentials | undefined;
   /** Whether a request that is answered with GO_AWAY is sent once more. By default it is; otherwise it fails. */
   reconnectsForGoAway?: boolean;
-  /** A connection goes through the first of these that serves its host. */
+  /** A connection goes through the first of these proxies that serves the target host. */
   socksProxies?: readonly SocksProxy[];
   /** Gets each socket once it is connected. */
   tune?: SocketTuner;
@@ -114,8 +114,8 @@ export class RemotingClient {
   }
 
   /**
-   * Sends a request and waits for its answer; `timeoutMs` includes connecting. A peer that is shutting down (GO_AWAY)
-   * is connected to once more.
+   * Sends a request and waits for its answer; `timeoutMs` includes connecting. If the peer answers that it is shutting
+   * down (GO_AWAY), this reconnects and sends the request once more.
    * @throws GantryError REMOTING_CONNECT, REMOTING_TIMEOUT, REMOTING_CLOSED or ADDRESS.
    */
   async invoke(
@@ -141,7 +141,7 @@ export class RemotingClient {
     channel.sendOneway(code, ext, body);
   }
 
-  /** Closes all connections once what was written has gone; open calls are rejected. */
+  /** Closes all connections once their output has been sent; open calls are rejected. */
   async close(): Promise<void> {
     this.#closed = true;
     await Promise.allSettled(this.#connecting.values());

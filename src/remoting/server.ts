@@ -31,17 +31,20 @@ export interface RemotingServerOptions {
   backlog?: number;
   /** Gets each accepted socket that is admitted. */
   tune?: SocketTuner;
-  /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
+  /** To share a budget with another server in this process, pass it here. By default, the server has one of its own. */
   budget?: MemoryBudget | undefined;
   /** By default, clients may use TLS, and get a self-signed certificate. */
   tls?: Tls | undefined;
-  /** Sees each accepted socket first. Returns false if it has closed it. */
+  /** Sees each accepted socket first. Returns false if it has closed the socket. */
   admit?: ((socket: Socket) => boolean) | undefined;
 }
 
 /** Describes input that back-pressure has held. */
 export interface HeldInput {
-  /** For how many ms the current request was held. It is 0 if it was not, or if the back-pressure has ended. */
+  /**
+   * How long, in ms, the current request was held. It is 0 if the request was not held, or if the back-pressure has
+   * ended.
+   */
   readonly heldMs: number;
   /** The number of connections that waited with it. */
   readonly heldConnections: number;
@@ -130,8 +133,9 @@ export class RemotingServer {
    * Calls `fn` at the end of each loop turn that had input or output, before the turn's answers are written: a broker
    * writes its log there. Unlike `clock.soon`, this schedules no callback of its own.
    *
-   * A turn with more than 64 reads also calls it after each 64, between two requests, and then writes the answers so
-   * far. `isEarly` is true then, and further requests are handled before anything from `clock.soon` runs.
+   * A turn with more than 64 reads also calls `fn` after every 64 reads, between two requests, and then writes the
+   * answers so far. In those calls `isEarly` is true, and more requests are handled before anything from `clock.soon`
+   * runs.
    */
   onTurnEnd(fn: (isEarly: boolean) => void): void {
     this.#hub.onTurnEnd(fn);
@@ -146,7 +150,7 @@ export class RemotingServer {
     if (limitMs !== undefined) this.#hub.holdLimitMs = limitMs;
   }
 
-  /** How long the current request was held by back-pressure that still lasts, and with how many connections. */
+  /** If there is still back-pressure: how long it held the current request, and how many connections it held. */
   get heldInput(): HeldInput {
     return this.#hub;
   }
@@ -165,7 +169,7 @@ export class RemotingServer {
     this.#closeListeners.push(fn);
   }
 
-  /** Opens a connection without a socket, for a part of this process. It is the caller's to close. */
+  /** Opens a connection without a socket, for a part of this process. The caller must close it. */
   connectLoopback(peer: LoopbackPeer): LoopbackChannel {
     const channel = new LoopbackChannel(this.#hub, this.#handler, peer);
     this.#loopbacks.add(channel);
@@ -175,8 +179,8 @@ export class RemotingServer {
 
   /**
    * Serves a connection that another listener has accepted, such as the proxy's port. If the caller has read any bytes
-   * from the socket, it must have put them back with `unshift`. `divert` sees each of its requests that the guard has
-   * admitted.
+   * from the socket, it must have put them back with `unshift`. `divert` sees each of the connection's requests that
+   * the guard has admitted.
    */
   adopt(socket: Socket, divert?: Diversion): Channel {
     const channel = this.#readByData(socket, divert);

@@ -68,7 +68,7 @@ function idleLimit(seconds: number | undefined): Partial<ConnectionLimits> {
   return { idleMs: seconds > 0 ? seconds * 1000 : Number.POSITIVE_INFINITY };
 }
 
-/** As in RocketMQ, the high and the low water mark count only if both are set. */
+/** As in RocketMQ, the high and the low water mark take effect only if both are set. */
 function waterMarks(settings: Settings | undefined): Partial<ConnectionLimits> {
   const high = given(settings, 'writeBufferHighWaterMark') ?? 0;
   const low = given(settings, 'writeBufferLowWaterMark') ?? 0;

@@ -1,4 +1,4 @@
-// Compares bytes with a JSON text of which some bytes are free: they may be any plain character of a string. The text
+// Compares bytes with a JSON text in which some bytes are free: they may be any plain character of a string. The text
 // is cut into pieces once, so that each comparison takes few reads:
 //
 //   text     {"code":310,"extFields":{"e":"3","f":"0"}}
@@ -28,12 +28,12 @@ export class TextMask {
   /** Each word of the rest has three numbers here: its place, its text, and its free bytes. */
   readonly #words: Int32Array;
 
-  /** `free` has 0xff for each free byte of `text`, which has at least four. */
+  /** `free` has 0xff for each free byte of `text`. The text must be at least four bytes long. */
   constructor(text: Uint8Array, free: Uint8Array) {
     const [textView, freeView] = [viewOf(text), viewOf(free)];
     const runAt = (at: number): number[] => [textView.getFloat64(at, true), textView.getFloat64(at + 8, true)];
-    // Two doubles are equal exactly if their bytes are, except for zeros and NaN. So bytes that read as one of those
-    // form no run, and `every(Boolean)` excludes them.
+    // Two doubles are equal if and only if their bytes are equal, except for zeros and NaN. So bytes that read as one
+    // of those form no run, and `every(Boolean)` excludes them.
     const isRun = (at: number): boolean =>
       at >= 0 && !free.subarray(at, at + RUN_BYTES).includes(0xff) && runAt(at).every(Boolean);
     const runStarts: number[] = [];

@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net';
 
-/** The causes, each with a pattern for the codes that Node gives them. The first match counts. */
+/** The causes, each with a pattern for the codes that Node gives them. The first match wins. */
 const CAUSES: ReadonlyArray<readonly [RegExp, string]> = [
   [
     /^(UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|(DEPTH_ZERO_)?SELF_SIGNED_CERT|CERT_(UNTRUSTED|SIGNATURE_FAILURE)|INVALID_CA)/,
@@ -22,7 +22,10 @@ const CAUSES: ReadonlyArray<readonly [RegExp, string]> = [
   [/WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG/, 'the server does not speak TLS on this port'],
 ];
 
-/** Returns the reason for an error on a connection that this side has opened: TLS's, or else the system's code. */
+/**
+ * Returns the reason for an error on a connection that this side has opened. It explains a TLS failure; otherwise it is
+ * the system's error code.
+ */
 export function failureText(error: Error & { code?: string | undefined }): string {
   const { code = '', message } = error;
   // If a write meets the failure, the code is only EPROTO, and OpenSSL's reason is part of the message.

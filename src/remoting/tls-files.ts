@@ -11,7 +11,7 @@ export interface TlsPaths {
   readonly keyPath?: string | undefined;
   readonly keyPassword?: string | undefined;
   readonly certPath?: string | undefined;
-  /** One of the certificates in this file must have signed the peer's. */
+  /** One of the certificates in this file must have signed the peer's certificate. */
   readonly trustCertPath?: string | undefined;
 }
 

@@ -1,4 +1,4 @@
-// Decrypts private keys that Java reads and OpenSSL 3 no longer does. RocketMQ's TLS guide makes its keys with
+// Decrypts private keys that Java reads but OpenSSL 3 no longer does. RocketMQ's TLS guide makes its keys with
 // `openssl pkcs8 -topk8 -v1 PBE-SHA1-RC4-128`, and the same command of OpenSSL 1.0 uses PBE-MD5-DES by default.
 //
 //   EncryptedPrivateKeyInfo (RFC 5208) = SEQUENCE { SEQUENCE { scheme, SEQUENCE { salt, iterations } }, encrypted key }
@@ -25,7 +25,7 @@ const MAX_ITERATIONS = 1_000_000;
 const SHA1_BLOCK = 64;
 
 /**
- * Returns the key without encryption if it uses one of the old schemes, and any other text as it is.
+ * Returns the decrypted key if it uses one of the old schemes. Any other text is returned unchanged.
  * @throws GantryError CONFIG_FILE if the password is wrong.
  */
 export function readableKey(pem: string, password: string | undefined): string {
@@ -51,7 +51,7 @@ export function readableKey(pem: string, password: string | undefined): string {
 function itemsOf(bytes: Buffer = Buffer.alloc(0)): Buffer[] {
   const items: Buffer[] = [];
   for (let at = 0; at + 2 <= bytes.length; ) {
-    // A first length byte above 127 tells how many bytes the real length has.
+    // A first length byte above 127 says how many bytes the real length has.
     const first = bytes[at + 1]!;
     const start = at + 2 + (first < 0x80 ? 0 : first - 0x80);
     at = start + (first < 0x80 ? first : bytes.subarray(at + 2, start).reduce((sum, byte) => sum * 256 + byte, 0));

@@ -103,7 +103,10 @@ export class Tls implements TlsDialer {
     return this.mode === 'disabled' ? 'it began with a TLS hello, and tls.server.mode is disabled' : undefined;
   }
 
-  /** Waits for a new connection's first byte. Then `ready` gets the plain or the decrypted socket, or it is closed. */
+  /**
+   * Waits for a new connection's first byte. Then either `ready` gets the plain or the decrypted socket, or the
+   * connection is closed.
+   */
   accept(socket: Socket, ready: (socket: Socket) => void, refusalText?: string): void {
     const inTime = this.#deadline(socket);
     socket.once('data', (chunk: Buffer) => {
@@ -120,7 +123,7 @@ export class Tls implements TlsDialer {
   /** Does the handshake of a paused socket whose first bytes were put back. A failure closes the socket. */
   handshake(socket: Socket, ready: (socket: TLSSocket) => void, protocol?: string): void {
     const ends = endsOf(socket);
-    // A client that gives up during the handshake is closed at once.
+    // If a client gives up during the handshake, its socket is closed immediately.
     const { allowHalfOpen } = socket;
     socket.allowHalfOpen = false;
     const inTime = this.#deadline(socket);

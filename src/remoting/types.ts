@@ -45,7 +45,7 @@ export interface Request extends Responder {
   readonly logger?: Logger | undefined;
   readonly code: number;
   readonly oneway: boolean;
-  /** The time by the wall clock. It is read once for all requests that arrived in one chunk. */
+  /** The wall-clock time. It is read once for all requests that arrived in one chunk. */
   readonly now: number;
   readonly header: HeaderView;
   /** The body is `buffer[bodyStart, bodyEnd)`. */
@@ -98,7 +98,7 @@ export type RequestGate = (request: Request, handle: RequestHandler) => void;
 export interface RequestGuard {
   /** Returns false if it has answered or held the request. */
   admits(request: Request): boolean;
-  /** Returns whether a PROXY header from this address is believed. */
+  /** Returns whether a PROXY header from this address is trusted. */
   trustsProxy(ip: string): boolean;
 }
 
@@ -122,7 +122,7 @@ export interface ChannelMeter {
 
 /** A connection of a client or a server. Both sides can send requests. */
 export interface Channel {
-  /** Only the connection of a socket can have a meter. */
+  /** Only a connection over a socket can have a meter. */
   readonly meter?: ChannelMeter | undefined;
   measure?(meter: ChannelMeter): void;
   /**
@@ -133,7 +133,7 @@ export interface Channel {
   readonly id: number;
   /** The `ip:port` of the peer. */
   readonly remoteAddress: string;
-  /** The peer's address as a record holds it: 4 or 16 address bytes, then the port as i32. */
+  /** The peer's address in the form used in records: 4 or 16 address bytes, then the port as i32. */
   readonly remoteHost: Uint8Array;
   readonly localAddress: string;
   /** The certificate of a client that has passed mutual TLS. */
@@ -146,9 +146,9 @@ export interface Channel {
   readonly inFlight: number;
   /** The number of bytes that the peer has not taken yet. */
   readonly unsentBytes: number;
-  /** Whether so much waits for the peer that it should get no long answer now. Only a socket can be backed up. */
+  /** Whether so much output is waiting that the peer should get no long answer now. Only a socket can be backed up. */
   readonly isBackedUp?: boolean;
-  /** Counts the buffer of an answer that waits for the disk. Call it with the negative number to undo that. */
+  /** Adds the size of an answer that waits for the disk to the pending output. Pass `-bytes` to undo that. */
   reserveOutput?(bytes: number): void;
   /** Sends a one-way request. */
   sendOneway(code: number, ext?: ExtFields | null, body?: Uint8Array | null): void;
@@ -164,16 +164,16 @@ export interface Channel {
   ): void;
   /** Closes with one log line that names the peer and the reason. */
   close(reason: string): void;
-  /** Called once, after the connection has gone; at once if it already has. */
+  /** Calls `fn` once, after the connection has gone, or immediately if it has already gone. */
   onClose(fn: () => void): void;
   /**
    * Sends whole frames with this turn's output. Short ones are copied; long ones must not change afterwards. `answered`
    * is the number of requests that they answer, after `Request.takeOver`. `slab` is the pooled buffer that holds the
-   * frames, if there is one. It returns to `slabs` after the write.
+   * frames, if there is one. That buffer returns to `slabs` after the write.
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
   /**
-   * Works like `send` for all frames in `writer`, and empties it. It allocates nothing. Only the connection of a socket
+   * Works like `send` for all frames in `writer`, and empties it. It allocates nothing. Only a connection over a socket
    * has this method.
    */
   sendAll?(writer: FrameWriter, answered: number): void;

@@ -330,8 +330,9 @@ export class AdminClient extends Closable {
 
   /**
    * Moves a group to a time in all queues of a topic, and returns the new offsets. The time -1 means the end. With
-   * `dryRun` nothing is changed. Only Gantry's brokers can do that, so a dry run is refused if the topic is on another.
-   * For a user who may not read a broker's runtime figures, the client can't check that, and only warns.
+   * `dryRun` nothing is changed. Only Gantry's brokers support that, so a dry run is refused if the topic is on any
+   * other kind of broker. If the user may not read a broker's runtime figures, the client can't check its kind, and
+   * only warns.
    * @throws as `topicQueues`, and GantryError CONFIG_UNSUPPORTED
    */
   async resetOffset(
@@ -397,7 +398,7 @@ export class AdminClient extends Closable {
     return received(message, '');
   }
 
-  /** Finds messages by one of their keys, the newest of each broker first. @throws as `topicQueues` */
+  /** Finds messages by one of their keys, with each broker's newest messages first. @throws as `topicQueues` */
   async queryMessage(topic: string, wanted: string, given: QueryOptions = {}): Promise<ReceivedMessage[]> {
     const key = checkArgument('key', wanted, KEY, this.client.warn);
     const options = this.#check('the options of a query', given, QUERY_RULES);
@@ -434,8 +435,8 @@ export class AdminClient extends Closable {
   }
 
   /**
-   * A Java broker ignores the field that asks for a dry run, and would move the group. Only the runtime figures tell the
-   * two kinds of broker apart. A user who may not read them gets a warning, and the request is sent.
+   * A Java broker ignores the field that asks for a dry run, and would move the group. Only the runtime figures
+   * distinguish the two kinds of broker. A user who may not read them gets a warning, and the request is sent anyway.
    */
   async #checkKnowsDryRun(address: string): Promise<void> {
     const figures = await this.brokerRuntimeInfo(address).catch((error: unknown) => {

@@ -16,11 +16,11 @@ import { SendKernel } from '../producer/send-kernel.ts';
 
 /** The settings of `replayDeadLetters`. */
 export interface ReplayOptions extends ClientOptions {
-  /** The consumer group that gave the messages up. */
+  /** The consumer group that gave up on the messages. */
   group: string;
   /**
    * The messages are sent to this topic, where all its groups get them. By default they go to the group's retry topic,
-   * so only that group gets them. A group that consumes in order reads no retries, and needs this option.
+   * so only that group gets them. A group that consumes in order doesn't read its retry topic, so it needs this option.
    */
   topic?: string;
   /** At most this many are sent. By default, all that are there at the start are sent. */
@@ -60,8 +60,7 @@ const POLL_MS = 3000;
  * @example
  * const count = await replayDeadLetters({ namesrvAddr: '127.0.0.1:9876', group: 'GID_orders' });
  * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (the group consumes in order, so `topic` is needed),
- * REMOTING_...;
- * BrokerError
+ * REMOTING_...; BrokerError
  */
 export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   const options = checkOptions('replayDeadLetters', given, RULES);
@@ -133,8 +132,8 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
 }
 
 /**
- * Returns whether any queue still has dead letters below its entry in `ends`. Fewer messages than expected are no
- * failure by themselves, because retention may have removed some meanwhile.
+ * Returns whether any queue still has dead letters below its entry in `ends`. Getting fewer messages than expected is
+ * not a failure in itself, because retention may have removed some meanwhile.
  */
 async function hasUnread(
   consumer: PullConsumer,

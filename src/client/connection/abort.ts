@@ -11,13 +11,16 @@ export interface AbortSignalLike {
 
 /** A call with these options can be ended early. */
 export interface Abortable {
-  /** When it is aborted, the call ends at once and rejects with the signal's reason. */
+  /** When this signal is aborted, the call ends immediately and rejects with the signal's reason. */
   signal?: AbortSignalLike | undefined;
 }
 
 export const SIGNAL: Rule = { ...is.having('', 'addEventListener'), allowed: 'an AbortSignal' };
 
-/** A signal gets one listener however many calls share it. With more than ten, Node would warn of a leak. */
+/**
+ * A signal gets one listener no matter how many calls share it. With more than ten listeners, Node would warn of a
+ * leak.
+ */
 const waiting = new WeakMap<AbortSignalLike, Set<() => void>>();
 
 /** Calls `aborted` if the signal is aborted later. Returns a function that removes the callback. */

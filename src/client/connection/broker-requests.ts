@@ -1,5 +1,5 @@
-// Answers the requests that brokers send to a client. The remoting layer answers all others "not supported". RocketMQ
-// calls this ClientRemotingProcessor.
+// Answers the requests that brokers send to a client. The remoting layer answers any other request with "not
+// supported". RocketMQ calls this ClientRemotingProcessor.
 
 import { errorText } from '../../common/index.ts';
 import { decodeMessages, PropertyName, parseProperties } from '../../message/index.ts';

@@ -45,7 +45,7 @@ export class BrokerError extends GantryError {
   }
 }
 
-/** Returns a response with code 0. @throws BrokerError for any other code. */
+/** Returns the response if its code is SUCCESS. @throws BrokerError for any other code. */
 export function expectSuccess(what: string, address: string, response: RemotingResponse): RemotingResponse {
   if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(what, address, response);
   return response;

@@ -2,8 +2,8 @@
 // RocketMQ calls this MQClientInstance.
 //
 // Routes are refreshed and heartbeats are sent every 30 s; master-watch.ts notices a failover sooner. Consumer offsets
-// are saved every 5 s. Queues are shared out again every 20 s, every second after a failure, and at once when a broker
-// says that a group has changed.
+// are saved every 5 s. Queues are shared out again every 20 s, every second after a failure, and immediately when a
+// broker says that a group has changed.
 
 import {
   type Clock,
@@ -58,13 +58,13 @@ export interface Answered {
 export interface InstanceDefaults {
   /** This name is used if the options give none. The default is the process id and a random number. */
   instanceName?: string;
-  /** A server passes its own list of name servers, which then counts instead of `namesrvAddr`. @internal */
+  /** A server passes its own list of name servers, which is then used instead of `namesrvAddr`. @internal */
   nameServers?: NameServerSource | undefined;
 }
 
 /**
- * The connections and routes behind a client. Give one as the option `client` to several clients, and they share these.
- * Its methods are for the clients and servers of this package.
+ * The connections and routes that a client uses. To share them, pass one instance as the option `client` to several
+ * clients. Its methods are for the clients and servers of this package.
  */
 export class ClientInstance {
   readonly settings: ClientSettings;
@@ -75,16 +75,16 @@ export class ClientInstance {
   readonly logger: Logger;
   /** Logs warnings that would otherwise repeat every second. */
   readonly repeated: RepeatedLog;
-  /** Warns of a harmless mistake in the arguments of a call. A text that repeats is logged once a minute. */
+  /** Warns about a harmless mistake in the arguments of a call. A text that repeats is logged once a minute. */
   readonly warn: Warn = (text) => this.repeated.warn(text, text);
   /** Requests of producers that wait for a reply message. */
   readonly replies: PendingReplies;
   /**
-   * Holds a listener for each client id. It is called when a broker has moved the client's subscription of a lite topic
-   * to another client. A proxy registers one for each of its gRPC clients.
+   * Holds a listener for each client id. The listener is called when a broker has moved the client's subscription of a
+   * lite topic to another client. A proxy registers one for each of its gRPC clients.
    */
   readonly liteUnsubscribes: Map<string, (liteTopic: string) => void> = new Map();
-  /** Holds a function for each producer group, which answers a broker that asks about a transaction. */
+  /** Maps each producer group to the function that answers a broker's transaction checks. */
   readonly transactionChecks: Map<string, (request: TransactionCheckRequest) => void> = new Map();
   #connections: Connections | undefined;
   readonly #givenList: NameServerSource | undefined;
@@ -236,7 +236,10 @@ export class ClientInstance {
     this.#consumers.set(consumer.group, consumer);
   }
 
-  /** Tells the brokers that the group has no consumer here any more. The others of the group then take over at once. */
+  /**
+   * Tells the brokers that the group has no consumer here any more. The group's other members then take over
+   * immediately.
+   */
   async removeConsumer(group: string): Promise<void> {
     if (!this.#consumers.delete(group)) return;
     await this.#unregister({ consumerGroup: group });
@@ -258,7 +261,7 @@ export class ClientInstance {
   }
 
   /**
-   * Sends a request to the master of a queue. If that master is away, the request waits for the next one and is sent
+   * Sends a request to the master of a queue. If that master is away, the request waits for a new master and is sent
    * there, all within `timeoutMs`. So the request must be harmless to repeat.
    * @throws GantryError NO_ROUTE, REMOTING_...
    */
@@ -294,7 +297,7 @@ export class ClientInstance {
   }
 
   /**
-   * Calls `replaced` when the broker at `address` was master and another one takes over. The proxy uses this for
+   * Calls `replaced` when another broker takes over from the master at `address`. The proxy uses this for
    * requests that don't go over this client's connections. Returns a function that ends the watch.
    */
   watchMaster(address: string, replaced: () => void): () => void {
@@ -355,7 +358,7 @@ export class ClientInstance {
     const probe = this.invokeBroker(address, RequestCode.HEART_BEAT, null, this.#heartbeatData(), PROBE_MS).then(() => {
       answered = true;
     });
-    // The time limit of a request doesn't end the wait for its connection.
+    // A request's time-out doesn't interrupt the wait for its connection, so a separate timer is needed.
     await endsWithin(this.clock, PROBE_MS, probe);
     return answered;
   }

@@ -27,8 +27,8 @@ import { type ClientSecurity, clientSecurity, SECURITY_RULES, type SecurityOptio
 export interface ClientOptions extends SecurityOptions {
   /**
    * The name servers, as `host:port;host:port`, with or without `http://`. `dns://name:port` stands for all IP
-   * addresses of a name, and a URL with a path for the answer of that address server. The default is the environment
-   * variable NAMESRV_ADDR.
+   * addresses of that name. A URL with a path names an address server, which is asked for the list. The default is the
+   * environment variable NAMESRV_ADDR.
    */
   namesrvAddr?: string;
   /** The zone in which this client runs. The default is the environment variable ROCKETMQ_ZONE. */
@@ -49,14 +49,15 @@ export interface ClientOptions extends SecurityOptions {
   /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
   /**
-   * Routes are refreshed at this interval, in ms. A new master is found within a second anyway. The default is 30000.
+   * Routes are refreshed at this interval, in ms. Regardless of this setting, a new master is found within a second.
+   * The default is 30000.
    */
   pollNameServerIntervalMs?: number;
   /** Heartbeats are sent at this interval, in ms. The default is 30000. */
   heartbeatBrokerIntervalMs?: number;
   /**
-   * All consumer offsets are saved at this interval, in ms. An offset that has changed is sent to its broker within 200
-   * ms anyway. The default is 5000.
+   * All consumer offsets are saved at this interval, in ms. Regardless of this setting, an offset that has changed is
+   * sent to its broker within 200 ms. The default is 5000.
    */
   persistConsumerOffsetIntervalMs?: number;
   /**
@@ -101,7 +102,7 @@ export const CLIENT_RULES: Rules<ClientOptions> = {
   fs: is.having('a FileSystem', 'open', 'rename'),
 };
 
-/** Returns the logger of options that are not checked yet. */
+/** Returns the logger from options that have not been checked yet, or the default logger. */
 export function loggerIn(options: unknown): Logger {
   const logger = (options as ClientOptions | null | undefined)?.logger;
   return LOGGER.passes(logger) ? logger! : stderrLogger;
@@ -131,7 +132,7 @@ export interface ClientSettings extends ClientSecurity, Zone {
 
 /**
  * Splits a name server list.
- * @throws GantryError CONFIG_VALUE when there is none or one of them is not `host:port`.
+ * @throws GantryError CONFIG_VALUE when the list is empty or an entry is not `host:port`.
  */
 export function parseNamesrvAddr(text: string | undefined): string[] {
   const addresses = splitEntries(text ?? '').map((entry) =>

@@ -82,6 +82,7 @@ function tlsIn(environment: Environment, fs: FileSystem): ConnectionOptions | fa
     return Buffer.from(bytes);
   });
   const options = { ca, cert, key, rejectUnauthorized: mode === 'true' };
-  // Like tls.client.trustCertPath: any server that this authority has signed is accepted, whatever its name.
+  // Like tls.client.trustCertPath: any server certificate that this authority has signed is accepted, whatever its host
+  // name.
   return ca === undefined ? options : { ...options, checkServerIdentity: () => undefined };
 }

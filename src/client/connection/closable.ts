@@ -9,9 +9,11 @@ import { CLIENT_RULES, type ClientOptions, clientOptionsIn, loggerIn } from './c
 
 /** The settings of every producer, consumer and admin client. */
 export interface ClosableOptions extends ClientOptions {
-  /** Several clients can share the connections of this instance. All other ClientOptions are ignored then. */
+  /**
+   * Several clients can share the connections of this instance. If it is given, all other ClientOptions are ignored.
+   */
   client?: ClientInstance;
-  /** When it is aborted, this client is closed. */
+  /** When this signal is aborted, the client is closed. */
   signal?: AbortSignalLike | undefined;
 }
 
@@ -59,7 +61,7 @@ export abstract class Closable {
     });
   }
 
-  /** Called by `close`, so that a signal that lives long doesn't keep a closed client in memory. @internal */
+  /** Called by `close`, so that a long-lived signal doesn't keep a closed client in memory. @internal */
   protected ignoreSignal(): void {
     this.#ignoreSignal?.();
     this.#ignoreSignal = undefined;

@@ -1,5 +1,5 @@
-// Holds the connections of one client. RemotingClient opens and reopens them. Here a connection counts as ready only
-// after the client has sent its first heartbeat on it, because a broker must hear of a consumer group before it is
+// Holds the connections of one client. RemotingClient opens and reopens them. This class treats a connection as ready
+// only after the client has sent its first heartbeat on it, because a broker must hear of a consumer group before it is
 // asked for messages.
 
 import { type Clock, checkArgument, GantryError, is } from '../../common/index.ts';
@@ -38,7 +38,10 @@ export class Connections {
   readonly #opening = new Map<string, Opening>();
   /** The time at which a connection was first seen with more than MAX_UNSENT_BYTES. */
   readonly #behindSince = new WeakMap<Channel, number>();
-  /** The number of open requests by address. An entry of 0 stays until `takeUsed` has reported it. */
+  /**
+   * The number of open requests by address. An entry whose count has dropped to 0 stays until `takeUsed` has reported
+   * it.
+   */
   readonly #requests = new Map<string, number>();
   /** The callers of `watch`, whose requests go over other connections. Each counts as an open request. */
   readonly #others = new Set<{ address: string; abandoned(): void }>();
@@ -103,8 +106,8 @@ export class Connections {
   }
 
   /**
-   * Counts an address as used until the returned function is called, and calls `abandoned` if `abandon` is called for
-   * it.
+   * Marks an address as in use until the returned function is called. If `abandon` is called for that address in the
+   * meantime, the callback `abandoned` runs.
    */
   watch(address: string, abandoned: () => void): () => void {
     const other = { address, abandoned };
@@ -127,7 +130,7 @@ export class Connections {
     for (const other of [...this.#others]) if (other.address === address) other.abandoned();
   }
 
-  /** Closes all connections once what was sent has gone; there will be no new ones. */
+  /** Closes all connections once their output has been sent. No new connections are opened afterwards. */
   async close(): Promise<void> {
     this.#closed = true;
     await this.#remoting.close();

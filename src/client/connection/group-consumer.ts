@@ -13,7 +13,7 @@ export interface GroupConsumer {
   persistOffsets(confirm: boolean): Promise<void>;
   /** Called when a broker resets offsets. */
   resetOffsets(topic: string, offsets: Array<[MessageQueue, number]>): Promise<void>;
-  /** Returns the offsets of a topic in memory. */
+  /** Returns the in-memory offsets of a topic. */
   offsets(topic: string): Array<[MessageQueue, number]>;
   /** Describes the consumer in the form of RocketMQ's ConsumerRunningInfo. */
   runningInfo(): object;

@@ -1,4 +1,4 @@
-// A started client must keep the process alive also while it has no connection. The clock's timers do not do that, but
+// A started client must keep the process alive even while it has no connection. The clock's timers do not do that, but
 // an open message port does.
 
 export class KeepAlive {

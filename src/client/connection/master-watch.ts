@@ -17,12 +17,11 @@ import { Waiter } from './waiter.ts';
 
 const TICK_MS = 500;
 /**
- * A broker counts as failing for this long after a failure. It is longer than the pause of a consumer between two
- * tries.
+ * A broker counts as failing for this long after a failure. This is longer than a consumer's pause between two tries.
  */
 const FAILING_MS = 2000;
 /**
- * At most this many requests wait for a new master. Further ones fail at once, so that an outage can't fill the memory.
+ * At most this many requests wait for a new master. Any more fail immediately, so that an outage can't fill the memory.
  */
 const MAX_WAITING = 1000;
 
@@ -66,14 +65,15 @@ export class MasterWatch {
     if (isFirst) this.#ask([brokerName]);
   }
 
-  /** Ends the waits of `awaitMaster`, since some broker has another master now. */
+  /** Ends the waits of `awaitMaster`, because some broker group has a new master. */
   wake(): void {
     this.#waiter.wakeAll();
   }
 
   /**
-   * Waits at most `ms` before the next try at a broker that has failed. If it has replicas, the wait lasts until there
-   * is another master. Otherwise it only lasts until the name server has said whether the broker has another address.
+   * Waits at most `ms` before the next try at a broker that has failed. If the broker has replicas, the wait lasts
+   * until there is a new master. Otherwise the wait lasts only until the name server has said whether the broker has
+   * another address.
    */
   async awaitMaster(brokerName: string, ms: number): Promise<void> {
     if (this.#stopped) return;

@@ -9,8 +9,8 @@ import type { Connections } from './connections.ts';
 import { parseTopicRoute, type TopicRoute } from './route.ts';
 
 /**
- * The first server is chosen at random. While the number of servers is unknown, the random number is drawn below this
- * one. 840 is a multiple of 1 to 8, so clients spread evenly over up to eight servers.
+ * The first server is chosen at random. While the number of servers is unknown, this constant is the upper bound for
+ * the random number. 840 is a multiple of 1 to 8, so clients spread evenly over up to eight servers.
  */
 const UNKNOWN_COUNT = 840;
 
@@ -21,7 +21,10 @@ export class NameServers {
   readonly #logger: Logger;
   readonly #timeoutMs: number;
   readonly #zoneFields: ExtFields;
-  /** Chooses the server that is asked first, modulo their number. It grows with each failure. */
+  /**
+   * This number, modulo the number of servers, is the index of the server that is asked first. It grows with each
+   * failure.
+   */
   #turn: number;
 
   constructor(
@@ -53,7 +56,10 @@ export class NameServers {
     return this.addresses[this.#turn % this.addresses.length] ?? '';
   }
 
-  /** Asks one name server, and after a network error the others. @throws GantryError REMOTING_... when all fail */
+  /**
+   * Asks one name server, and tries the others after a network error.
+   * @throws GantryError REMOTING_... when all fail
+   */
   async invoke(code: number, ext: ExtFields | null, body: Uint8Array | null): Promise<RemotingResponse> {
     const addresses = this.addresses.length > 0 ? this.addresses : await this.known();
     let failure: unknown;

@@ -1,5 +1,5 @@
-// Holds the requests that wait for a reply message. A broker brings it with PUSH_REPLY_MESSAGE_TO_CLIENT. RocketMQ
-// calls this RequestFutureHolder.
+// Holds the requests that wait for a reply message. A broker delivers the reply with PUSH_REPLY_MESSAGE_TO_CLIENT.
+// RocketMQ calls this RequestFutureHolder.
 
 import { type Clock, GantryError, type Timer } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';

@@ -42,7 +42,7 @@ export class RepeatedLog {
     this.#logger.warn(`${text}${more}`);
   }
 
-  /** Notes that the trouble is over, so the subject's next warning is logged at once. */
+  /** Notes that the trouble is over, so the subject's next warning is logged immediately. */
   clear(subject: string): void {
     this.#said.delete(subject);
   }

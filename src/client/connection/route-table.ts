@@ -7,7 +7,7 @@ import type { NameServers } from './name-servers.ts';
 import type { RepeatedLog } from './repeated-log.ts';
 import { type BrokerData, isLogicBroker, MASTER_ID, publishQueues, subscribeQueues, type TopicRoute } from './route.ts';
 
-/** For this long, messages with a sharding key keep the queues of a broker that has lost its master. */
+/** After a broker has lost its master, messages with a sharding key are still assigned to its queues for this long. */
 const KEEP_QUEUES_MS = 30_000;
 /**
  * After a broker has dropped out of a route, master-watch.ts asks for it every second for this long. If it returns
@@ -42,7 +42,10 @@ export class RouteTable {
   readonly #routes = new Map<string, KnownRoute>();
   /** Maps each broker name to its addresses, from the newest answer that named it. */
   readonly #brokers = new Map<string, BrokerData>();
-  /** Brokers that were seen with a slave. They stay here while it is away, since it may come back at any time. */
+  /**
+   * Brokers that were seen with a slave. A broker stays in this set while its slave is away, since the slave may come
+   * back at any time.
+   */
   readonly #replicated = new Set<string>();
   readonly #masterChanged: MasterChanged;
   readonly #asking = new Map<string, Promise<boolean>>();
@@ -147,7 +150,8 @@ export class RouteTable {
   }
 
   /**
-   * Returns the addresses of the masters that the topic's known route has, and that `route` neither lists nor replaces.
+   * Returns the addresses of the masters that are in the topic's known route, but are missing from the newer `route`
+   * and have no successor there.
    */
   mastersLostBy(topic: string, route: TopicRoute): string[] {
     const known = this.#routes.get(topic);
@@ -159,7 +163,7 @@ export class RouteTable {
     return this.#replicated.has(brokerName);
   }
 
-  /** Returns the brokers that have lost their master or dropped out of a route in the last minutes. */
+  /** Returns the brokers that have lost their master or dropped out of a route in the last ten minutes. */
   missingBrokers(): Set<string> {
     const names = new Set<string>();
     const since = this.#clock.monotonic() - WATCH_MISSING_MS;
@@ -169,7 +173,7 @@ export class RouteTable {
     return names;
   }
 
-  /** Returns the topics whose routes name a broker, or did so before its outage. */
+  /** Returns the topics whose routes list this broker, or listed it before its outage. */
   topicsAt(brokerName: string): string[] {
     return [...this.#routes].filter(([, known]) => names(known, brokerName)).map(([topic]) => topic);
   }
@@ -197,8 +201,8 @@ export class RouteTable {
   }
 
   /**
-   * Returns the name of the broker that holds a queue. A queue of a static topic moves between brokers, and may be at
-   * none.
+   * Returns the name of the broker that holds a queue. A queue of a static topic moves between brokers, and may have no
+   * broker at the moment.
    */
   brokerOf(queue: MessageQueue): string | undefined {
     const { topic, brokerName, queueId } = queue;
@@ -291,7 +295,10 @@ function isServed(
   return masterOf(route, brokerName) !== undefined && (publish.some(isOurs) || !publishBefore.some(isOurs));
 }
 
-/** Maps broker names to the masters that the known route has, and that the newer `route` neither lists nor replaces. */
+/**
+ * Returns, by broker name, the masters that are in the known route, but are missing from the newer `route` and have no
+ * successor there.
+ */
 function lostMasters(known: KnownRoute, route: TopicRoute, publish: readonly MessageQueue[]): Map<string, string> {
   const lost = new Map<string, string>();
   for (const { brokerName, brokerAddrs } of known.route.brokerDatas) {

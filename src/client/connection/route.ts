@@ -30,7 +30,7 @@ export interface LogicQueue {
   /** This name is made up for clients, and stays the same when the queue moves. */
   readonly brokerName: string;
   readonly queueId: number;
-  /** The real name of its broker, or undefined if none has it. */
+  /** The real name of its broker, or undefined if no broker has the queue. */
   readonly at: string | undefined;
 }
 

@@ -1,4 +1,5 @@
-// Offers sleeps that can be ended early, so that a consumer closes at once although its loops pause between two tries.
+// Offers sleeps that can be ended early, so that a consumer can close immediately, even while its loops are pausing
+// between two tries.
 
 import type { Clock, Timer } from '../../common/index.ts';
 
@@ -10,7 +11,7 @@ export class Waiter {
     this.#clock = clock;
   }
 
-  /** The number of waits that run. */
+  /** The number of waits in progress. */
   get size(): number {
     return this.#wakers.size;
   }
@@ -30,7 +31,7 @@ export class Waiter {
     });
   }
 
-  /** Ends all sleeps that run. */
+  /** Ends all sleeps in progress. */
   wakeAll(): void {
     for (const wake of [...this.#wakers]) wake();
   }
@@ -48,7 +49,7 @@ export class Waiter {
   }
 }
 
-/** Returns whether `work` ends within `ms`, with success or not. */
+/** Returns whether `work` ends within `ms`, whether it succeeds or fails. */
 export function endsWithin(clock: Clock, ms: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = clock.after(ms, () => resolve(false));

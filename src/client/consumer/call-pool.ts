@@ -1,4 +1,4 @@
-// Runs the listener calls of a consumer, at most `limit` at once. The others wait in their order.
+// Runs the listener calls of a consumer, at most `limit` at a time. The others wait in order of arrival.
 
 import { errorText, Fifo, type Logger, reportBroken } from '../../common/index.ts';
 
@@ -29,7 +29,7 @@ export class CallPool<T> {
     this.#pump();
   }
 
-  /** Starts no more calls, and resolves when those that run have ended. */
+  /** Starts no more calls, and resolves when the running ones have ended. */
   stop(): Promise<void> {
     this.#stopped = true;
     this.#waiting.drain();

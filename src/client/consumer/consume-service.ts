@@ -1,5 +1,5 @@
-// Calls the listener, many calls at once, and sends back the messages that it could not consume. RocketMQ calls this
-// ConsumeMessageConcurrentlyService.
+// Calls the listener, with many calls running concurrently, and sends back the messages that it could not consume.
+// RocketMQ calls this ConsumeMessageConcurrentlyService.
 
 import { type Clock, errorText, type Logger } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
@@ -20,7 +20,7 @@ export interface ConsumeContext {
   readonly queue: MessageQueue;
   /**
    * A listener may set the delay level after which a failed message is tried again. With 0, the default, the broker
-   * chooses. With -1 the message becomes a dead letter at once.
+   * chooses. With -1 the message becomes a dead letter immediately.
    */
   delayLevelWhenNextConsume: number;
   /**
@@ -30,7 +30,7 @@ export interface ConsumeContext {
   ackIndex: number;
 }
 
-/** Consumes messages. A rejection counts as RECONSUME_LATER. */
+/** Consumes messages. A rejection is treated as RECONSUME_LATER. */
 export type MessageListener = (messages: readonly ReceivedMessage[], context: ConsumeContext) => Promise<ConsumeStatus>;
 
 /** If a failed message can't be sent back to the broker, this consumer calls the listener again after this time. */
@@ -44,7 +44,7 @@ const EXPIRED_DELAY_LEVEL = 3;
 
 export interface ConsumeServiceOptions {
   listener: MessageListener;
-  /** At most this many listener calls run at once. */
+  /** At most this many listener calls run at the same time. */
   concurrency: number;
   /** One call gets at most this many messages. */
   batchSize: number;
@@ -93,19 +93,19 @@ export class ConsumeService {
     }
   }
 
-  /** Starts no more listener calls, and resolves when those that run have ended. */
+  /** Starts no more listener calls, and resolves when the running ones have ended. */
   stop(): Promise<void> {
     return this.#pool.stop();
   }
 
-  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects with what it throws. */
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. */
   async consumeDirectly(messages: ReceivedMessage[], queue: MessageQueue): Promise<ConsumeStatus | undefined> {
     return await this.#options.listener(messages, newContext(queue));
   }
 
   /**
-   * Gives up messages whose listener has run longer than the time-out, so that their queue goes on.
-   * In cluster mode they are sent back for another try.
+   * Gives up on messages whose listener has run longer than the time-out, so that their queue can move on. In cluster
+   * mode they are sent back for another try.
    */
   async sendBackExpired(queues: Iterable<ProcessQueue>): Promise<void> {
     const { clock, consumeTimeoutMs, offsets } = this.#options;
@@ -138,7 +138,7 @@ export class ConsumeService {
       message.consumeStarts(now);
     }
     const ok = await this.#calls.call(messages, context);
-    // Another member has the queue now and starts from the saved offset, so the result does not count.
+    // Another member has the queue now and starts from the saved offset, so the result is ignored.
     if (taken.dropped) return;
     await this.#finish(taken, messages, ok ? context.ackIndex : -1, context);
   }

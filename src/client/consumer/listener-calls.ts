@@ -12,7 +12,7 @@ export interface ConsumeCounts {
 
 export interface ListenerCallsOptions<C, S extends string> {
   listener: (messages: readonly ReceivedMessage[], context: C) => Promise<S>;
-  /** The two statuses that the listener can return. Anything but `success` counts as `failure`. */
+  /** The two statuses that the listener can return. Anything but `success` is treated as `failure`. */
   success: S;
   failure: S;
   group: string;
@@ -24,8 +24,8 @@ export interface ListenerCallsOptions<C, S extends string> {
 }
 
 /**
- * Calls a listener with a copy of the list, which it may change. For a single message, the call runs in that message's
- * OpenTelemetry context.
+ * Calls a listener with a copy of the list, so the listener may change it. For a single message, the call runs in that
+ * message's OpenTelemetry context.
  */
 function callListener<C, S>(
   listener: (messages: readonly ReceivedMessage[], context: C) => S,

@@ -23,7 +23,7 @@ export abstract class Member implements GroupConsumer {
   protected readonly subscriptions: Subscriptions;
   /** Sleeps that end when the consumer is closed. */
   protected readonly waiter: Waiter;
-  /** The time of the start, by the wall clock. */
+  /** The wall-clock time of the start. */
   protected startedAt = 0;
   #state: 'created' | 'running' | 'closed' = 'created';
 
@@ -137,7 +137,7 @@ export abstract class Member implements GroupConsumer {
     await this.client.rebalanceNow();
   }
 
-  /** Tells the brokers what is subscribed to. */
+  /** Tells the brokers about the current subscriptions. */
   protected announce(): Promise<void> {
     return this.subscriptions.announce(() => this.client.heartbeatAll());
   }

@@ -19,7 +19,8 @@ import { CallPool } from './call-pool.ts';
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 
 /**
- * An ordered listener returns SUCCESS if it is done. The other status has the same messages tried again after a pause.
+ * An ordered listener returns SUCCESS if it is done. If it returns the other status, the same messages are tried again
+ * after a pause.
  */
 export type OrderlyStatus = 'SUCCESS' | 'SUSPEND_CURRENT_QUEUE_A_MOMENT';
 
@@ -34,7 +35,7 @@ export interface OrderlyContext {
   suspendCurrentQueueTimeMillis: number;
 }
 
-/** Consumes messages of one queue, in order. A rejection counts as SUSPEND_CURRENT_QUEUE_A_MOMENT. */
+/** Consumes messages of one queue, in order. A rejection is treated as SUSPEND_CURRENT_QUEUE_A_MOMENT. */
 export type OrderlyListener = (messages: readonly ReceivedMessage[], context: OrderlyContext) => Promise<OrderlyStatus>;
 
 /** Locks are renewed at this interval. RocketMQ calls it REBALANCE_LOCK_INTERVAL. */
@@ -51,7 +52,7 @@ const MAX_SUSPEND_MS = 30_000;
 
 export interface OrderlyServiceOptions {
   listener: OrderlyListener;
-  /** At most this many listener calls run at once, each for a different queue. */
+  /** At most this many listener calls run at the same time, each for a different queue. */
   concurrency: number;
   /** One call gets at most this many messages. */
   batchSize: number;
@@ -65,8 +66,8 @@ export interface OrderlyServiceOptions {
   /** The queues of this member. */
   queues: () => Iterable<ProcessQueue>;
   /**
-   * Called when another member may have consumed from the queue. It must be taken again, and its offset must not be
-   * saved.
+   * Called when another member may have consumed from the queue. The queue must be taken again, and its offset must not
+   * be saved.
    */
   lost: (taken: ProcessQueue) => void;
   sendBack: (message: ReceivedMessage) => Promise<void>;
@@ -112,7 +113,7 @@ export class OrderlyService {
     this.#timers.push(first);
   }
 
-  /** Starts no more listener calls, and resolves when those that run have ended. */
+  /** Starts no more listener calls, and resolves when the running ones have ended. */
   stop(): Promise<void> {
     for (const timer of this.#timers.splice(0)) timer.cancel();
     return this.#pool.stop();
@@ -125,7 +126,7 @@ export class OrderlyService {
     this.#pool.add(taken);
   }
 
-  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects with what it throws. */
+  /** Calls the listener with the message of a CONSUME_MESSAGE_DIRECTLY request. Rejects if the listener throws. */
   async consumeDirectly(messages: ReceivedMessage[], queue: MessageQueue): Promise<OrderlyStatus | undefined> {
     return await this.#options.listener(messages, newContext(queue));
   }
@@ -148,7 +149,7 @@ export class OrderlyService {
     await Promise.all(rounds);
   }
 
-  /** Resolves when no listener call for the queue runs. */
+  /** Resolves when the queue has no running listener call. */
   idle(taken: ProcessQueue): Promise<void> {
     if (!taken.busy) return Promise.resolve();
     return new Promise((resolve) => {
@@ -275,8 +276,8 @@ export class OrderlyService {
   }
 
   /**
-   * A listener's result counts as long as we hold the lock. Unlike in RocketMQ, it counts even if the queue is about to
-   * be given away.
+   * A listener's result is committed as long as we hold the lock. Unlike in RocketMQ, that applies even if the queue is
+   * about to be given away.
    */
   #commit(taken: ProcessQueue, offset: number): void {
     if (offset < 0 || (taken.dropped && !taken.locked)) return;

@@ -1,5 +1,5 @@
-// Finds out whether a consumer's own listener is waiting for the code that runs now. `close` needs to know, because it
-// waits for all listeners: one that awaits `close` would wait for itself until `closeTimeoutMs` is over.
+// Finds out whether a consumer's own listener is awaiting the code that is currently running. `close` needs to know,
+// because it waits for all listeners: one that awaits `close` would wait for itself until `closeTimeoutMs` is over.
 //
 // After an `await`, V8's stack trace lists the async functions that wait for the current one. So each consumer gives
 // the function that calls its listener a name of its own, and `close` looks for that name:
@@ -12,7 +12,10 @@
 // Node 20, and could not tell a listener that awaits `close` from one that only starts it. If the name is cut off by
 // `Error.stackTraceLimit`, `close` waits as it does for any other slow listener.
 
-/** Gives a unique name to the async function that calls a listener. Returns a function that looks for it. */
+/**
+ * Gives a unique name to the async function that calls a listener. Returns a function that looks for that name in the
+ * stack trace.
+ */
 export function markListener(caller: object, id: string): () => Promise<boolean> {
   const name = `gantryListener${id}`;
   Object.defineProperty(caller, 'name', { value: name });

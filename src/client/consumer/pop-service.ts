@@ -1,5 +1,6 @@
-// Pops messages for a push consumer, calls its listener and acknowledges what it has done. A failed message comes again
-// later. In RocketMQ, see DefaultMQPushConsumerImpl#popMessage and ConsumeMessagePopConcurrentlyService.
+// Pops messages for a push consumer, calls its listener and acknowledges the messages that the listener has consumed. A
+// failed message comes again later. In RocketMQ, see DefaultMQPushConsumerImpl#popMessage and
+// ConsumeMessagePopConcurrentlyService.
 
 import { errorText } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -22,13 +23,13 @@ export interface PopLimits {
   popInvisibleTime?: number;
   /** One pop takes at most this many messages, from 1 to 32. The default is 32. */
   popBatchNums?: number;
-  /** No more is popped from a queue while more than this many of its messages are not consumed. The default is 96. */
+  /** Popping from a queue pauses while more than this many of its popped messages are unconsumed. The default is 96. */
   popThresholdForQueue?: number;
 }
 
 export interface PopServiceOptions extends PopLimits {
   listener: MessageListener;
-  /** At most this many listener calls run at once. */
+  /** At most this many listener calls run at the same time. */
   concurrency: number;
   /** One call gets at most this many messages. */
   batchSize: number;
@@ -50,7 +51,7 @@ const RETRY_MS = 1000;
 const FLOW_CONTROL_MS = 50;
 const BROKER_FLOW_CONTROL_MS = 20;
 /**
- * Seconds until a failed message comes again, by the number of its tries. RocketMQ calls this
+ * Seconds until a failed message comes again, indexed by the number of its earlier tries. RocketMQ calls this
  * DefaultMQPushConsumerImpl.popDelayLevel.
  */
 const RETRY_SECONDS = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
@@ -112,7 +113,7 @@ export class PopService {
     return [...this.#queues.values()];
   }
 
-  /** From now on pops from exactly these queues of the topic. */
+  /** Sets the queues of a topic that are popped from, replacing the earlier set. */
   assign(topic: string, queues: readonly MessageQueue[]): void {
     const wanted = new Map(queues.map((queue) => [queueKey(queue), queue]));
     for (const [key, from] of this.#queues) if (from.queue.topic === topic && !wanted.has(key)) this.#drop(key, from);
@@ -130,7 +131,9 @@ export class PopService {
     for (const [key, from] of this.#queues) if (!topics.has(from.queue.topic)) this.#drop(key, from);
   }
 
-  /** Starts no more listener calls, and resolves when those that run have ended and their messages are acknowledged. */
+  /**
+   * Starts no more listener calls, and resolves when the running ones have ended and their messages are acknowledged.
+   */
   async stop(): Promise<void> {
     for (const [key, from] of this.#queues) this.#drop(key, from);
     await this.#pool.stop();
@@ -190,7 +193,7 @@ export class PopService {
   }
 
   /**
-   * Schedules listener calls for popped messages. This is also done if the queue has gone to another member meanwhile,
+   * Schedules listener calls for popped messages. This is done even if the queue has gone to another member meanwhile,
    * because these messages are invisible to that member until their invisible time ends.
    */
   #submit(from: PopQueue, messages: readonly ReceivedMessage[]): void {

@@ -158,7 +158,10 @@ export class PullConsumer extends Closable {
     return messages;
   }
 
-  /** Saves that all messages returned so far are consumed. Failures are logged. @throws GantryError CLIENT_STATE */
+  /**
+   * Saves the offsets, marking all messages returned so far as consumed. Failures are logged.
+   * @throws GantryError CLIENT_STATE
+   */
   commit(): Promise<void> {
     return this.#member.commit();
   }
@@ -178,7 +181,7 @@ export class PullConsumer extends Closable {
     this.seek(queue, await this.maxOffset(queue));
   }
 
-  /** Returns no messages of these queues until `resume`. They stay assigned. */
+  /** Stops `poll` from returning messages of these queues until `resume`. They stay assigned. */
   pause(queues: readonly MessageQueue[]): void {
     this.#member.setPaused(this.#queues(queues), true);
   }
@@ -226,7 +229,8 @@ export class PullConsumer extends Closable {
 
   /**
    * Yields messages one by one until the consumer is closed or the signal is aborted. A message counts as consumed when
-   * the next one is taken. After a `break` the last message does not count; call `commit` if it was handled.
+   * the next one is taken. After a `break` the last message does not count as consumed; call `commit` if it was
+   * handled.
    */
   async *messages(options: Abortable = {}): AsyncGenerator<ReceivedMessage, void, undefined> {
     const { signal } = checkFields(

@@ -79,7 +79,7 @@ export class PullMember extends QueueMember {
     this.rebalancer.dropAll();
   }
 
-  /** Returns messages of one queue. Waits at most `timeoutMs` for the first one, and not after an abort. */
+  /** Returns messages of one queue. Waits at most `timeoutMs` for the first one. An abort ends the wait. */
   async take(timeoutMs: number, limit: number, signal?: AbortSignalLike): Promise<ReceivedMessage[]> {
     this.checkRunning();
     if (this.#autoCommit) this.#commitPositions();
@@ -166,7 +166,7 @@ export class PullMember extends QueueMember {
     return this.#paused.has(queueKey(taken.queue));
   }
 
-  /** Messages of paused queues do not count, or they would block the other queues. */
+  /** Messages of paused queues are left out of the total, because they would otherwise block the other queues. */
   isFull(): boolean {
     if (this.#inHand === undefined) {
       this.#inHand = 0;

@@ -31,14 +31,14 @@ export type MessageHandler<Context = ConsumeContext> = (message: ReceivedMessage
 export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLimits, TraceOptions {
   /** The consumer group. All members must subscribe to the same topics and tags. */
   group: string;
-  /** This function is called for each message. Many calls run at once. */
+  /** This function is called for each message. Many calls run concurrently. */
   handler?: MessageHandler;
   /**
-   * This function is called for the messages of a queue in their order, one at a time. A message for which it throws
-   * blocks its queue until it succeeds.
+   * This function is called for the messages of a queue in their order, one at a time. If it throws, the message blocks
+   * its queue until a retry succeeds.
    */
   orderlyHandler?: MessageHandler<OrderlyContext>;
-  /** This function is called for each message or batch, and returns a status. Many calls run at once. */
+  /** This function is called for each message or batch, and returns a status. Many calls run concurrently. */
   listener?: MessageListener;
   /**
    * This function is called for the messages of a queue in their order, one call at a time, and returns a status. A
@@ -63,13 +63,16 @@ export interface PushConsumerOptions extends ClosableOptions, PullLimits, PopLim
    * before the consumer was created.
    */
   consumeTimestamp?: number;
-  /** At most this many calls run at once. An ordered consumer runs at most one for each queue. The default is 20. */
+  /**
+   * At most this many calls run at the same time. An ordered consumer runs at most one for each queue. The default is
+   * 20.
+   */
   concurrency?: number;
   /** One call of a listener gets at most this many messages. The default is 1. */
   consumeMessageBatchMaxSize?: number;
   /**
-   * A failed message is tried again this often before it becomes a dead letter. The default, -1, means 16, or no limit
-   * for an ordered consumer.
+   * A failed message is tried again this many times before it becomes a dead letter. The default, -1, means 16, or no
+   * limit for an ordered consumer.
    */
   maxReconsumeTimes?: number;
   /** An ordered consumer tries a failed message again after this many ms, from 10 to 30000. The default is 1000. */
@@ -153,8 +156,8 @@ export class PushConsumer extends Closable {
   }
 
   /**
-   * Adds or replaces a topic, also while running. `expression` is `*` (default) or tags: `TagA || TagB`,
-   * or a MessageSelector. A broker checks an SQL92 expression when the consumer starts.
+   * Adds or replaces a subscription, even while the consumer runs. `expression` is `*` (default) or tags:
+   * `TagA || TagB`, or a MessageSelector. A broker checks an SQL92 expression when the consumer starts.
    * @throws GantryError CONFIG_VALUE, MESSAGE (illegal topic), CLIENT_STATE after `close`
    */
   subscribe(topic: string, expression: string | MessageSelector = '*'): void {
@@ -167,8 +170,8 @@ export class PushConsumer extends Closable {
   }
 
   /**
-   * Starts consuming. Resolves after the queues were shared out for the first time. Brokers that are away then are
-   * found later.
+   * Starts consuming. Resolves after the queues were shared out for the first time. Brokers that are unreachable at
+   * that point are found later.
    * @throws GantryError CLIENT_STATE when started before, or when the instance has a consumer of this group already;
    * BrokerError when a broker refuses an SQL92 expression
    */
@@ -189,23 +192,25 @@ export class PushConsumer extends Closable {
   }
 
   /**
-   * Starts no more listener calls, waits for those that run (at most closeTimeoutMs) and saves the offsets.
-   * Other members take over at once. It may be called twice.
+   * Starts no more listener calls, waits for the running ones (at most closeTimeoutMs) and saves the offsets.
+   * Other members take over immediately. This method may be called twice.
    *
    * A handler or listener may await `close` of its own consumer. That call resolves once the offsets so far are saved.
-   * The handler's result still counts, and the consumer finishes closing when all handlers have returned.
+   * The handler's result still takes effect, and the consumer finishes closing when all handlers have returned.
    */
   override async close(): Promise<void> {
     this.ignoreSignal();
     this.#closing ??= this.#member.close();
-    // A failure is reported below, or by a later call. Until then it must not count as unhandled.
+    // A failure is reported below, or by a later call. This handler keeps it from becoming an unhandled rejection
+    // meanwhile.
     this.#closing.catch(() => {});
     await ((await this.#isAwaitedByListener()) ? this.#member.persistOffsets(true) : this.#closing);
   }
 }
 
 /**
- * Returns the options with a listener of our own that calls the program's function, so that `markListener` may name it.
+ * Returns the options with a listener of our own that wraps the program's function. `markListener` can then rename the
+ * wrapper.
  * @throws GantryError CONFIG_VALUE
  */
 function withListener({ handler, orderlyHandler, ...options }: PushConsumerOptions): PushConsumerOptions {

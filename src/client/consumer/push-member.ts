@@ -1,4 +1,4 @@
-// Does the work behind a PushConsumer. RocketMQ calls this DefaultMQPushConsumerImpl. A message goes this way:
+// Does the work behind a PushConsumer. RocketMQ calls this DefaultMQPushConsumerImpl. A message takes this path:
 //
 //   Rebalancer -> PullLoop -> ProcessQueue -> ConsumeService or OrderlyService -> listener -> OffsetStore
 //
@@ -46,7 +46,7 @@ export class PushMember extends QueueMember {
   /** Either this or #orderly is set. */
   readonly #consume: ConsumeService | undefined;
   readonly #orderly: OrderlyService | undefined;
-  /** It exists only with clientRebalance=false, and then together with #consume. */
+  /** This is set only with clientRebalance=false. In that case #consume is set too. */
   readonly #pop: PopService | undefined;
   readonly #trace: MessageTrace | undefined;
   #paused = false;
@@ -299,7 +299,7 @@ export class PushMember extends QueueMember {
   }
 
   /**
-   * Returns whether the lock of a queue may be given up, which it may not while the queue's listener runs. RocketMQ
+   * Returns whether a queue's lock may be given up. That is not allowed while the queue's listener runs. RocketMQ
    * unlocks such a queue after 20 s regardless. We only stop renewing the lock, so it lasts until the listener returns
    * or the broker lets it expire.
    */

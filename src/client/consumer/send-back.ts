@@ -16,11 +16,11 @@ import { SendKernel } from '../producer/send-kernel.ts';
 const TIMEOUT_MS = 5000;
 /** These bits say how the body is compressed. A copy keeps no others. */
 const KEPT_FLAGS = SysFlag.COMPRESSED | SysFlag.COMPRESSION_MASK;
-/** This client has set these properties when it received the message. Unlike in RocketMQ, copies don't keep them. */
+/** This client sets these properties when it receives a message. Unlike in RocketMQ, copies don't keep them. */
 const NOTED_HERE = [PropertyName.MIN_OFFSET, PropertyName.MAX_OFFSET, PropertyName.CONSUME_START_TIME];
 const UNKNOWN_HOST_PREFIX = '0.0.0.0:';
 
-/** Returns the topic of messages that a group has given up. */
+/** Returns the topic of messages that a group has given up on. */
 export function deadLetterTopic(group: string): string {
   return dlqTopic(checkArgument('group', group, is.text));
 }
@@ -56,7 +56,7 @@ export class SendBack {
 
   async #askBroker(message: ReceivedMessage, delayLevel: number): Promise<void> {
     const { brokerName } = message.queue;
-    // A message of a static topic stays at the broker that stored it, also when the queue has moved.
+    // A message of a static topic stays at the broker that stored it, even if the queue has moved.
     const byHost = brokerName === '' || isLogicBroker(brokerName);
     const address = byHost ? dialable(message.storeHost) : await this.#client.masterAddress(message.queue);
     const response = await this.#client.invokeBroker(
@@ -79,8 +79,8 @@ export class SendBack {
   }
 
   /**
-   * Sends a copy to the retry topic. The broker makes it a dead letter if it has no tries left. Ordered consumers use
-   * only this.
+   * Sends a copy to the retry topic. The broker makes it a dead letter if it has no tries left. Ordered consumers
+   * always call this method instead of `sendBack`.
    * @throws as SendKernel.send
    */
   async sendCopy(message: ReceivedMessage): Promise<void> {

@@ -22,20 +22,20 @@ export interface SimpleConsumerOptions extends ClosableOptions {
    */
   invisibleDurationMs?: number;
   /**
-   * Where the group begins in a queue that it has never read. The default, CONSUME_FROM_LAST_OFFSET, is after the
-   * last message.
+   * Where the group begins in a queue that it has never read. With the default, CONSUME_FROM_LAST_OFFSET, it begins
+   * after the last message.
    */
   consumeFromWhere?: 'CONSUME_FROM_LAST_OFFSET' | 'CONSUME_FROM_FIRST_OFFSET';
   /**
-   * If true, the messages of a queue come in order, and only after all earlier ones of it are acknowledged or visible
-   * again. All members of a group should have the same value. The default is false.
+   * If true, the messages of a queue come in order. A queue hands out no more until all messages received from it are
+   * acknowledged or visible again. All members of a group should have the same value. The default is false.
    */
   fifo?: boolean;
 }
 
 /** The options of `receive` and `messages`. */
 export interface ReceiveOptions extends Abortable {
-  /** At most this many messages are taken from the broker at once, from 1 to 32. The default is 16. */
+  /** At most this many messages are taken from the broker in one request, from 1 to 32. The default is 16. */
   maxMessages?: number | undefined;
   /** The messages stay invisible to the group for this many ms. The default is the consumer's option of this name. */
   invisibleDurationMs?: number | undefined;
@@ -58,8 +58,8 @@ const RECEIVE_RULES: Rules<ReceiveOptions> = {
 };
 
 /**
- * Receives messages on demand. Each is acknowledged by itself, in any order, and comes again if that does not happen in
- * time.
+ * Receives messages on demand. Each message is acknowledged individually, in any order, and comes again if that does
+ * not happen in time.
  *
  * @example
  * const consumer = new SimpleConsumer({ namesrvAddr: '127.0.0.1:9876', group: 'GID_mails' });
@@ -105,7 +105,7 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Adds or replaces a topic, before the start or later.
+   * Adds or replaces a subscription, before or after `start`.
    * `expression` is `*` (default) or tags: `TagA || TagB`, or a MessageSelector, which may be SQL92.
    * @throws GantryError CONFIG_VALUE, MESSAGE (illegal topic), CLIENT_STATE after `close`;
    * BrokerError when a broker refuses an SQL92 expression
@@ -130,8 +130,8 @@ export class SimpleConsumer extends Closable {
   /**
    * Receives up to `maxMessages` messages (1 to 32, default 16). They are invisible to the group for
    * `invisibleDurationMs`, and then come again unless they are acknowledged. Waits up to `awaitDurationMs` for the
-   * first message, and returns an empty list if none comes or the consumer is closed. Several calls may wait at once. A
-   * broker that cannot be reached is skipped as long as another one answers.
+   * first message, and returns an empty list if none comes or the consumer is closed. Several calls may wait at the
+   * same time. A broker that cannot be reached is skipped as long as another one answers.
    * @throws GantryError CLIENT_STATE (not running, or no topic), CONFIG_VALUE, NO_ROUTE, REMOTING_...; BrokerError
    *
    * @example
@@ -155,10 +155,10 @@ export class SimpleConsumer extends Closable {
 
   /**
    * Yields messages one by one until the consumer is closed or the signal is aborted. Acknowledge each with `ack`. The
-   * loop outlives brokers that are away. When it is left, messages that were taken from the broker and not handed out
-   * are given back.
-   * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses for
-   * good
+   * loop keeps going while brokers are unreachable. When the program leaves the loop, messages that were taken from the
+   * broker and not handed out are given back.
+   * @throws GantryError CLIENT_STATE (not started, or no topic), CONFIG_VALUE; BrokerError when a broker refuses
+   * permanently
    *
    * @example
    * for await (const message of consumer.messages({ signal })) await consumer.ack(message);
@@ -175,8 +175,8 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Acknowledges a message. After its invisible time this comes too late: the broker accepts it, but delivers the
-   * message again.
+   * Acknowledges a message. If its invisible time has already ended, the broker accepts the acknowledgement, but still
+   * delivers the message again.
    * @throws BrokerError when the broker refuses (208: it has no such message),
    * GantryError MESSAGE (it was not popped), CLIENT_STATE, NO_ROUTE, REMOTING_...
    *
@@ -201,7 +201,8 @@ export class SimpleConsumer extends Closable {
 
   /**
    * Sets how long a message stays invisible from now on: longer for slow work, shorter to have it tried again soon.
-   * This changes its `receiptHandle` and `visibleAt`. If it comes again, its `reconsumeTimes` is one higher.
+   * This changes the message's `receiptHandle` and `visibleAt`. If the message comes again, its `reconsumeTimes` is one
+   * higher.
    * @throws as `ack`, CONFIG_VALUE
    *
    * @example
@@ -220,8 +221,8 @@ export class SimpleConsumer extends Closable {
   }
 
   /**
-   * Ends the client. Waiting calls of `receive` return an empty list. Messages that are not acknowledged come again. It
-   * may be called twice.
+   * Ends the client. Waiting calls of `receive` return an empty list. Messages that are not acknowledged come again.
+   * This method may be called twice.
    *
    * @example
    * await consumer.close();

@@ -1,5 +1,5 @@
-// Pops messages for a SimpleConsumer. A receive asks each broker of each subscribed topic in turn, until one of them
-// has messages or the time is over.
+// Pops messages for a SimpleConsumer. A call of `receive` asks each broker of each subscribed topic in turn, until one
+// of them has messages or the time is over.
 
 import { type Clock, errorText, GantryError } from '../../common/index.ts';
 import { ANY_QUEUE } from '../../protocol/index.ts';
@@ -17,7 +17,7 @@ import type { ReceiveOptions, SimpleConsumerOptions } from './simple-consumer.ts
 
 const DEFAULT_AWAIT_MS = 15_000;
 const DEFAULT_INVISIBLE_MS = 60_000;
-/** With several topics or brokers, a receive waits this long at one before it turns to the next. */
+/** With several topics or brokers, `receive` waits this long at one of them before it turns to the next. */
 const TURN_MS = 1000;
 const RETRY_MS = 1000;
 const DEFAULT_MESSAGES = 16;
@@ -58,7 +58,7 @@ export class SimpleMember extends Member {
     try {
       return await abortable(signal, received);
     } catch (error) {
-      // A pop can't be cancelled. If it brings messages after an abort, they are made visible again.
+      // A pop can't be cancelled. If it returns messages after an abort, they are made visible again.
       received.then(
         (late) => this.#giveBack(late),
         () => {},
@@ -214,15 +214,16 @@ export class SimpleMember extends Member {
   }
 
   /**
-   * Makes messages visible again that the program never got. If that fails, they come back after their invisible time.
+   * Takes messages that the program never got, and makes them visible again. If that fails, they come back after their
+   * invisible time.
    */
   async #giveBack(messages: readonly ReceivedMessage[]): Promise<void> {
     if (this.isRunning()) await Promise.allSettled(messages.map((message) => this.#kernel.giveBack(message)));
   }
 
   /**
-   * Renews the invisible time of the messages. Returns them up to the first one whose renewal has failed. The broker
-   * delivers the others again when their invisible time ends.
+   * Renews the invisible time of the messages. Returns the messages that come before the first failed renewal. The
+   * broker delivers the others again when their invisible time ends.
    */
   async #renewed(messages: ReceivedMessage[], invisibleMs: number): Promise<ReceivedMessage[]> {
     const results = await Promise.allSettled(

@@ -39,7 +39,10 @@ export class Subscriptions {
     for (const [topic, version] of versions) if (this.#byTopic.has(topic)) this.#announced.set(topic, version);
   }
 
-  /** Gives a topic a new version without a change. RocketMQ calls this RebalancePushImpl#messageQueueChanged. */
+  /**
+   * Gives a subscription a new version without changing its content. RocketMQ calls this
+   * RebalancePushImpl#messageQueueChanged.
+   */
   renew(topic: string): void {
     const data = this.#byTopic.get(topic);
     if (data !== undefined) this.#byTopic.set(topic, { ...data, subVersion: this.#nextVersion() });

@@ -40,8 +40,8 @@ const FIRST_POP_TIME = '1ST_POP_TIME';
 /** The answer may take this long after the broker has stopped waiting for messages. */
 const ANSWER_MS = 10_000;
 /**
- * For a pop that doesn't wait for messages, `bornTime` has no other effect. With a time this far in the future, no
- * broker refuses the pop as too old.
+ * No broker refuses a pop as too old if its `bornTime` is this far in the future. For a pop that doesn't wait for
+ * messages, `bornTime` has no other effect.
  */
 const NEVER_LATE_MS = 365 * 24 * 3_600_000;
 /**
@@ -51,8 +51,8 @@ const NEVER_LATE_MS = 365 * 24 * 3_600_000;
 const BATCH_SPAN = 0x1_0000;
 
 /**
- * A broker whose clock differs much from ours answers pops at once instead of waiting for messages. An empty answer
- * within this many ms counts as such a case, and the next pop comes after a pause.
+ * A broker whose clock is far off from ours answers pops immediately instead of waiting for messages. An empty answer
+ * within this many ms is treated as such a case, and the next pop comes after a pause.
  */
 export const AT_ONCE_MS = 20;
 export const AT_ONCE_PAUSE_MS = 50;
@@ -62,7 +62,7 @@ export type PopStatus = 'FOUND' | 'NOTHING' | 'POLLING_FULL';
 export interface PopResult {
   status: PopStatus;
   messages: ReceivedMessage[];
-  /** Messages whose tag only has the same hash as a wanted one. The caller must acknowledge them. */
+  /** Messages whose tag is not wanted, but has the same hash as a wanted tag. The caller must acknowledge them. */
   unwanted: ReceivedMessage[];
 }
 
@@ -98,15 +98,15 @@ export class PopKernel {
     this.#group = group;
   }
 
-  /** @throws BrokerError for answers that are no pop results, GantryError NO_ROUTE and REMOTING_... */
+  /** @throws BrokerError for answers that are not pop results, GantryError NO_ROUTE and REMOTING_... */
   async pop(request: PopRequest): Promise<PopResult> {
     const { queue } = request;
     const address = await this.#client.masterAddress(queue);
     const now = this.#client.clock.now();
     let response = await this.#ask(address, request, now);
     if (isPopTooLate(response)) {
-      // This answer must not count as an empty queue. That would hide the broker's messages for as long as the broker
-      // is slow or its clock is ahead.
+      // This answer must not be treated as an empty queue. That would hide the broker's messages for as long as the
+      // broker is slow or its clock is ahead.
       this.#client.warn(`${address} finds pops too old to look at: it is overloaded, or its clock is ahead of ours`);
       response = await this.#ask(address, { ...request, pollMs: 0 }, now + NEVER_LATE_MS);
     }
@@ -174,7 +174,8 @@ export class PopKernel {
   }
 
   /**
-   * Makes a message visible again at once. RocketMQ's `suspend` says that this does not count as a try.
+   * Makes a message visible again immediately. The request's field `suspend` tells the broker that this does not count
+   * as a try.
    * @throws as `ack`
    */
   giveBack(message: ReceivedMessage): Promise<void> {
@@ -269,8 +270,8 @@ class PopAnswer {
     const { queueId, queueOffset } = stored;
     const retryFlag = retryFlagOf(stored.topic);
     const where = `${retryFlag}@${queueId}`;
-    // The broker writes the handle into a message from a retry topic itself. But a handle with another pop time is
-    // stale: it was stored with the message, because a program has sent a popped message again.
+    // For a message from a retry topic, the broker itself writes the handle into the properties. But a handle with
+    // another pop time is stale: it was stored with the message, because a program has sent a popped message again.
     let handle = stored.properties.get(PropertyName.POP_CK);
     const startOffset = this.#starts.get(where);
     if (startOffset !== undefined && handle?.split(' ')[1] !== String(this.#popTime)) {

@@ -10,7 +10,7 @@ import type { MessageQueue } from '../message/queues.ts';
 
 interface Held {
   message: ReceivedMessage;
-  /** The time by the wall clock at which the listener got the message, or 0 until then. */
+  /** The wall-clock time at which the listener got the message, or 0 until then. */
   startedAt: number;
 }
 
@@ -18,7 +18,7 @@ export class ProcessQueue {
   readonly queue: MessageQueue;
   /** The next offset to pull. */
   nextOffset: number;
-  /** True once the queue is given away. Its pull loop ends, and results of listeners do not count any more. */
+  /** True once the queue is given away. Its pull loop ends, and the results of its listeners are ignored. */
   dropped = false;
   /** The time of the last pull, on the monotonic clock. */
   lastPullAt: number;
@@ -34,7 +34,7 @@ export class ProcessQueue {
   lastLockAt = 0;
   /** Counts how often the lock could not be given up because the listener was running. */
   tryUnlockTimes = 0;
-  /** For ordered consumers, this is true while the queue waits for its turn or has it. */
+  /** For ordered consumers, this is true while the queue is waiting for its turn or taking it. */
   scheduled = false;
   /** For ordered consumers, this is true while the listener runs. */
   busy = false;
@@ -82,7 +82,7 @@ export class ProcessQueue {
     return this.#held.size === 0 ? 0 : this.#lastOffset - this.firstOffset;
   }
 
-  /** Adds messages and returns them, without those whose offset was put before. */
+  /** Adds messages, and returns those that were new. A message at or below `lastOffset` is skipped. */
   put(messages: readonly ReceivedMessage[]): ReceivedMessage[] {
     const fresh: ReceivedMessage[] = [];
     for (const message of messages) {
@@ -97,7 +97,7 @@ export class ProcessQueue {
     return fresh;
   }
 
-  /** Returns at most `limit` messages, the lowest offsets first, and keeps them. */
+  /** Returns at most `limit` messages, the lowest offsets first, without removing them. */
   first(limit: number): ReceivedMessage[] {
     const messages: ReceivedMessage[] = [];
     for (const held of this.#held.values()) {
@@ -117,7 +117,7 @@ export class ProcessQueue {
     this.lastConsumeAt = now;
   }
 
-  /** Removes messages. Returns the offset to save, -1 if the queue was empty before. */
+  /** Removes messages. Returns the offset to save, or -1 if the queue was already empty. */
   remove(messages: readonly ReceivedMessage[]): number {
     if (this.#held.size === 0) return -1;
     for (const message of messages) {
@@ -144,7 +144,8 @@ export class ProcessQueue {
 
   /**
    * Asserts that the lowest offset never steps back, and never passes a message that has not been pulled. The order of
-   * delivery and the saved offset rest on this. A broker cannot trip it, because `put` drops repeated offsets.
+   * delivery and the saved offset rest on this. A broker cannot trip this assertion, because `put` drops repeated
+   * offsets.
    */
   #checkOrder(): void {
     const lowest = this.#held.size === 0 ? this.#lastOffset + 1 : this.firstOffset;

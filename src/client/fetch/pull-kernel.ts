@@ -53,7 +53,7 @@ const STATUS: ReadonlyMap<number, PullStatus> = new Map([
   [ResponseCode.PULL_OFFSET_MOVED, 'OFFSET_ILLEGAL'],
 ]);
 
-/** Remembers for each queue whether the broker suggested to read from a slave. */
+/** Remembers for each queue whether the broker suggested reading from a slave. */
 export class PullKernel {
   readonly #client: ClientInstance;
   readonly #suggested = new Map<string, number>();
@@ -62,7 +62,7 @@ export class PullKernel {
     this.#client = client;
   }
 
-  /** @throws BrokerError for answers that are no pull results, GantryError NO_ROUTE and REMOTING_... */
+  /** @throws BrokerError for answers that are not pull results, GantryError NO_ROUTE and REMOTING_... */
   async pull(request: PullRequest): Promise<PullResult> {
     const { queue, subscription } = request;
     const key = queueKey(queue);
@@ -139,8 +139,8 @@ export function readPullResult(
     }
   }
   if (bytes < response.body.length) {
-    // Unlike RocketMQ, we don't skip the rest of such an answer in silence. The next pull starts after the last message
-    // that could be read.
+    // Part of the answer can't be decoded. RocketMQ silently skips the rest of it. We log an error, and start the next
+    // pull after the last message that could be read.
     const last = stored[stored.length - 1];
     if (last !== undefined) result.nextBeginOffset = last.queueOffset + delta + 1;
     logger.error(
@@ -152,7 +152,7 @@ export function readPullResult(
 }
 
 /**
- * Topics of the type BatchCQ store a batch as one record. Returns its messages, or the message itself if it is no
+ * Topics of the type BatchCQ store a batch as one record. Returns its messages, or the message itself if it is not a
  * batch.
  */
 export function unwrap(message: StoredMessage, logger: Logger): StoredMessage[] {

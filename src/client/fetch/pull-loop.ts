@@ -60,7 +60,7 @@ export interface PullLoopOwner {
   caughtUp(taken: ProcessQueue): void;
   /** Called when the topic was deleted. A new one of the same name must be read from its first message. */
   startOver(taken: ProcessQueue): void;
-  /** Called when the queue does not have the next offset. It must be read from `offset` on. */
+  /** Called when the queue does not have the next offset. Reading must continue at `offset`. */
   moved(taken: ProcessQueue, offset: number): Promise<void>;
   /** Called when somebody has reset the group to these offsets. */
   resetOffsets(topic: string, offsets: Array<[MessageQueue, number]>): Promise<void>;
@@ -126,8 +126,8 @@ export class PullLoop {
     }
     if (!taken.dropped) await this.#pulled(taken, result);
     else if (wasReset(taken, result) && this.#owner.isRunning()) {
-      // The broker reports a reset only once. Here it has gone to the pull of a dropped queue, so it must be passed on
-      // to the queue's new pull loop.
+      // The broker reports a reset only once. Here the report has come in the answer to a dropped queue's pull, so it
+      // must be passed on to the queue's new pull loop.
       await this.#owner.resetOffsets(taken.queue.topic, [[taken.queue, result.nextBeginOffset]]);
     }
   }

@@ -1,5 +1,5 @@
 // Producers compress large bodies and consumers decompress them. Brokers store the bytes as they come.
-// The sysFlag names the kind (0x700).
+// The bits 0x700 of the sysFlag say which kind of compression was used.
 
 import { promisify } from 'node:util';
 import * as zlib from 'node:zlib';
@@ -40,7 +40,7 @@ export function decompressBody(body: Uint8Array, sysFlag: number, maxBytes: numb
   const kind = sysFlag & SysFlag.COMPRESSION_MASK;
   try {
     switch (kind) {
-      // Old producers write no kind. They have zlib only.
+      // Old producers write no kind. They use only zlib.
       case 0:
       case SysFlag.COMPRESSION_ZLIB:
         return zlib.inflateSync(body, { maxOutputLength: maxBytes });

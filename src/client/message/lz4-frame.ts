@@ -41,7 +41,7 @@ class Output {
 
 /**
  * Decompresses one frame.
- * @throws GantryError MESSAGE if it is no frame, or has more than `limit` bytes.
+ * @throws GantryError MESSAGE if it is not a frame, or decompresses to more than `limit` bytes.
  */
 export function decodeLz4Frame(source: Uint8Array, limit: number): Uint8Array {
   const view = new DataView(source.buffer, source.byteOffset, source.byteLength);

@@ -33,14 +33,14 @@ export interface Message {
   /** Delivers the message at this time, in ms since the Unix epoch. It needs a RocketMQ 5 broker with a timer. */
   deliverAt?: number;
   /**
-   * Messages with the same sharding key go to the same queue, also those of Java producers.
+   * Messages with the same sharding key go to the same queue, even if some come from Java producers.
    * They are not retried on another broker.
    */
   shardingKey?: string;
   /**
    * Messages with a higher priority come first, and the lowest is 0. It needs a RocketMQ 5.5 broker, a topic of the
-   * type PRIORITY and a group that pops. It chooses the queue, so it has no effect together with a delay or a sharding
-   * key.
+   * type PRIORITY and a group that pops. The priority determines the queue, so it has no effect together with a delay
+   * or a sharding key.
    */
   priority?: number;
   /** If false, the broker may answer before the message is flushed or replicated. The default is true. */
@@ -67,8 +67,8 @@ export interface SendResult {
   /** The queue that the message was sent to. */
   queue: MessageQueue;
   /**
-   * The position in the queue. For a batch it is that of the first message, and for a delayed message that in the
-   * broker's delay topic.
+   * The position in the queue. For a batch, it is the first message's position. For a delayed message, it is the
+   * position in the broker's delay topic.
    */
   queueOffset: number;
   /** The broker's name for the transaction of a half message. */
@@ -120,7 +120,7 @@ export interface MessageJson
 
 /** A message that was received. RocketMQ calls this MessageExt. */
 export class ReceivedMessage {
-  /** The topic that it was first sent to, also for a message from a retry topic. */
+  /** The topic that it was first sent to, even if it was read from a retry topic. */
   readonly topic: string;
   /** The queue that it was read from. */
   readonly queue: MessageQueue;
@@ -290,5 +290,5 @@ export const RECEIVED: Rule = {
     typeof (value as ReceivedMessage).topic === 'string',
 };
 
-/** @internal Accepts a received message, but no copy of one. */
+/** @internal Accepts a received message, but not a copy of one. */
 export const RECEIVED_ITSELF: Rule = { ...RECEIVED, passes: is.having('', 'renew').passes };

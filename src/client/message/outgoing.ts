@@ -1,4 +1,4 @@
-// Turns all that a program may hand to `send` into a plain Message, or says what is wrong with it.
+// Turns anything that a program may hand to `send` into a plain Message, or says what is wrong with it.
 
 import { types } from 'node:util';
 import {
@@ -30,7 +30,7 @@ export interface MessageContent extends Partial<Omit<Message, 'topic' | 'tags' |
   tags?: string | undefined;
   /**
    * The application's own properties. Names that RocketMQ reserves are refused. The properties of a received message
-   * may be given; those that RocketMQ added on its way are left out.
+   * may be given; those that RocketMQ added in transit are left out.
    */
   properties?: Readonly<Record<string, string>> | ReadonlyMap<string, string>;
   /**
@@ -114,10 +114,12 @@ const OTHER_NAMES = [
   ['messageGroup', 'shardingKey'],
 ] as const;
 
-/** These properties describe an earlier delivery, so a message that is sent on loses them. */
+/** These properties describe an earlier delivery, so they are dropped when a received message is sent again. */
 const DELIVERY_PROPERTIES: ReadonlySet<string> = new Set([...RESERVED_PROPERTIES, ...Object.values(PropertyName)]);
 
-/** These fields of a received message, or of its JSON, describe its delivery and are not sent on. */
+/**
+ * These fields of a received message, or of its JSON, describe its delivery, so they are dropped when it is sent again.
+ */
 const RECEIVED_FIELDS: ReadonlySet<string> = new Set(
   (
     'queue queueOffset physicalOffset msgId offsetMsgId sysFlag bornTimestamp bornHost storeTimestamp storeHost storeSize ' +
@@ -150,7 +152,8 @@ export function checkMessage(given: OutgoingMessage, warn: Warn): Message {
 }
 
 /**
- * Returns a received message without the fields of its delivery. A spread copy of one lacks `body`, which is a getter.
+ * Returns a received message without the fields of its delivery. A copy made with spread syntax lacks `body`, which is
+ * a getter, so the body is then restored from `storedBody`.
  */
 function contentOf(received: object): OutgoingMessage {
   const content = Object.fromEntries(Object.entries(received).filter(([name]) => !RECEIVED_FIELDS.has(name)));
@@ -164,7 +167,7 @@ function contentOf(received: object): OutgoingMessage {
 function bodyOf({ body, json, bodyBase64 }: MessageContent, warn: Warn): Message['body'] {
   if (body !== undefined) {
     if (json !== undefined) warn('json in the message is ignored, since it has a body too');
-    // The bytes are read later, when the program may have filled its buffer with the next message.
+    // Copy the bytes. They are read later, and by then the program may have filled its buffer with the next message.
     return typeof body === 'string' ? body : Buffer.from(body);
   }
   if (json !== undefined) return jsonText(json);
@@ -215,7 +218,7 @@ function copyProperties(
   for (const [name, value] of entries) {
     if (typeof name !== 'string' || typeof value !== 'string') {
       const complaint = `the property ${shown(name)} is ${shown(value)}; names and values must be strings`;
-      // Earlier versions accepted any Map as properties, so no entry of a Map is refused now.
+      // For backward compatibility, a bad entry in a Map causes only a warning.
       if (!isMap) throw new GantryError('MESSAGE', complaint);
       warn(`${complaint}, and this one is ignored`);
     } else if ((isReceived || ofReceived) && DELIVERY_PROPERTIES.has(name)) {

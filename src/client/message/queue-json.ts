@@ -24,7 +24,7 @@ function keyQueue(key: JsonValue): MessageQueue | undefined {
   }
 }
 
-/** Leaves out entries whose key is no queue. */
+/** Leaves out entries whose key is not a queue. */
 export function queueEntries(value: JsonValue | undefined): Array<[MessageQueue, JsonValue]> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return [];
   const entries: Array<[MessageQueue, JsonValue]> = [];

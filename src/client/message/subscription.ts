@@ -1,5 +1,5 @@
-// Says what a consumer wants of a topic. Brokers filter by the hash of the tag, and the client again by its text, since
-// two tags may have the same hash. In RocketMQ, see SubscriptionData, FilterAPI and MessageSelector.
+// Says what a consumer wants of a topic. Brokers filter by the hash of the tag, and the client filters again by the
+// tag's text, since two tags may have the same hash. In RocketMQ, see SubscriptionData, FilterAPI and MessageSelector.
 
 import { checkArgument, GantryError, is, isRecord, javaStringHash, type Rule } from '../../common/index.ts';
 import { SUB_ALL, tagsOf } from '../../protocol/index.ts';

@@ -64,7 +64,10 @@ export function checkPropertyText(text: string, what: string): void {
   }
 }
 
-/** Returns the items of a Set or another iterable object. Any other value stays as it is, for a rule to refuse. */
+/**
+ * Returns the items of a Set or another iterable object. Any other value is returned unchanged, so that a rule can
+ * refuse it.
+ */
 export function arrayOf<T>(items: Iterable<T>): T[] {
   return (typeof items === 'object' && items !== null && Symbol.iterator in items ? [...items] : items) as T[];
 }

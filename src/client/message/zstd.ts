@@ -30,8 +30,8 @@ export function decodeZstd(body: Uint8Array, maxBytes: number): Uint8Array {
 }
 
 /**
- * Returns how many bytes the library would copy, from the headers of all frames and blocks. @throws Error if they don't
- * end where the bytes end
+ * Returns how many bytes the library would copy, judging by the headers of all frames and blocks.
+ * @throws Error if the last frame doesn't end exactly at the end of `bytes`
  */
 function movedBytes(bytes: Buffer): number {
   let moved = 0;

@@ -36,7 +36,7 @@ export function maxOffset(client: ClientInstance, queue: MessageQueue): Promise<
 
 /** Returns the offset of the first message that is still there. @throws as `maxOffset` */
 export async function minOffset(client: ClientInstance, queue: MessageQueue): Promise<number> {
-  // A batch queue that has never had a message answers -1, which is no offset to read from.
+  // A batch queue that has never had a message answers -1, which is not a valid offset to read from.
   return Math.max(0, await askOffset(client, queue, RequestCode.GET_MIN_OFFSET, {}));
 }
 
@@ -54,8 +54,8 @@ export async function offsetByTime(
 }
 
 /**
- * Returns the saved offset, or else the one that `from` asks for. 0 will do for the first message, because the first
- * pull corrects it.
+ * Returns the saved offset, or else the one that `from` asks for. To start at the first message, it returns 0. If the
+ * queue begins later, the first pull corrects the offset.
  * @throws as `maxOffset`
  */
 export async function initialOffset(

@@ -74,7 +74,7 @@ export class LocalOffsetStore implements OffsetStore {
     return this.#table.entries(topic);
   }
 
-  /** @throws GantryError CONFIG_FILE when neither the file nor its `.bak` can be read although one is there. */
+  /** @throws GantryError CONFIG_FILE when the file or its `.bak` exists, but neither can be read. */
   #load(): void {
     if (this.#loaded) return;
     loadSaved(this.#fs, this.#logger, this.path, ({ offsetTable, ...others }) => {

@@ -1,5 +1,5 @@
-// Keeps a group's offsets. The newest are in memory. They are saved every 5 s, when a queue is given up, and at the
-// end. Offsets that a broker keeps are also sent 200 ms after each change. RocketMQ calls this OffsetStore.
+// Keeps a group's offsets. The newest are in memory. They are saved every 5 s, when a queue is given up, and when the
+// consumer closes. Offsets that a broker keeps are also sent 200 ms after each change. RocketMQ calls this OffsetStore.
 
 import type { MessageQueue } from '../message/queues.ts';
 

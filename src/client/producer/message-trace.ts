@@ -91,7 +91,7 @@ export class MessageTrace {
     return new MessageTrace(client, group, kind, options.customizedTraceTopic ?? TRACE_TOPIC);
   }
 
-  /** Notes a message that was stored. `since` is the time by the wall clock at which the send began. */
+  /** Notes a message that was stored. `since` is the wall-clock time at which the send began. */
   sent(message: EncodedMessage, address: string, response: RemotingResponse, result: SendResult, since: number): void {
     if (message.topic.startsWith(this.#topic) || response.ext['TRACE_ON'] === 'false') return;
     const properties = parseProperties(message.properties);

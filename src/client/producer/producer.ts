@@ -31,13 +31,13 @@ export interface ProducerOptions extends ClosableOptions, TraceOptions {
   group: string;
   /** All tries of one send together may take this many ms. The default is 3000. */
   sendTimeoutMs?: number;
-  /** A failed send is tried again this often, on another broker if there is one. The default is 2. */
+  /** A failed send is tried again this many times, on another broker if there is one. The default is 2. */
   retryTimesWhenSendFailed?: number;
   /** Each try but the last may take this many ms. The default, -1, gives it all that is left of `sendTimeoutMs`. */
   sendMsgMaxTimeoutPerRequest?: number;
   /**
-   * If true, another broker is tried when a message was stored, but not as safely as asked. It is stored twice then.
-   * The default is false.
+   * If true, another broker is tried when a message was stored, but not as safely as asked. The message is then stored
+   * twice. The default is false.
    */
   retryAnotherBrokerWhenNotStoreOK?: boolean;
   /**
@@ -55,7 +55,7 @@ export interface ProducerOptions extends ClosableOptions, TraceOptions {
   defaultTopicQueueNums?: number;
   /**
    * The brokers of these topics hear of the group at the start, not only at the first send.
-   * A transaction producer is then asked about transactions of an earlier run. By default there are none.
+   * They can then ask a transaction producer about transactions of an earlier run. By default the list is empty.
    */
   topics?: readonly string[];
 }
@@ -183,7 +183,7 @@ export class Producer extends Closable {
     await this.client.heartbeatAll();
   }
 
-  /** Closes the producer. Sends that still run fail. It may be called twice. */
+  /** Closes the producer. Any sends that are still in progress fail. This method may be called twice. */
   override close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;
@@ -211,8 +211,8 @@ export class Producer extends Closable {
   }
 
   /**
-   * Sends messages of one topic in one request. They go to one queue, that of their sharding key if all have the same,
-   * and get consecutive offsets. All together have at most maxMessageSize bytes.
+   * Sends messages of one topic in one request. They go to one queue, and get consecutive offsets. If all have the same
+   * sharding key, that key chooses the queue. Together they may have at most maxMessageSize bytes.
    * @throws as `send`
    */
   async sendBatch(
@@ -262,8 +262,8 @@ export class Producer extends Closable {
 
   /**
    * Answers a message that was sent with `request`.
-   * @throws as `send`; GantryError MESSAGE when `request` is no request; BrokerError also when the client that asked is
-   * gone
+   * @throws as `send`; GantryError MESSAGE when `request` is not a request; BrokerError also when the client that asked
+   * is gone
    */
   async reply(request: ReceivedMessage, answer: Reply, options: Omit<SendOptions, 'queue'> = {}): Promise<SendResult> {
     checkArgument('request', request, RECEIVED, undefined, 'MESSAGE');
@@ -343,7 +343,8 @@ export class Producer extends Closable {
   #checkSendOptions(given: SendOptions, rules: Partial<Rules<SendOptions>>): SendOptions {
     this.#checkRunning();
     if (SIGNAL.passes(given)) return this.#checkSendOptions({ signal: given } as SendOptions, rules);
-    // `messages.map(producer.send, producer)` hands in an index here.
+    // `messages.map(producer.send, producer)` passes an array index as the options, so a value that is not an object is
+    // only warned about.
     const fields = checkArgument('the options of a send', given, is.harmless(is.object), this.client.warn) ?? {};
     const options = checkFields(fields, rules as Rules<SendOptions>, {
       what: 'the options of a send',
@@ -353,7 +354,7 @@ export class Producer extends Closable {
     return options;
   }
 
-  /** Any broker of the cluster may bring the reply, so all of them must know this client first. */
+  /** Any broker of the cluster may deliver the reply, so all of them must know this client first. */
   async #prepareRequests(topic: string): Promise<void> {
     const { routes } = this.client;
     await this.#kernel.queues(topic);

@@ -280,7 +280,8 @@ function whyNoQueue(route: TopicRoute | undefined): string {
 }
 
 /**
- * Returns a new error that also lists the earlier tries. The given one stays as it is, since many sends may share it.
+ * Returns a new error that also lists the earlier tries. The given error is left unchanged, since many sends may share
+ * it.
  */
 function withHistory(error: unknown, failures: readonly string[], tries: number): unknown {
   if (failures.length === 0 || !(error instanceof GantryError)) return error;

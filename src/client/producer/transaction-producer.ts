@@ -24,17 +24,23 @@ export type LocalTransactionState = 'COMMIT_MESSAGE' | 'ROLLBACK_MESSAGE' | 'UNK
 /** The half message with the ids that it was stored with. */
 export type HalfMessage = Message & { readonly msgId: string; readonly transactionId: string };
 
-/** Runs the local transaction. A rejection counts as UNKNOW. */
+/** Runs the local transaction. A rejection is treated as UNKNOW. */
 export type LocalTransaction = (message: HalfMessage) => Promise<LocalTransactionState>;
 
-/** How a local transaction ended, perhaps one of another process or an earlier run. A rejection counts as UNKNOW. */
+/**
+ * Returns how a local transaction ended. The transaction may belong to another process or an earlier run. A rejection
+ * is treated as UNKNOW.
+ */
 export type TransactionChecker = (message: ReceivedMessage) => Promise<LocalTransactionState>;
 
 /** The settings of a TransactionProducer. */
 export interface TransactionProducerOptions extends ProducerOptions {
   /** Decides transactions that the broker asks about. */
   check: TransactionChecker;
-  /** At most this many checks run at once. The broker asks again later for all others. The default is 2000. */
+  /**
+   * At most this many checks run at the same time. Any more are dropped, and the broker asks again later. The default
+   * is 2000.
+   */
   checkRequestHoldMax?: number;
 }
 
@@ -61,7 +67,7 @@ const VERDICT: Record<LocalTransactionState, number> = {
 
 /**
  * A producer whose messages belong to a transaction of the application.
- * Each member of its group must be able to check the transactions of all.
+ * Each member of its group must be able to check the transactions of every other member.
  *
  * @example
  * const producer = new TransactionProducer({

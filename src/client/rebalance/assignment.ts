@@ -1,5 +1,5 @@
-// Asks a broker which queues a member has, and whether to pull or to pop (QUERY_ASSIGNMENT). mqadmin setConsumeMode
-// decides that. RocketMQ calls this MQClientInstance#queryAssignment.
+// Asks a broker which queues a member has, and whether to pull or to pop (QUERY_ASSIGNMENT). The mode is set with
+// mqadmin setConsumeMode. RocketMQ calls this MQClientInstance#queryAssignment.
 
 import { type JsonValue, parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';

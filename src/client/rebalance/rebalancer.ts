@@ -14,11 +14,11 @@ import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { allocateAveragely } from './allocate-averagely.ts';
 
 /**
- * A queue that was not pulled from for this long has lost its pull loop and is taken again. RocketMQ calls this
- * pull.pullMaxIdleTime.
+ * If a queue has not been pulled from for this long, its pull loop has died, so the queue is dropped and taken again.
+ * RocketMQ calls this pull.pullMaxIdleTime.
  */
 const PULL_IDLE_MS = 120_000;
-/** A topic without a route is asked for again after this time. */
+/** If a topic has no route, the name server is asked again after this time. */
 const ROUTE_RETRY_MS = 3000;
 
 export interface RebalanceOwner {
@@ -37,8 +37,8 @@ export interface RebalanceOwner {
   /** Locks a queue before it is taken. Returns false if another member still has it. */
   readonly lockQueue?: ((queue: MessageQueue) => Promise<boolean>) | undefined;
   /**
-   * Saves the offset of a queue that was dropped. Returns false if it cannot be given up yet, and is called again
-   * later.
+   * Saves the offset of a queue that was dropped. Returns false if the queue cannot be given up yet. This method is
+   * then called again later.
    */
   queueRemoved(taken: ProcessQueue): Promise<boolean>;
   /** Called when the queues of a topic have changed, before the first pull from new ones. */
@@ -104,7 +104,7 @@ export class Rebalancer {
     if (this.#taken.get(queueKey(taken.queue)) === taken) this.#taken.delete(queueKey(taken.queue));
   }
 
-  /** Reads a queue from another offset on. A lock on it stays. */
+  /** Restarts reading a queue at another offset. Any lock on the queue is kept. */
   restart(taken: ProcessQueue, offset: number): void {
     taken.dropped = true;
     const fresh = new ProcessQueue(taken.queue, offset, this.#client);
@@ -156,7 +156,7 @@ export class Rebalancer {
     return allocateAveragely(this.#client.clientId, all, clientIds);
   }
 
-  /** Any broker of the topic can tell, since all members send heartbeats to all of them. */
+  /** Any broker of the topic can list the members, since every member sends heartbeats to all those brokers. */
   async #memberIds(topic: string): Promise<string[] | undefined> {
     const address = this.#client.routes.someBroker(topic, this.#client.random);
     if (address === undefined) return undefined;

@@ -5,7 +5,7 @@ import type { Clock } from '../../common/index.ts';
 /** Clients give a call 3 s by default. */
 const MAX_WAIT_MS = 500;
 
-/** Resolves when `work` has ended, whether or not it succeeded, and after half a second at the latest. */
+/** Resolves when `work` has ended, whether or not it succeeded, or after half a second, whichever comes first. */
 export function briefly(clock: Clock, work: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const timer = clock.after(MAX_WAIT_MS, resolve);

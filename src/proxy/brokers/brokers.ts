@@ -26,14 +26,14 @@ export interface Queue {
 }
 
 /**
- * The state of a broker name. It is `failing` if the last request to its master has just failed, and `slow` if a send
- * has just taken long and sendLatencyEnable is on.
+ * The state of a broker name. It is `failing` if the last request to its master has just failed, and `slow` if a recent
+ * send was slow and sendLatencyEnable is on.
  */
 export type Presence = 'here' | 'slow' | 'failing' | 'masterless';
 
 /** Holds what the proxy needs to know of a topic. */
 export interface TopicInfo {
-  /** They are in the order of the brokers' names, so that all proxies give a message group the same queue. */
+  /** The entries are sorted by broker name, so that all proxies give a message group the same queue. */
   readonly queues: readonly TopicQueues[];
   /**
    * True if the topic takes messages, but its route has no writable queue now. That happens while slaves act as
@@ -90,7 +90,7 @@ export interface ConsumerMembership {
   readonly group: string;
   readonly isPush: boolean;
   readonly isLite: boolean;
-  /** Undefined if they are not known. The earlier subscriptions then stay valid. */
+  /** Undefined if the subscriptions are not known. The earlier subscriptions then stay valid. */
   readonly subscriptions: ReadonlyArray<{ topic: string; expression: string; isSql: boolean }> | undefined;
 }
 
@@ -110,9 +110,12 @@ export interface BrokerRequest {
 export interface BrokerLink {
   /** Rejects with GantryError REMOTING_... or ProxyError when there was no answer. */
   ask(request: BrokerRequest): Promise<RemotingResponse>;
-  /** Works like `ask` without a promise, for requests that come once a message. It ignores `waitsFor`. */
+  /** Works like `ask` without a promise, for requests that are made for every message. It ignores `waitsFor`. */
   call(request: BrokerRequest, listener: AnswerListener): void;
-  /** Tells the brokers of the client's groups: at first, when they change, and every few seconds. */
+  /**
+   * Tells the brokers about the client's groups. It is called at the start, when the groups change, and every few
+   * seconds.
+   */
   register(membership: Membership): Promise<void>;
   /** Takes the client out of its groups at the brokers, until it registers again. */
   leave(): void;
@@ -130,11 +133,11 @@ export interface RemotingService {
 export interface Brokers {
   /** Checks the proxy's clients against the brokers' users. */
   readonly access: AccessControl;
-  /** Bounds the memory of all connections of clients, also of those to the broker beside the proxy. */
+  /** Bounds the memory of all client connections, including those to the broker in the proxy's process. */
   readonly budget: MemoryBudget;
   /** Returns whether any broker is known. It answers within half a second, and never rejects. */
   hasBroker(): Promise<boolean>;
-  /** Looks a topic up. Returns undefined if no broker has it. Rejects if that can't be told now. */
+  /** Looks a topic up. Returns undefined if no broker has it. Rejects if that can't be determined now. */
   topic(name: string): Promise<TopicInfo | undefined>;
   /** Returns the topic as it was last looked up, or undefined if it has to be looked up. */
   knownTopic(name: string): TopicInfo | undefined;

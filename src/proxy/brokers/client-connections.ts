@@ -1,6 +1,6 @@
 // Holds the connections to brokers that the proxy keeps for one of its clients. A broker tells clients apart by their
-// connections, so through these it lists the client as a member of its groups, notices when it has gone, and can ask it
-// questions.
+// connections, so these let the broker list the client as a member of its groups, notice when the client has gone, and
+// ask it questions.
 
 import {
   RemotingClient,
@@ -72,7 +72,7 @@ export class ClientConnections {
 
   #asked(request: Request): void {
     const kept = keptRequest(request);
-    // The client names the broker in what it answers later, such as the end of a transaction.
+    // Add the broker's name, because the client needs it for later requests, such as the one that ends a transaction.
     const brokerName = this.#names.get(request.channel.remoteAddress);
     if (brokerName !== undefined) kept.ext['bname'] ??= brokerName;
     const answer = this.#askClient(kept);

@@ -24,7 +24,7 @@ import type { SlowBrokers } from './slow-brokers.ts';
 import { settingsJson } from './syncer-records.ts';
 import type { Topics } from './topics.ts';
 
-/** The links of all clients share these. At least one of `own` and `cluster` is there. */
+/** The links of all clients share these. At least one of `own` and `cluster` is set. */
 export interface LinkDependencies {
   readonly own: OwnBroker | undefined;
   readonly cluster: Cluster | undefined;
@@ -49,9 +49,9 @@ export class ClientLink implements BrokerLink {
   readonly #announcer: Announcer | undefined;
   #connections: ClientConnections | undefined;
   /**
-   * The other brokers that the client has received from, each with one of the topics. These get the heartbeats while
-   * the client's subscriptions are unknown. After a restart of the proxy, some clients go on receiving for minutes
-   * before they name their subscriptions again.
+   * The other brokers that the client has received from, each with one of the topics. These brokers get the heartbeats
+   * while the client's subscriptions are unknown. After a restart of the proxy, some clients go on receiving for
+   * minutes before they name their subscriptions again.
    */
   readonly #receivedFrom = new Map<string, string>();
   /**

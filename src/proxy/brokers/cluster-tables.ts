@@ -22,7 +22,8 @@ export interface TopicSettings {
   /** Its attribute message.type, if it has one. */
   readonly messageType: string | undefined;
   /**
-   * The topic's permission bits. While a slave acts as master, the route lacks the write permission, but these don't.
+   * The topic's permission bits. While a slave acts as master, the route lacks the write permission, but these bits
+   * still have it.
    */
   readonly perm: number;
 }
@@ -81,7 +82,7 @@ export class ClusterTables {
     });
   }
 
-  /** Masters come first, then slaves, and last those that have just failed. */
+  /** Masters come first, then slaves, and finally any broker that has just failed. */
   #addresses(brokers: readonly Members[]): string[] {
     return brokers
       .filter(({ brokerName }) => this.#own?.isMasterOf(brokerName) !== true)

@@ -15,7 +15,7 @@ import type { Presence, Queue } from './brokers.ts';
 
 export interface ClusterReach extends SecurityOptions {
   readonly namesrvAddr: string;
-  /** If this list is given, it counts instead of `namesrvAddr`. Its owner stops it. */
+  /** If this list is given, it is used instead of `namesrvAddr`. The caller is responsible for stopping it. */
   readonly nameServers?: NameServerSource | undefined;
   /** The cluster whose groups and users are looked up. */
   readonly clusterName: string;
@@ -26,7 +26,7 @@ export interface ClusterReach extends SecurityOptions {
   readonly logger: Logger;
 }
 
-/** Where a request goes. The topic's route tells the broker's addresses. */
+/** Where a request goes. The topic's route gives the broker's addresses. */
 export interface Target {
   readonly brokerName: string;
   readonly topic: string;
@@ -34,7 +34,7 @@ export interface Target {
 
 /** A broker that has failed gets no sends for this long, if there are others. */
 const AVOID_MS = 10_000;
-/** After failures, a route is asked for at most at this interval. */
+/** After failures, a route is fetched at most once in this interval. */
 const MIN_REFRESH_MS = 100;
 /** A broker answers with these codes when it is not the master any more, among other reasons. */
 export const REFUSALS: ReadonlySet<number> = new Set([
@@ -73,7 +73,10 @@ export class Cluster {
     this.client.acquire();
   }
 
-  /** Asks a name server for a route and keeps it. Returns false if it has none. @throws GantryError if none answers */
+  /**
+   * Asks a name server for a route and keeps it. Returns false if the name server has no route for the topic.
+   * @throws GantryError if none answers
+   */
   async loadRoute(topic: string): Promise<boolean> {
     const route = await this.client.nameServers.topicRoute(topic);
     if (route === undefined) return false;
@@ -89,8 +92,8 @@ export class Cluster {
   }
 
   /**
-   * Returns the queues that a topic had before one of its brokers lost its master. Returns undefined if none has, or if
-   * that was more than 30 s ago.
+   * Returns the queues that a topic had before one of its brokers lost its master. Returns undefined if no broker has
+   * lost its master, or if that was more than 30 s ago.
    */
   keptQueues(topic: string): readonly Queue[] | undefined {
     const { routes } = this.client;
@@ -102,7 +105,7 @@ export class Cluster {
     return this.client.routes.masterAddress({ topic: '', brokerName, queueId: 0 });
   }
 
-  /** Returns whether the last request to this address has failed, a short time ago. */
+  /** Returns whether the last request to this address failed, and did so less than AVOID_MS ago. */
   hasFailed(address: string): boolean {
     const at = this.#failedAt.get(address);
     return at !== undefined && this.#clock.monotonic() - at < AVOID_MS;
@@ -113,8 +116,8 @@ export class Cluster {
   }
 
   /**
-   * Calls `send` with the broker's address. If the request is refused there, or nothing listens, and the name servers
-   * know of another address by now, it is sent there.
+   * Calls `send` with the broker's address. If the broker refuses the request or the connection can't be opened, the
+   * route is refreshed. If the route now has another address, the request is sent to that one.
    * @throws GantryError REMOTING_... or NO_ROUTE; ProxyError BAD_REQUEST if there never was a broker of the name
    */
   async ask<T extends RemotingResponse | undefined>(target: Target, send: (address: string) => Promise<T>): Promise<T> {
@@ -125,7 +128,7 @@ export class Cluster {
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       const other = await this.#successor(target, address);
-      // After any other failure the broker may have done what it was asked, so the client must decide about a repeat.
+      // After any other failure the broker may have done what it was asked, so the client must decide whether to retry.
       if (other === undefined || error.code !== 'REMOTING_CONNECT') throw error;
       return await this.#watched(target, other, send);
     }

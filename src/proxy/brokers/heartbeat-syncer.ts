@@ -2,12 +2,12 @@
 // HeartbeatSyncer.
 //
 // Gantry's proxies need no topic among themselves: they pass heartbeats on, so the brokers know all members of a group.
-// A Java proxy tells no broker of its clients, and announces them only in this topic. Without this exchange, the
-// clients behind each kind of proxy would divide all queues among themselves, so the group would get each message
-// twice.
+// A Java proxy doesn't tell the brokers about its clients, and announces them only in this topic. Without this
+// exchange, the clients behind each kind of proxy would divide all queues among themselves, so the group would get each
+// message twice.
 //
-// Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it takes part
-// as soon as a Java proxy has created it.
+// Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it joins the
+// exchange as soon as a Java proxy has created the topic.
 
 import { errorText, GantryError, type Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
@@ -22,10 +22,10 @@ const REFRESH_MS = 5_000;
 const MAX_MEMBERS = 100_000;
 /** A client can name any number of groups in its heartbeats. */
 const MAX_GROUPS_OF_CLIENT = 1_000;
-/** A broker that hangs must not make messages pile up. */
+/** This limit keeps messages from piling up when a broker hangs. */
 const MAX_SENDS_UNDER_WAY = 10_000;
 
-/** Tells the other proxies of one client. */
+/** Tells the other proxies about one client. */
 export interface Announcer {
   /** Takes the body of a heartbeat. `settings` is the result of `settingsJson`, for a gRPC client. */
   heard(heartbeat: Uint8Array, settings?: string): void;
@@ -90,7 +90,7 @@ export class HeartbeatSyncer {
     };
   }
 
-  /** Waits briefly for the messages that tell of the last clients who have left. */
+  /** Waits briefly for the pending sends, which announce that the last clients have left. */
   async close(): Promise<void> {
     this.#timer.cancel();
     this.#topic.close();
@@ -111,7 +111,7 @@ export class HeartbeatSyncer {
     const { warnings } = this.#deps;
     try {
       const { channelKey, clientId, group, isJoining, proxyId } = readRecord(body);
-      // The brokers know the clients of Gantry's proxies, and notice at once when one of these proxies dies.
+      // The brokers know the clients of Gantry's proxies, and notice immediately when one of these proxies dies.
       if (proxyId.startsWith(OWN_KIND)) return;
       this.#remove(group, channelKey);
       if (!isJoining || this.#isSilent(storeTimestamp)) return;

@@ -28,7 +28,7 @@ export class NewTopics {
     this.#clock = clock;
   }
 
-  /** Returns the creation of this topic, if one has begun and not ended. */
+  /** If this topic is being created, returns the promise for that creation. */
   underWay(name: string): Promise<boolean> | undefined {
     return this.#underWay.get(name);
   }

@@ -60,7 +60,9 @@ export class OwnBroker {
     return this.broker.context.drain.permission;
   }
 
-  /** Returns a topic's settings. After a change they are a new object, so a caller can notice it by comparing. */
+  /**
+   * Returns a topic's settings. Each change makes a new object, so a caller can detect changes by comparing references.
+   */
   topic(name: string): TopicConfig | undefined {
     return this.broker.context.topics.select(name);
   }
@@ -149,7 +151,10 @@ export class OwnLink {
     }
   }
 
-  /** Returns the connection, and opens a new one if needed: the broker closes that of a client that was long silent. */
+  /**
+   * Returns the connection, and opens a new one if needed. The broker closes the connection of a client that has been
+   * silent for a long time.
+   */
   #open(): LoopbackChannel {
     if (this.#channel?.isOpen !== true) this.#channel = this.#broker.connectLoopback(this.#peer);
     return this.#channel;

@@ -1,5 +1,5 @@
-// Joins all brokers that a proxy serves: those that the name servers know, and the one in its own process, if there is
-// one. RocketMQ has a local mode that serves only the broker in the proxy's process. Gantry has no such mode.
+// Combines all brokers that a proxy serves: those that the name servers know, and the one in its own process, if there
+// is one. RocketMQ has a local mode that serves only the broker in the proxy's process. Gantry has no such mode.
 
 import { AccessControl, type AuthConfig, authConfigOf, RemoteAccounts } from '../../auth/index.ts';
 import {
@@ -129,7 +129,7 @@ export class ProxyBrokers implements Brokers {
     const { own, topics } = this.#deps;
     await this.#newTopics?.underWay(name);
     const topic = await topics.fresh(name).catch((error: unknown) => {
-      // A broker that creates topics does so also while no name server answers.
+      // A broker that creates topics does so even while no name server answers.
       if (own?.createTopic(name) !== true) throw error;
       return undefined;
     });
@@ -161,7 +161,7 @@ export class ProxyBrokers implements Brokers {
     try {
       return (fresh ? undefined : groups.known(name)) ?? (await groups.fresh(name));
     } catch (error) {
-      // The broker of this process is a slave, and the only one that is left.
+      // No other broker has answered. Use the copy in this process's broker, which is a slave, if it has one.
       if (here === undefined) throw error;
       return here;
     }

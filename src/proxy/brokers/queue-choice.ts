@@ -14,9 +14,9 @@ export function writable({ perm }: TopicQueues): boolean {
 }
 
 /**
- * Returns a queue to send to, or undefined if none can be written. A key always gets the same one as long as the queues
- * are the same. The key keeps its queue during an election, because its next message would otherwise overtake those
- * that wait in that queue.
+ * Returns a queue to send to, or undefined if none can be written. A key always gets the same queue as long as the
+ * queues are the same. The key keeps its queue during an election, because its next message would otherwise overtake
+ * those that wait in that queue.
  */
 export function queueToWrite(
   { brokers, random }: { brokers: Pick<Brokers, 'keptQueues' | 'presenceOf'>; random: Random },

@@ -1,5 +1,6 @@
 // Caches what other servers have answered. An entry that is in use is refreshed in the background, so no caller waits.
-// One that nobody has used for a while is not served again: it may describe something that was deleted since.
+// An entry that nobody has used for a while is looked up again before it is served, because it may describe something
+// that has since been deleted.
 
 import type { Clock } from '../../common/index.ts';
 import { briefly } from './briefly.ts';

@@ -19,7 +19,7 @@ export interface SlowBrokersDependencies {
 export class SlowBrokers {
   readonly #deps: SlowBrokersDependencies;
   readonly #faults: BrokerFaults;
-  /** Maps each broker that is avoided until a probe succeeds to one of its topics, which the probe names. */
+  /** The brokers that are avoided until a probe succeeds. Each maps to one of its topics, which the probe uses. */
   readonly #unreached = new Map<string, string>();
   readonly #detector: Timer | undefined;
 
@@ -36,7 +36,7 @@ export class SlowBrokers {
     return this.#faults.isReachable(brokerName) ? 'slow' : 'failing';
   }
 
-  /** Notes how a send that has just begun turns out, and returns its result. */
+  /** Watches a send that has just begun, records its outcome, and returns its result. */
   async watch({ brokerName, topic }: Target, send: Promise<RemotingResponse>): Promise<RemotingResponse> {
     const { clock } = this.#deps;
     const began = clock.monotonic();

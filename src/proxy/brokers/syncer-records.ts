@@ -1,4 +1,4 @@
-// Writes and reads the messages by which proxies tell each other of their consumers. Each is a JSON object about one
+// Writes and reads the messages by which proxies tell each other about their consumers. Each is a JSON object about one
 // client in one group. RocketMQ calls this HeartbeatSyncerData.
 
 import { GantryError } from '../../common/index.ts';
@@ -37,7 +37,7 @@ export interface SyncedMember {
   readonly channelKey: string;
 }
 
-/** Returns the message that a client is in a group. `settings` is given for gRPC clients. */
+/** Returns the message that announces a client as a member of a group. `settings` is given for gRPC clients. */
 export function joinRecord(
   proxyId: string,
   peer: SyncedPeer,
@@ -66,8 +66,9 @@ function commonFields(
 }
 
 /**
- * Returns the settings of a gRPC consumer in the JSON form of protobuf. A Java proxy serves no receive of a client
- * whose settings it lacks. It takes the settings that are left out here from those of the group.
+ * Returns the settings of a gRPC consumer in the JSON form of protobuf. A Java proxy will not serve a client's
+ * ReceiveMessage calls unless it has that client's settings. For any setting that is left out here, it uses the group's
+ * value.
  */
 export function settingsJson({ group, isLite, isPush, subscriptions = [] }: ConsumerMembership): string {
   const push = isLite ? ClientType.LITE_PUSH_CONSUMER : ClientType.PUSH_CONSUMER;

@@ -26,7 +26,7 @@ const LOOK_MS = 100;
 const MAX_LOOKS = 40;
 const POLL_MS = 15_000;
 const PULL_MESSAGES = 256;
-/** These codes answer a pull that has got a new offset, or has waited in vain. */
+/** These codes mean that a pull has worked, with or without messages. The answer gives the next offset. */
 const PULLED: ReadonlySet<number> = new Set([
   ResponseCode.SUCCESS,
   ResponseCode.PULL_NOT_FOUND,
@@ -38,7 +38,10 @@ export class SyncerTopic {
   readonly #deps: SyncerDependencies;
   readonly #name: string;
   readonly #received: (message: StoredMessage) => void;
-  /** The queues that are being read. One that fails is removed, and the next `refresh` begins with it again. */
+  /**
+   * The queues that are being read. If a read fails, its queue is removed, and the next `refresh` starts reading that
+   * queue again.
+   */
   readonly #followed = new Set<string>();
   #isClosed = false;
 
@@ -64,7 +67,7 @@ export class SyncerTopic {
       }
       await Promise.all(this.#queues().map((queue) => this.#follow(queue)));
     } catch (error) {
-      // A proxy that does not use the topic need not warn of name servers that are away.
+      // A proxy that does not use the topic need not warn about unreachable name servers.
       if (config.heartbeatSyncerTopicClusterName !== '' || this.#followed.size > 0) this.#warn('looked up', error);
     }
   }

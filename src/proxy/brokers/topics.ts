@@ -1,6 +1,6 @@
-// Finds the queues of each topic in the whole cluster. They come from the topic's route, except those of a master in
-// this process: its table is read directly, so that a change there counts at once, and it is served even when no name
-// server answers. RocketMQ calls this TopicRouteService.
+// Finds the queues of each topic in the whole cluster. They come from the topic's route, except for the queues of a
+// master in this process. That master's table is read directly, so a change there takes effect immediately, and its
+// queues are served even when no name server answers. RocketMQ calls this TopicRouteService.
 
 import type { TopicRoute } from '../../client/index.ts';
 import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
@@ -26,8 +26,8 @@ export interface TopicsDependencies {
 /** The cache entry of a topic that exists. */
 interface Found {
   /**
-   * The settings that another broker has reported, and their time. It is undefined if the broker of this process has
-   * the topic.
+   * The settings that another broker has reported, and when it did so. It is undefined if the broker of this process
+   * has the topic.
    */
   remote?: { readonly settings: TopicSettings; readonly at: number };
   /** The last TopicInfo and the three inputs that it was built from. It is reused until one of them changes. */
@@ -59,7 +59,7 @@ export class Topics {
     return found && this.#infoOf(name, found);
   }
 
-  /** Looks a topic up. Returns undefined if no broker has it. @throws GantryError if that can't be told now */
+  /** Looks a topic up. Returns undefined if no broker has it. @throws GantryError if that can't be determined now */
   async fresh(name: string): Promise<TopicInfo | undefined> {
     const found = await this.#found.fresh(name);
     return found && this.#infoOf(name, found);
@@ -81,8 +81,8 @@ export class Topics {
     });
     if (own?.topic(name) !== undefined) return {};
     if (isListed && before?.remote !== undefined && clock.monotonic() - before.remote.at < refreshMs) return before;
-    // A name server forgets a topic when its brokers are down, and when it restarts itself. So the brokers of the last
-    // known route are asked, and the topic counts as deleted only if they say that they don't have it.
+    // A name server forgets a topic when its brokers are down, and when the name server itself restarts. So the brokers
+    // of the last known route are asked, and the topic is treated as deleted only if they say that they don't have it.
     const route = cluster.client.routes.get(name);
     if (route === undefined) {
       if (own?.isMaster || (await tables.brokers()).length > 0) return undefined;
@@ -124,7 +124,8 @@ function queuesOf(
 ): TopicQueues[] {
   const queues = listed.filter(({ brokerName }) => own?.isMasterOf(brokerName) !== true);
   if (own !== undefined && topic !== undefined && !queues.some(({ brokerName }) => brokerName === own.name)) {
-    // `mqadmin wipeWritePerm` moves sends to the other brokers, and it changes only the route.
+    // `mqadmin wipeWritePerm` moves sends to the other brokers. It changes only the route, not the broker's table, so
+    // check the route too.
     const isWiped = queues.some(writable) && listed.some((data) => data.brokerName === own.name && !writable(data));
     const perm = topic.perm & own.permission & (isWiped ? ~Perm.WRITE : -1);
     const { readQueueNums, topicSysFlag, writeQueueNums } = topic;

@@ -12,7 +12,7 @@ const OK_TEXT = Text.of(OK.message);
 
 /**
  * Returns the writer that all answers share. No broker may be called between this and `endAnswer`, because the broker
- * of this process could answer another call at once, and so overwrite the writer.
+ * of this process could answer another call synchronously, and so overwrite the writer.
  */
 export function beginAnswer(): WireWriter {
   return OUT.clear();

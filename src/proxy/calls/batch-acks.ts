@@ -6,7 +6,10 @@ import { type AnswerListener, RequestCode } from '../../remoting/index.ts';
 import type { BrokerLink } from '../brokers/brokers.ts';
 import { type Held, TIMEOUT_MS } from '../clients/held-messages.ts';
 
-/** These limit the messages of a request, and the bits of a check point. They keep a body below 1 MiB. */
+/**
+ * These limit the number of messages in a request, and the number of bits in a check point. They keep a body below 1
+ * MiB.
+ */
 const MAX_MESSAGES = 1000;
 const MAX_BITS = 2048;
 

@@ -29,7 +29,7 @@ const CONSUMERS: ReadonlyMap<number, { isPush: boolean; isLite: boolean }> = new
 
 /**
  * Unlike RocketMQ, we accept a client that has sent no settings, and use the heartbeat's own data. Go and Python
- * clients send none for minutes after a restart.
+ * clients send no settings for minutes after a restart.
  */
 export async function heartbeat(
   deps: ProxyDependencies,
@@ -59,7 +59,7 @@ export async function notifyClientTermination(
   { session }: Caller,
   _request: NotifyClientTerminationRequest,
 ): Promise<StatusResponse> {
-  // A broker that misses this forgets the subscriptions by itself, later.
+  // A failure is harmless: a broker that misses this request forgets the subscriptions later by itself.
   await dropLiteSubscriptions(deps, session).catch(() => {});
   deps.sessions.end(session);
   return { status: OK };
@@ -94,7 +94,7 @@ export async function telemetry(
 const REPEAT_SETTINGS_MS = [200, 1000, 4000, 15_000];
 
 /**
- * The client for Node sends its settings when it has the route of its first topic, but waits for our answer only when
+ * The Node client sends its settings when it has the route of its first topic, but waits for our answer only when
  * it has all routes. If the answer comes in between, the client misses it, and its `startup()` never returns. So the
  * answer is repeated for such a client if it has several topics.
  */
@@ -135,7 +135,10 @@ async function accept(deps: ProxyDependencies, session: ClientSession, settings:
   return consumerSettings(deps.config, settings, info);
 }
 
-/** @throws ProxyError when there is no such group, or only one of group and client is for lite topics */
+/**
+ * @throws ProxyError when there is no such group, or when the group is for lite topics and the client is not, or vice
+ * versa
+ */
 function checkGroup(
   name: string,
   group: GroupInfo | undefined,

@@ -7,7 +7,7 @@ import type { StoredRecord } from '../messages/stored-records.ts';
 const NAMESPACE_MS = 120_000;
 const LATE_POPS_MS = 60_000;
 const UNREADABLE_MS = 600_000;
-/** Clients choose a namespace freely. */
+/** Clients can choose a namespace of any length, so it is truncated to this. */
 const MAX_NAMESPACE_LENGTH = 128;
 
 /**

@@ -73,7 +73,7 @@ async function tellBrokers(
 ): Promise<void> {
   const body = toJsonBytes({ subscriptionSet: [change] });
   const { queues } = await topicOf(deps, topic);
-  // A lite topic may lie at any broker.
+  // A lite topic may be stored on any broker.
   await Promise.all(
     queues.filter(readable).map(async ({ brokerName }) => {
       const code = RequestCode.LITE_SUBSCRIPTION_CTL;
@@ -82,7 +82,7 @@ async function tellBrokers(
   );
 }
 
-/** Converts an option to RocketMQ's OffsetOption. A policy has its number as the value. */
+/** Converts an option to RocketMQ's OffsetOption. For a policy, the value is the policy's number. */
 function optionOf({ offset, offsetType, policy, tailN, timestamp }: OffsetOption): { type: string; value: number } {
   switch (offsetType) {
     case 'policy':

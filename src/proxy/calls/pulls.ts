@@ -128,7 +128,7 @@ export async function queryOffset(
   const { messageQueue, queryOffsetPolicy, timestamp } = request;
   if (queryOffsetPolicy === QueryOffsetPolicy.BEGINNING) {
     const { offset = 0 } = offsetIn(await ask(caller, RequestCode.GET_MIN_OFFSET, messageQueue, {}));
-    // A batch queue that has never had a message answers -1, which is no offset to pull from.
+    // A batch queue that has never had a message answers -1, which is not a valid offset to pull from.
     return { status: OK, offset: Math.max(0, offset) };
   }
   if (queryOffsetPolicy === QueryOffsetPolicy.END) {

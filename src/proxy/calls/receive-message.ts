@@ -50,7 +50,7 @@ function endStream({ clock }: ProxyDependencies, { call }: Caller, out: WireWrit
   endAnswer(call, out);
 }
 
-/** Holds the checked arguments of a receive. */
+/** Holds the checked arguments of a ReceiveMessage call. */
 interface ReceiveArguments {
   readonly group: string;
   readonly groupInfo: GroupInfo;
@@ -83,8 +83,8 @@ async function argumentsOf(
   const { queues } = await topicOf(deps, topic);
   const brokerName = brokerToRead(queues, request.messageQueue?.broker?.name ?? '', random);
   if (brokerName === undefined) throw new ProxyError(Code.FORBIDDEN, 'no readable queue');
-  // The group's settings decide this, and not the client's, because after a restart of the proxy some clients send no
-  // settings for minutes.
+  // This comes from the group's settings rather than the client's, because after a restart of the proxy some clients
+  // send no settings for minutes.
   const isLite = Boolean(groupInfo.attributes.get('lite.bind.topic'));
   // A push consumer of an orderly group is assigned single queues, and receives from exactly the one that it names. A
   // simple consumer also names a queue, but picks any one from its route, so it gets the messages of all queues of that
@@ -173,7 +173,7 @@ function heldBy({ group, topic }: ReceiveArguments, { handles, message, queueOff
   return { group, topic, messageId: message.messageId.toString(), handle, liteTopic };
 }
 
-/** Returns for how many ms the broker may wait. @throws ProxyError if the client's deadline is too short */
+/** Returns how long the broker may wait, in ms. @throws ProxyError if the client's deadline is too short */
 function pollTimeMs(
   { clock, config }: ProxyDependencies,
   { call, session }: Caller,
@@ -231,9 +231,10 @@ function nothingIn(response: RemotingResponse): Status | undefined {
 
 /**
  * Returns whether a popped message goes to the client, and disposes of it if not. A message with an unwanted tag is
- * acknowledged; it can come because brokers filter by a hash that tags may share. A message that has failed too often,
- * or whose body can't be decoded, becomes a dead letter. A message from a dead letter topic is never made one again. It
- * is delivered however often it has failed, and is acknowledged if its body can't be decoded.
+ * acknowledged; it can get this far because brokers filter by hash, and two tags may have the same hash. A message that
+ * has failed too often, or whose body can't be decoded, becomes a dead letter. A message from a dead letter topic never
+ * becomes a dead letter again. It is delivered no matter how often it has failed, and is acknowledged if its body can't
+ * be decoded.
  */
 function isWanted(deps: ProxyDependencies, caller: Caller, popped: PoppedMessage, asked: ReceiveArguments): boolean {
   const { message } = popped;

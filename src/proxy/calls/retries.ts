@@ -22,8 +22,8 @@ import { checkInvisibleTime } from './receive-message.ts';
 /** A push consumer's failed message comes back after this time at the earliest. */
 const MIN_RETRY_MS = 1_000;
 /**
- * A pause lasts at most one day. A retry policy may name any time, but by default a broker's timer refuses more than
- * three days.
+ * A pause lasts at most one day. A retry policy may name any time, but by default a broker's timer refuses a delay of
+ * more than three days.
  */
 const MAX_RETRY_MS = 86_400_000;
 
@@ -46,7 +46,7 @@ export async function changeInvisibleDuration(
 
 /**
  * Unlike RocketMQ, the proxy itself enforces the pauses of the group's retry policy, because the Node client returns a
- * failed message at once.
+ * failed message immediately.
  */
 async function minPauseMs(deps: ProxyDependencies, group: string, failures: number, suspend: boolean): Promise<number> {
   // A suspended message has not failed.

@@ -22,7 +22,7 @@ import { lookUpTopic, topicOf } from './routes.ts';
 const SEND_TIMEOUT_MS = 3_000;
 
 const notSafe = (code: number, name: string): Status => status(code, `send message failed, sendStatus=${name}`);
-/** The answers of brokers that have stored the message. */
+/** The response codes which mean that the broker has stored the message, each with the status for the client. */
 const STORED: ReadonlyMap<number, Status> = new Map([
   [ResponseCode.SUCCESS, OK],
   [ResponseCode.FLUSH_DISK_TIMEOUT, notSafe(Code.MASTER_PERSISTENCE_TIMEOUT, 'FLUSH_DISK_TIMEOUT')],

@@ -1,8 +1,9 @@
 // Extends the invisible time of messages while a connected push consumer works on them. The client keeps using its
 // first receipt handle. RocketMQ calls this DefaultReceiptHandleManager.
 //
-// A renewal keeps a message invisible for at most one invisible time after the client's last call. So the messages of a
-// client that was killed come back within that time. RocketMQ renews for up to an hour at once.
+// A renewal keeps a message invisible for at most `defaultInvisibleTimeMills` after the client's last call. So the
+// messages of a client that was killed come back within that time. In RocketMQ, a single renewal can last up to an
+// hour.
 
 import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
@@ -31,7 +32,10 @@ interface Renewed {
   renewing?: Promise<void> | undefined;
 }
 
-/** Holds the messages of one client, by `keyOf` their first handle, which is the one that the client has. */
+/**
+ * Holds the messages of one client, keyed by `keyOf`. The key uses a message's first handle, which is the one that the
+ * client has.
+ */
 type OfClient = Map<string, Renewed>;
 
 export class AutoRenewal {
@@ -61,7 +65,7 @@ export class AutoRenewal {
     messages.set(keyOf(held), entry);
   }
 
-  /** Stops renewing a message, and returns its current handle: at once, or after the renewal that is under way. */
+  /** Stops renewing a message, and returns its current handle: immediately, or after the renewal that is under way. */
   take(session: ClientSession, held: Held): Taken | Promise<Taken> {
     const messages = this.#clients.get(session);
     if (messages === undefined) return { held };

@@ -19,7 +19,7 @@ export class ClientSession implements AskedClient {
   readonly questions: BrokerQuestions;
   /** The client's latest settings, or undefined if it has sent none since the proxy started. */
   settings: Settings | undefined;
-  /** Sends a command to the client, while it has a stream for them. */
+  /** Sends a command to the client, as long as the client has a telemetry stream. */
   command: ((command: TelemetryCommand) => void) | undefined;
   /** Ends the client's stream for commands. */
   endStream: () => void = () => {};

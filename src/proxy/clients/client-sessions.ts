@@ -75,7 +75,7 @@ export class ClientSessions {
       this.#logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
         peer: session.remoteAddress,
       });
-      // A Java client can reopen its stream while it closes, and then waits until we end it.
+      // A Java client may reopen its stream while shutting down. It then waits until we end that stream.
       session.endStream();
       this.end(session);
     }

@@ -58,7 +58,7 @@ export function consumerSettings(config: ProxyConfig, own: Settings, group: Grou
   };
 }
 
-/** As in RocketMQ, an unknown mode counts as `off`. */
+/** As in RocketMQ, an unknown mode is treated as `off`. */
 function metricOf({ metricCollectorAddress, metricCollectorMode }: ProxyConfig, own: Settings): Settings['metric'] {
   const mode = metricCollectorMode.toLowerCase();
   if (mode === 'proxy') return { on: true, endpoints: own.accessPoint };

@@ -14,7 +14,7 @@ const STEPS_MS = [1, 5, 10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600,
 const EXPONENTIAL = { initial: 5000, max: 7_200_000, multiplier: 2 };
 /** Only this many pauses are compared when an exponential policy is fitted to steps. */
 const MAX_FITTED_PAUSES = 64;
-/** The versions of the client for Node that read the seconds of a pause as milliseconds. */
+/** The versions of the Node client that read the seconds of a pause as milliseconds. */
 const NODE_WITH_WRONG_UNIT = /^1\.0\.[0-8](?!\d)/;
 
 type Exponential = typeof EXPONENTIAL;
@@ -26,7 +26,7 @@ export function maxAttempts({ retryMaxTimes }: GroupInfo): number {
 
 /**
  * Returns the pause after a failure, if the message has failed `failures` times before. The Java client chooses the
- * same one.
+ * same pause.
  */
 export function retryDelayMs(group: GroupInfo, failures: number): number {
   const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;
@@ -37,7 +37,7 @@ export function retryDelayMs(group: GroupInfo, failures: number): number {
 
 /**
  * Returns the policy as it is sent to a client. The proxy itself enforces the pauses of most messages, but an ordered
- * message is tried again inside the client. The client for Node can do that only with an exponential policy.
+ * message is tried again inside the client. The Node client can do that only with an exponential policy.
  */
 export function retryPolicyFor({ userAgent }: Settings, group: GroupInfo): RetryPolicy {
   const { exponential = EXPONENTIAL, type } = group.groupRetryPolicy;

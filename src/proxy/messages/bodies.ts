@@ -8,9 +8,10 @@ import { type StoredMessage, SysFlag } from '../../message/index.ts';
 const ZLIB_FIRST_BYTE = 0x78;
 
 /**
- * Returns whether a gRPC client has labelled the body as GZIP. The record says only that it is compressed, and names no
- * method. Old remoting clients name no method either, and use zlib. So a body that looks like zlib is taken for one of
- * theirs. As in RocketMQ, any other body counts as GZIP, whatever its bytes are.
+ * Returns whether a gRPC client has labelled the body as GZIP. The record of such a message says only that the body is
+ * compressed, and names no method. Old remoting clients name no method either, and use zlib. So a body that looks like
+ * zlib is assumed to come from such a client. As in RocketMQ, any other body is treated as GZIP, whatever its bytes
+ * are.
  */
 export function isGzipped(message: StoredMessage): boolean {
   const { body, sysFlag } = message;

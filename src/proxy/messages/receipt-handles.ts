@@ -1,5 +1,6 @@
 // The receipt handle of a gRPC client is the remoting handle plus the message's physical offset. The offset is needed
-// to make it a dead letter. Any proxy accepts the handle, Java's too. RocketMQ calls this ReceiptHandle.
+// to make the message a dead letter. Any proxy accepts the handle, including RocketMQ's Java proxy. RocketMQ calls this
+// ReceiptHandle.
 //
 //   startOffset popTime invisibleTime reviveQueueId retryFlag brokerName queueId queueOffset [commitLogOffset]
 
@@ -14,7 +15,7 @@ const NINTH_WORD = /^(?:[^ ]* ){8}(\d{1,15})(?: |$)/;
 
 export interface ProxyHandle extends ReceiptHandle {
   readonly queueOffset: number;
-  /** It is -1 if the handle does not have it. */
+  /** This is -1 if the handle's text does not include it. */
   readonly commitLogOffset: number;
   readonly text: string;
 }

@@ -23,7 +23,8 @@ export class MessageWriter {
 
   /**
    * `topic` is the topic to show. For a retried message, it is the original topic. Unlike RocketMQ, a name with `%` is
-   * not split into namespace and name, because clients would acknowledge the message in the topic of the second part.
+   * not split into namespace and name, because clients would acknowledge the message under the part after the `%`,
+   * which is a different topic.
    */
   constructor(out: WireWriter, topic: string) {
     this.#out = out;
@@ -69,7 +70,7 @@ function writeSystemProperties(out: WireWriter, record: StoredRecord, popped: Po
   writeKeys(out, 2, system[Slot.KEYS]);
   out.text(3, record.messageId);
   writeDigest(out, 4, record.body);
-  // A body that could not be decoded has no encoding. Only the commands of the telemetry stream can carry one.
+  // A body that could not be decoded has no encoding. Only the commands of the telemetry stream can carry such a body.
   if (record.bodyFault === undefined) out.int(5, record.isGzip ? Encoding.GZIP : Encoding.IDENTITY);
   out.int(6, MessageType[typeOfBits(record.signs)]);
   writeTime(out, 7, record.bornTimestamp);
@@ -117,7 +118,7 @@ function writeKeys(out: WireWriter, field: number, keys: Text | undefined): void
   }
 }
 
-/** Clients throw without a digest. We use MD5, because clients format the other checksums differently. */
+/** Clients throw if a message has no digest. We use MD5, because clients format the other checksums differently. */
 function writeDigest(out: WireWriter, field: number, { bytes, end, start }: Text): void {
   const digest = out.begin(field);
   out.int(1, DigestType.MD5);

@@ -1,5 +1,5 @@
-// Converts a client's message to a remoting send. Checks and error texts follow RocketMQ's SendMessageActivity. They
-// also keep the separator characters out of properties.
+// Converts a client's message to a remoting send. Checks and error texts follow RocketMQ's SendMessageActivity. The
+// checks also keep the separator characters out of properties.
 
 import { type Clock, indexOfByte } from '../../common/index.ts';
 import {
@@ -60,14 +60,17 @@ export function checkBody(config: ProxyConfig, { length }: Uint8Array): void {
   if (max > 0 && length > max) refuse(Code.MESSAGE_BODY_TOO_LARGE, `message body cannot exceed the max ${max}`);
 }
 
-/** Returns the flags of the record, which say how the body is encoded, and whether it is half of a transaction. */
+/**
+ * Returns the flags of the record, which say how the body is encoded, and whether the message is a transaction's half
+ * message.
+ */
 export function sysFlagOf({ bodyEncoding, messageType }: SentMessage): number {
   const compressed = bodyEncoding === Encoding.GZIP ? SysFlag.COMPRESSED : 0;
   const prepared = messageType === MessageType.TRANSACTION ? SysFlag.TRANSACTION_PREPARED : 0;
   return compressed | prepared;
 }
 
-/** Checks the properties of one message, and writes them as a record has them. */
+/** Checks the properties of one message, and writes them in the format used in records. */
 export class PropertiesWriter {
   readonly #config: ProxyConfig;
   readonly #clock: Clock;
@@ -80,12 +83,12 @@ export class PropertiesWriter {
     this.#out = out;
   }
 
-  /** The type that the written properties show. */
+  /** The message type that the written properties imply. */
   get type(): MessageTypeName {
     return typeOfBits(this.#signs);
   }
 
-  /** Returns their text. `remoteAddress` is the born host if the client names none. @throws ProxyError */
+  /** Returns the encoded properties. `remoteAddress` is the born host if the client names none. @throws ProxyError */
   write(message: SentMessage, topic: string, remoteAddress: string): Buffer {
     const start = this.#out.length;
     const { bornHost, deliveryTimestamp, messageId, priority } = message;
@@ -118,7 +121,10 @@ export class PropertiesWriter {
     return this.#out.view(start);
   }
 
-  /** This method, `#tag` and `#keys` each write properties, and return the bytes that count for maxUserPropertySize. */
+  /**
+   * This method, `#tag` and `#keys` each write properties, and return the number of bytes that count towards
+   * maxUserPropertySize.
+   */
   #userProperties({ userProperties }: SentMessage): number {
     if (userProperties === undefined) return 0;
     const max = this.#config.userPropertyMaxNum;

@@ -70,10 +70,10 @@ export class StoredRecord {
   /** The body may be any bytes, although it is held as a Text. */
   body: Text = NO_TEXT;
   isGzip = false;
-  /** Why the body could not be decompressed. It then has the bytes that are stored. */
+  /** Why the body could not be decompressed. If this is set, `body` holds the stored bytes unchanged. */
   bodyFault: string | undefined = undefined;
   readonly system: Array<Text | undefined> = new Array(SLOT_NAMES.length);
-  /** The user properties, with names and values in turn. */
+  /** The user properties, as alternating names and values. */
   readonly user: Text[] = [];
   /** The bits from which `typeOfBits` finds the type of the message. */
   signs = 0;
@@ -88,7 +88,7 @@ export class StoredRecord {
   }
 
   /**
-   * Reads a record where it lies. Returns undefined if it must be decoded first: it is compressed or a batch, has no
+   * Reads a record in place. Returns undefined if it must be decoded first: it is compressed or a batch, has no
    * id, or has properties that are not UTF-8.
    */
   static inPlace(bytes: Buffer, words: DataView, view: RecordView): StoredRecord | undefined {
@@ -159,7 +159,8 @@ export class StoredRecord {
 }
 
 /**
- * Reads consecutive records up to the first invalid one. With `unpack`, a batch's record gives one for each message.
+ * Reads consecutive records up to the first invalid one. With `unpack`, a batch is split into one record for each
+ * message.
  */
 export function storedRecords(body: Uint8Array, unpack: boolean): StoredRecord[] {
   const bytes = bufferOf(body);

@@ -14,7 +14,7 @@ export interface Codec<T> {
 
 const KEPT_WRITER_BYTES = 16 * 1024;
 
-/** Reads 64-bit fields as numbers, in which offsets and times are exact. */
+/** Reads 64-bit fields as JavaScript numbers, which are large enough to hold offsets and times exactly. */
 class NumberReader extends protobuf.BufferReader {
   override int64(): protobuf.Long {
     // The library gives a number or a Long, depending on how the program has configured it.

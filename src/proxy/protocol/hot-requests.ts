@@ -1,6 +1,6 @@
-// Reads SendMessageRequest and AckMessageRequest without the protobuf library, because one of each comes for every
-// message. The library would make a string of every text. Here a text stays a range of the request's bytes, and is
-// copied from there into the record. wire-reader.ts explains the encoding.
+// Reads SendMessageRequest and AckMessageRequest without the protobuf library, because every message needs one of each.
+// The library would make a string of every text. Here a text stays a range of the request's bytes, and is copied from
+// there into the record. wire-reader.ts explains the encoding.
 //
 //   SendMessageRequest
 //   └─ 1 Message, repeated                              readMessage
@@ -11,7 +11,7 @@
 //
 // The field numbers are those of definition.ts. WireReader negates them for varints. These functions must accept and
 // refuse the same bytes as the library. So a message field that comes twice is merged, as protobuf demands, and fields
-// that we don't use are checked all the same.
+// that we don't use are still checked.
 
 import { GrpcStatus, StreamFault } from './grpc-status.ts';
 import { NO_TEXT, type Text } from './text.ts';

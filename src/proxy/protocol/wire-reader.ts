@@ -1,7 +1,7 @@
-// Reads protobuf fields in place, for the requests that come once a message. All others go through codec.ts.
+// Reads protobuf fields in place, for the requests that are sent for every message. All others go through codec.ts.
 //
-// A message is a row of fields. Each begins with a tag, `field number << 3 | wire type`. Tags, lengths and integers are
-// varints: seven bits in each byte, the lowest first, and the high bit says that another byte follows.
+// A message is a sequence of fields. Each begins with a tag, `field number << 3 | wire type`. Tags, lengths and
+// integers are varints: seven bits in each byte, the lowest first, and the high bit says that another byte follows.
 //
 //   0a  04  12 02 54 31  28  96 01
 //   │   │   ╰─────────╯  │   ╰───╯ 0x16 + (0x01 << 7) = 150
@@ -10,7 +10,7 @@
 //   │   ╰ 4 bytes follow
 //   ╰ field 1, wire type 2: a length and bytes
 //
-// `next` moves over one field and only notes where it lies. The caller knows from the field's number whether to take it
+// `next` moves over one field and only notes where it is. The caller knows from the field's number whether to take it
 // as a text, as bytes or as a nested message, and nothing is copied for any of them. Our requests don't use the wire
 // types 1 (8 bytes), 5 (4 bytes), 3 and 4 (the start and end of a group), so those are skipped.
 

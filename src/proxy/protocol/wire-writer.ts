@@ -1,6 +1,6 @@
 // Writes bytes, and protobuf fields, into a buffer that is used again and again. wire-reader.ts explains the encoding.
 //
-// A nested message has its length in front, but that length is known only after its content is written. Instead of
+// A nested message is preceded by its length, but that length is known only after its content is written. Instead of
 // measuring first, `begin` leaves one byte for it, which is enough up to 127 bytes. For longer content, `end` moves the
 // content up to make room:
 //
@@ -24,7 +24,7 @@ const SHORT_STRING = 36;
 const TWO_32 = 0x1_0000_0000;
 
 export class WireWriter {
-  /** The bytes `[0, length)` of this buffer are written. It is replaced when it has to grow. */
+  /** The bytes `[0, length)` of this buffer hold the output so far. The buffer is replaced when it has to grow. */
   bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
   length = 0;
 

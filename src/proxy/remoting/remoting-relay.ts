@@ -2,8 +2,8 @@
 // it. Requests are passed on to the broker that they name. Each client gets its own connections to the brokers, so that
 // they can track it and call it back. RocketMQ's proxy tracks these clients itself instead.
 //
-// If there is a broker in this process, its server takes the client's connection, and serves it as on its own port.
-// Only the requests that concern other brokers are diverted to here.
+// If there is a broker in this process, its server takes the client's connection, and serves it as if the client had
+// connected to the broker's own port. Only the requests that concern other brokers are diverted to here.
 
 import type { Socket } from 'node:net';
 import { RemotingGuard } from '../../auth/index.ts';
@@ -48,7 +48,7 @@ const STOP_GRACE_MS = 1_500;
 /** This property marks messages that other clusters send here. */
 const TRANSFER_FLAG = 'TRANSFER_FLAG';
 
-/** Requests that go to the broker named in the header, with the field that says for how long the broker may wait. */
+/** Requests that go to the broker named in the header, each with the field that says how long the broker may wait. */
 const FORWARDED: ReadonlyMap<number, string | undefined> = new Map([
   [RequestCode.SEND_MESSAGE, undefined],
   [RequestCode.SEND_MESSAGE_V2, undefined],
@@ -96,7 +96,9 @@ export class RemotingRelay {
     });
   }
 
-  /** Closes the relay's own server. A broker in this process closes the connections that it has taken when it stops. */
+  /**
+   * Closes the relay's own server. If a broker in this process has taken the connections, it closes them when it stops.
+   */
   async close(): Promise<void> {
     if (this.#deps.own === undefined) await this.#server.close(STOP_GRACE_MS);
   }
@@ -128,7 +130,7 @@ export class RemotingRelay {
     switch (code) {
       case RequestCode.LOCK_BATCH_MQ:
       case RequestCode.UNLOCK_BATCH_MQ: {
-        // All queues of such a request are of one broker.
+        // All queues of such a request belong to the same broker.
         const kept = keptRequest(request);
         const queue = (parseJson(kept.body) as { mqSet?: Array<{ brokerName?: string }> } | null)?.mqSet?.[0];
         return this.#staysHere(queue?.brokerName) ? undefined : this.#lock(client, kept, queue?.brokerName);
@@ -262,7 +264,7 @@ export class RemotingRelay {
 
   /**
    * Only the brokers of a group's topics know all of its members, including those behind other proxies, so they come
-   * first. A client that is no member, such as mqadmin, finds the brokers by the group's retry topic.
+   * first. If the client is not a member (mqadmin, for example), the brokers are found through the group's retry topic.
    */
   async #brokersOfGroup({ heartbeat }: Client, group: string): Promise<string[]> {
     const { cluster, topics } = this.#deps;

@@ -35,8 +35,8 @@ export async function routeThrough(
 ): Promise<object> {
   const listed = cluster?.client.routes.get(topic);
   const hasMaster = (name: string): boolean => own?.isMasterOf(name) || cluster?.masterOf(name) !== undefined;
-  // Producers avoid a broker name that shows only a slave. If all names showed only slaves, producers would stop
-  // sending until their next poll of the route, long after the election.
+  // Producers avoid a broker name that shows only a slave. So if no broker has a master, all are listed as masters.
+  // Otherwise producers would stop sending until their next poll of the route, long after the election.
   const isAnyLed = queues.some(({ brokerName }) => hasMaster(brokerName));
   const brokerDatas = queues.map(({ brokerName }) => ({
     brokerAddrs: { [isAnyLed && !hasMaster(brokerName) ? 1 : 0]: address },

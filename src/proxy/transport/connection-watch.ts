@@ -15,8 +15,8 @@ export interface WatchOptions {
 /** `check` is called at this interval. */
 export const SWEEP_MS = 30_000;
 /**
- * An idle connection whose client does not answer a ping is kept for this much longer. RocketMQ pings its clients only
- * after the same time.
+ * An idle connection whose client does not answer a ping is kept for this much longer. RocketMQ waits this long before
+ * it even pings a client.
  */
 const MAX_STANDSTILL_MS = 2 * 3_600_000;
 /**
@@ -41,7 +41,7 @@ export class ConnectionWatch {
     this.#options = options;
   }
 
-  /** Closes the connection if it is due. Returns the reason if the operator should hear of it. */
+  /** Closes the connection if it has been idle or stalled for too long. Returns the reason if it should be logged. */
   check(): string | undefined {
     const connection = this.#connection;
     const { received } = connection.windows;

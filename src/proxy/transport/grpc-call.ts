@@ -20,9 +20,9 @@ export interface CallOutput {
   readonly isBackedUp: boolean;
   /** False once the connection has closed. */
   readonly isConnected: boolean;
-  /** Closes the connection at once, without a GOAWAY. */
+  /** Closes the connection immediately, without a GOAWAY. */
   destroy(): void;
-  /** Sends the messages in `frames[0, length)`, and behind the last ones the status. The bytes are copied. */
+  /** Sends the messages in `frames[0, length)`, followed by the status if one is given. The bytes are copied. */
   send(call: GrpcCall, frames: Uint8Array, length: number, status: StatusLine | undefined): void;
 }
 
@@ -39,7 +39,7 @@ const NO_FRAMES = Buffer.alloc(0);
 export interface CallReader {
   /** Gets the message `bytes[start, end)`. These bytes never change. */
   message?(call: GrpcCall, bytes: Buffer, start: number, end: number): void;
-  /** If a reader has this method, the client's bytes are dropped unread, and it is called for each piece. */
+  /** If a reader has this method, the client's bytes are dropped unread, and the method is called for each piece. */
   skipped?(): void;
   /** Called when the client has sent its last message. */
   ended?(call: GrpcCall): void;
@@ -119,7 +119,7 @@ export class GrpcCall {
     return this.#open;
   }
 
-  /** Whether the connection that the call came by is still there, even if the call has ended. */
+  /** Whether the call's connection is still open, even if the call has ended. */
   get isConnected(): boolean {
     return this.#output.isConnected;
   }
@@ -139,7 +139,7 @@ export class GrpcCall {
     this.#watcher = watcher;
   }
 
-  /** Tells the watcher that the proxy stops. */
+  /** Tells the watcher that the proxy is stopping. */
   stop(): void {
     this.#watcher?.stopping();
   }
@@ -156,7 +156,7 @@ export class GrpcCall {
     this.endWith(frames, frames.length, line);
   }
 
-  /** Works like `end`, with any number of messages that have their heads already: `frames[0, length)`. */
+  /** Works like `end`, with any number of messages that already have their 5-byte prefixes: `frames[0, length)`. */
   endWith(frames: Uint8Array, length: number, status: StatusLine = OK): void {
     if (!this.#open) return;
     this.#open = false;
@@ -171,12 +171,12 @@ export class GrpcCall {
     this.#watcher?.cancelled?.();
   }
 
-  /** Ends the connection that the call came by. */
+  /** Ends the call's connection. */
   disconnect(): void {
     this.#output.destroy();
   }
 
-  /** Takes `bytes[start, end)` of the client. */
+  /** Takes `bytes[start, end)`, which the client has sent. */
   input(bytes: Buffer, start: number, end: number): void {
     if (!this.#open || start === end) return;
     if (this.#input?.skipped !== undefined) this.#input.skipped();

@@ -1,7 +1,7 @@
 // Keeps the streams of one HTTP/2 connection (RFC 9113), with only what gRPC needs. We don't use node:http2, or grpc-js
 // on top of it: with it a send cost 64 µs of CPU.
 //
-// Each call is one stream. A usual call, such as a send, takes this way:
+// Each call is one stream. A usual call, such as a send, takes this path:
 //
 //   socket ─► Http2Input ─┬─ HEADERS ─► HeaderDecoder ─► onHeaders: creates a GrpcCall, and finds its handler
 //                         └─ DATA ─────────────────────► onData: gives the message to the call's reader
@@ -9,8 +9,8 @@
 //   socket ◄─ Http2Output ◄─ HEADERS, DATA, HEADERS ◄─ send ◄─┘   The last HEADERS frame carries the status.
 //
 // What makes this cheap is what it leaves out. A call has no Node stream and no promise. A message that fills exactly
-// one DATA frame is handed on where it lies in the socket's chunk. The headers of an answer are constant bytes. All
-// answers of a loop turn leave in one write.
+// one DATA frame is handed on as a range of the socket's chunk, without a copy. The headers of an answer are constant
+// bytes. All answers of a loop turn leave in one write.
 //
 // Flow control has two directions. We may send only what both the call's window and the connection's window allow; the
 // rest waits in `call.waiting` until a WINDOW_UPDATE comes. input-windows.ts decides how much the client may send.
@@ -67,8 +67,8 @@ const MAX_UNREAD_BYTES = 16 * 1024 * 1024;
 /** A limit of calls that can't be reached, because there are fewer stream numbers. It is not announced. */
 const NO_CALL_LIMIT = 2 ** 30;
 /**
- * A client may have this many calls reset at once, and this many more each second. Beyond that, its connection is
- * closed.
+ * A client may have CANCELS calls reset in a burst, and CANCELS_PER_SECOND more each second. Beyond that, its
+ * connection is closed.
  */
 const CANCELS = 2000;
 const CANCELS_PER_SECOND = 200;
@@ -89,12 +89,12 @@ export class GrpcConnection implements CallOutput, FrameListener {
   #lastId = 0;
   /**
    * The highest stream that we have reset. Frames may still be on their way to such a stream, and must be ignored. To
-   * keep no list, we ignore those of all closed streams up to this one.
+   * avoid keeping a list, we ignore the frames of all closed streams up to this one.
    */
   #highestResetId = 0;
   /** The monotonic time at which the bytes at hand arrived, or undefined between two reads. */
   #readAt: number | undefined;
-  /** Calls that were answered before their request ended. Its end usually follows in the same read. */
+  /** Calls that were answered before their request ended. The end of the request usually follows in the same read. */
   readonly #unended = new Set<number>();
   /** The number of bytes of answers that wait for the client's window. */
   #waiting = 0;
@@ -151,7 +151,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
     this.#endIfQuiet();
   }
 
-  /** Sends GOAWAY and closes at once, without waiting for the calls under way. */
+  /** Sends GOAWAY and closes immediately, without waiting for the calls under way. */
   abandon(): void {
     this.close();
     this.#output.flush();
@@ -321,8 +321,8 @@ export class GrpcConnection implements CallOutput, FrameListener {
   }
 
   /**
-   * Resets a call for a mistake of the client. It counts as a cancelled call. Otherwise a client could get around the
-   * limit CANCELS by making mistakes.
+   * Resets a call because the client has made a mistake. It counts as a cancelled call. Otherwise a client could get
+   * around the limit CANCELS by making mistakes.
    */
   #fail(call: GrpcCall, code: number): void {
     this.#reset(call.id, code);

@@ -11,7 +11,7 @@ import { Health } from './health.ts';
 import { Reflection } from './reflection.ts';
 
 export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions, 'budget'> {
-  /** Give the budget of another server of this process to share it. By default, the server has one of its own. */
+  /** To share a budget with another server in this process, pass it here. By default, the server has one of its own. */
   readonly budget?: MemoryBudget;
   /** Tells health checks whether the proxy is ready to serve. It must not reject. By default, it is always ready. */
   readonly canServe?: () => Promise<boolean>;
@@ -19,10 +19,12 @@ export interface GrpcServerOptions extends Omit<ConnectionOptions & WatchOptions
 
 /**
  * After this much silence the kernel probes whether the peer's machine is still there. The peer's kernel answers even
- * while its program stands at a breakpoint. An HTTP/2 ping would get no answer then, and the peer would seem dead.
+ * while its program is paused at a breakpoint. An HTTP/2 ping would get no answer then, and the peer would seem dead.
  */
 const KEEP_ALIVE_MS = 30_000;
-/** This many mistakes of peers are logged at once, and this many more each second. The rest are only counted. */
+/**
+ * These limit how many mistakes of peers are logged: in a burst, and per second after that. The rest are only counted.
+ */
 const MAX_COMPLAINTS = 20;
 const MAX_COMPLAINTS_PER_SECOND = 1;
 

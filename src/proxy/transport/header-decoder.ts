@@ -201,7 +201,7 @@ function nameOf(text: string): Name {
   return { slot: (WANTED as readonly string[]).indexOf(text), length: text.length, kind: kindOfName(text) };
 }
 
-/** `length` is that of the value, which is empty here if the header is not wanted. */
+/** `length` is the real length of the value. It is needed because `value` is empty if the header is not wanted. */
 function headerOf(name: Name, value: string, length: number): Header {
   const kind = name.slot < 0 || isValidValue(WANTED[name.slot]!, value) ? name.kind : FieldKind.MALFORMED;
   return { name, value, kind, bytes: name.length + length + ENTRY_BYTES };

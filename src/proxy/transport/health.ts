@@ -1,5 +1,5 @@
 // Serves grpc.health.v1.Health, for load balancers and the probes of Kubernetes. Such probes can't sign their
-// requests, so it needs no credentials, and it tells nothing but whether the proxy serves.
+// requests, so this service needs no credentials. It reveals only whether the proxy is serving.
 
 import type { Clock, Timer } from '../../common/index.ts';
 import { codecOf } from '../protocol/codec.ts';
@@ -24,7 +24,7 @@ export class Health {
   ]);
   readonly #clock: Clock;
   readonly #canServe: () => Promise<boolean>;
-  /** The watching calls, with the status that each was sent last. */
+  /** The watching calls, each with the last status that was sent to it. */
   readonly #watchers = new Map<GrpcCall, number | undefined>();
   #hasStarted = false;
   #isStopping = false;
@@ -32,7 +32,7 @@ export class Health {
   #retry: Timer | undefined;
 
   /**
-   * `canServe` is asked until it says yes, and must not reject. From then on the proxy counts as serving until it
+   * `canServe` is asked until it says yes, and must not reject. From then on the proxy is reported as serving until it
    * stops. A later failure of a name server or broker hits all proxies alike, and taking them all out of a load
    * balancer would also end the work that can still be done.
    */
@@ -41,7 +41,7 @@ export class Health {
     this.#canServe = canServe;
   }
 
-  /** Tells the watchers that the proxy stops. Their calls end when their connections are closed. */
+  /** Tells the watchers that the proxy is stopping. Their calls end when their connections are closed. */
   stop(): void {
     this.#isStopping = true;
     this.#retry?.cancel();

@@ -1,5 +1,5 @@
-// Splits a connection's bytes into HTTP/2 frames (RFC 9113), and checks the rules that hold whatever the state of a
-// stream is. Frames are read in place.
+// Splits a connection's bytes into HTTP/2 frames (RFC 9113), and checks the rules that hold regardless of a stream's
+// state. Frames are read in place.
 //
 //   length, 3 bytes | type | flags | stream, 4 bytes | payload
 
@@ -31,7 +31,7 @@ export interface FrameListener {
   onWindowUpdate(id: number, more: number): void;
 }
 
-/** The peer has sent a request of HTTP/1, so it can't read frames. */
+/** The peer has sent an HTTP/1 request, so it can't read frames. */
 export class Http1Request extends Error {}
 
 const HTTP1_START = /^(GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS) /;

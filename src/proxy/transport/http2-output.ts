@@ -17,7 +17,9 @@ const HEADERS = Buffer.concat([STATUS_200, literal('content-type', 'application/
 const NO_TABLE = Buffer.from([0x20]);
 const EMPTY = Buffer.alloc(0);
 const STATUS_OK = literal('grpc-status', '0');
-/** A client with an unknown compression gets UNIMPLEMENTED. gRPC demands that this answer lists the known ones. */
+/**
+ * A client that uses an unknown compression gets UNIMPLEMENTED. gRPC requires that answer to list the known encodings.
+ */
 const ENCODINGS = literal('grpc-accept-encoding', ACCEPTED_ENCODINGS);
 const FIRST_BYTES = 4096;
 /** All connections share this pool, so that an idle one holds no buffer. */

@@ -1,7 +1,7 @@
 // Defines the numbers of HTTP/2 (RFC 9113), and the limits that we announce.
 
 export const PREFACE: Buffer = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
-/** The head in front of a frame's payload has this many bytes. */
+/** The head before a frame's payload has this many bytes. */
 export const FRAME_HEAD = 9;
 /** Every peer must take frames of this size. */
 export const DEFAULT_FRAME_BYTES = 16_384;

@@ -75,7 +75,8 @@ function stepOf(from: number, bits: number): number {
 }
 
 /**
- * Decodes `source[start, end)` into `target`, which needs twice as much room. Returns the length; -1 if it is invalid.
+ * Decodes `source[start, end)` into `target`, which needs twice as much room. Returns the decoded length, or -1 if the
+ * input is invalid.
  */
 export function decodeHuffman(source: Uint8Array, start: number, end: number, target: Uint8Array): number {
   let length = 0;

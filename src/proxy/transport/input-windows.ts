@@ -1,7 +1,7 @@
 // Decides how much the client may send on each call of a connection, and so how much memory its requests take.
 //
 // A call may always send CALL_WINDOW bytes. For a longer message it needs a claim on the memory budget, and its window
-// opens to the whole message once that is granted. While it waits, the other calls of the connection go on.
+// opens to the whole message once the claim is granted. While that call waits, the other calls of the connection go on.
 
 import type { Claim, MemoryBudget } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
@@ -37,7 +37,9 @@ export class InputWindows {
     this.#announced = this.received;
   }
 
-  /** Called after a DATA frame of an open call. Gives the client the room that its next bytes need, if there is any. */
+  /**
+   * Called after a DATA frame of an open call. Gives the client the window that its next bytes need, if memory allows.
+   */
   update(call: GrpcCall): void {
     const { expected } = call;
     if (call.claim?.claimant !== undefined) this.#hasProgress = true;

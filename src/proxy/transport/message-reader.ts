@@ -91,7 +91,7 @@ export function isOneMessage(bytes: Buffer, start: number, end: number, limit: n
   return length >= 0 && length <= limit && bytes[start] === 0 && bytes.readUInt32BE(start + 1) === length;
 }
 
-/** Returns a copy of a message with its head in front. */
+/** Returns a copy of a message with its 5-byte prefix added. */
 export function framed(message: Uint8Array): Buffer {
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + message.length);
   bytes[0] = 0;

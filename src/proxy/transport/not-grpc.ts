@@ -14,7 +14,7 @@ const BODY = Buffer.from(`${TEXT}\n`);
  */
 const MAX_SKIPPED_BYTES = 16 * 1024;
 
-/** The whole answer to a request of HTTP/1. */
+/** The whole answer to an HTTP/1 request. */
 export const HTTP1_REFUSAL: string = [
   'HTTP/1.1 415 Unsupported Media Type',
   'content-type: text/plain; charset=utf-8',

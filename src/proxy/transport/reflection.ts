@@ -1,5 +1,5 @@
 // Serves gRPC's reflection, by which tools such as grpcurl learn the services and messages of a server. As in RocketMQ,
-// it needs no credentials, because it tells only the published definitions.
+// it needs no credentials, because it reveals only the published definitions.
 
 import { codecOf } from '../protocol/codec.ts';
 import { type FileDescriptor, fileDescriptors } from '../protocol/descriptors.ts';
@@ -27,7 +27,7 @@ export class Reflection {
       (call) => this.#serve(call),
     ]),
   );
-  /** They are made at the first request, since most servers never get one. */
+  /** The descriptors are built at the first request, since most servers never get one. */
   #files: readonly FileDescriptor[] | undefined;
 
   #serve(call: GrpcCall): void {
