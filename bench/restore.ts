@@ -41,8 +41,8 @@ async function upload(store: MessageStore, bucket: Bucket): Promise<void> {
 /** Lets all reads share one line of that speed. */
 function throughNetwork(bucket: Bucket): Bucket {
   let freeAt = 0;
-  const get: Bucket['get'] = async (key, range) => {
-    const bytes = await bucket.get(key, range);
+  const get: Bucket['get'] = async (...request) => {
+    const bytes = await bucket.get(...request);
     freeAt = Math.max(freeAt, performance.now()) + bytes.length / NETWORK_BYTES_PER_MS;
     await delay(freeAt - performance.now());
     return bytes;

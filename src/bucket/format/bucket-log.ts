@@ -71,10 +71,11 @@ export class BucketLog {
 
   /**
    * Returns the bytes [from, to) of the log, with one GET for each piece that they touch. Behind its first eight bytes,
-   * a filler reads as zeros. `into` is used for the result if it is given.
+   * a filler reads as zeros. `into` is used for the result if it is given. `scratch` is offered to the GETs, which saves
+   * them an allocation (see `Bucket.get`). It must not overlap `into`.
    * @throws BucketError, BucketDamage, and GantryError REMOVED if the bucket does not have the range (any more).
    */
-  async read(from: number, to: number, into?: Uint8Array): Promise<Uint8Array> {
+  async read(from: number, to: number, into?: Uint8Array, scratch?: Uint8Array): Promise<Uint8Array> {
     for (let missed = ''; ; ) {
       const manifest = this.#manifest;
       if (!this.has(from, to)) {
@@ -82,7 +83,7 @@ export class BucketLog {
         throw new GantryError('REMOVED', `${has}${manifest.gaps.length > 0 ? ' with gaps' : ''}, not ${from} to ${to}`);
       }
       try {
-        return await this.#readWith(manifest, from, to, into);
+        return await this.#readWith(manifest, from, to, into, scratch);
       } catch (error) {
         // The writer removes pieces that it has merged, so a missing piece is looked up in a newer manifest. If that
         // names the same piece, the piece is really lost.
@@ -112,7 +113,13 @@ export class BucketLog {
     return piece.start + at;
   }
 
-  async #readWith(manifest: Manifest, from: number, to: number, into: Uint8Array | undefined): Promise<Uint8Array> {
+  async #readWith(
+    manifest: Manifest,
+    from: number,
+    to: number,
+    into: Uint8Array | undefined,
+    scratch: Uint8Array | undefined,
+  ): Promise<Uint8Array> {
     const { url } = this.bucket;
     let target = into?.subarray(0, to - from);
     let at = from;
@@ -123,7 +130,7 @@ export class BucketLog {
       if (storedEnd > at) {
         const key = pieceKey(piece, manifest.fileSize);
         const range = blockRange(at - piece.start, storedEnd - piece.start, piece.stored);
-        const answer = await getNeeded(this.bucket, key, range);
+        const answer = await getNeeded(this.bucket, key, range, target && scratch);
         // `takeBlocks` checks a block before it moves it, and moves it only towards the front, over what it has passed.
         if (at === from && storedEnd === to && to - from >= IN_PLACE_BYTES) target ??= answer.subarray(0, to - from);
         target ??= Buffer.allocUnsafe(to - from);

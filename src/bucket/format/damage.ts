@@ -16,9 +16,14 @@ export class BucketDamage extends GantryError {
 }
 
 /** Fetches an object that must be there. @throws BucketDamage if it is not, and BucketError. */
-export async function getNeeded(bucket: Bucket, key: string, range?: ByteRange): Promise<Uint8Array> {
+export async function getNeeded(
+  bucket: Bucket,
+  key: string,
+  range?: ByteRange,
+  into?: Uint8Array,
+): Promise<Uint8Array> {
   try {
-    return await bucket.get(key, range);
+    return await bucket.get(key, range, into);
   } catch (error) {
     throw faultOf(error) === 'missing' ? new BucketDamage(bucket.url, key, 'is missing', true) : error;
   }

@@ -3,7 +3,7 @@
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
-import { BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
+import { BucketDamage, objectBytes, type Piece, sharedEnd } from '../format/index.ts';
 import { later } from '../target/directory-files.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
@@ -12,6 +12,8 @@ import type { WorkDirectory } from './work-directory.ts';
 const LANES = 8;
 /** After this many bytes the files are synced, and a later attempt need not fetch them again. */
 export const SAVE_EVERY_BYTES: number = 64 * 1024 ** 2;
+/** Pieces differ slightly in length. A lane's buffers are rounded up to this, so that they seldom have to grow. */
+const BUFFER_STEP_BYTES = 64 * 1024;
 const MAX_OPEN_FILES = 64;
 const MAX_NAMED = 100;
 
@@ -76,14 +78,18 @@ export class LogFetch {
   async #lane(pieces: AsyncGenerator<Piece>): Promise<void> {
     const { log, from, end } = this.#plan;
     const first = this.#work.state!.fetched;
-    let buffer = new Uint8Array(0);
+    // New buffers for each piece would cause a full garbage collection every few pieces.
+    let [buffer, scratch] = [new Uint8Array(0), new Uint8Array(0)];
     for (let next = await pieces.next(); !next.done && this.#failure === undefined; next = await pieces.next()) {
       const piece = next.value;
       const [start, stop] = [Math.max(piece.start, first), Math.min(piece.end, end)];
       const length = Math.min(piece.start + piece.stored, end) - start;
-      if (length > buffer.length) buffer = Buffer.allocUnsafeSlow(length);
+      if (piece.stored > buffer.length) {
+        buffer = Buffer.allocUnsafeSlow(Math.ceil(piece.stored / BUFFER_STEP_BYTES) * BUFFER_STEP_BYTES);
+        scratch = Buffer.allocUnsafeSlow(objectBytes(buffer.length));
+      }
       try {
-        if (length > 0) await this.#write(start, await log.read(start, start + length, buffer));
+        if (length > 0) await this.#write(start, await log.read(start, start + length, buffer, scratch));
         this.#wrote(start, stop);
       } catch (error) {
         if (!(error instanceof BucketDamage)) throw error;
