@@ -22,7 +22,7 @@ export interface Attempt {
 
 const CHANGES: readonly Action[] = ['Create', 'Update', 'Delete'];
 
-/** Returns whether the audit log names the request even if it is allowed. */
+/** Returns whether the need is a change, which the audit log records even if the request is allowed. */
 export function isChange(need: Need): boolean {
   return need.isRoutine !== true && CHANGES.includes(need.actions[0]!);
 }
@@ -56,8 +56,8 @@ export class AccessControl {
     if (failure !== undefined || !authorization.enabled || authorization.whitelist.has(request)) return failure;
     const needs = attempt.needs();
     if (needs.length === 0) return undefined;
-    // A request on the authentication whitelist has not proved its user. If it needs a permission, its signature is
-    // checked after all. Unlike Gantry, RocketMQ grants the permissions of whatever name the caller claims.
+    // A request on the authentication whitelist has not proved who its user is. If it needs a permission, its signature
+    // is checked after all. Unlike Gantry, RocketMQ grants the permissions of whatever name the caller claims.
     const unproven = authentication.enabled && isAnonymous ? this.#authenticate(attempt) : undefined;
     return unproven ?? this.refusal(username, needs, sourceIp, request);
   }
@@ -98,7 +98,7 @@ export class AccessControl {
     return undefined;
   }
 
-  /** Works like `refusal`, but without the audit log. Lists are filtered with it. */
+  /** Works like `refusal`, but without the audit log. It is used to filter lists. */
   allows(username: string, need: Need, sourceIp: string): boolean {
     if (!this.enabled) return true;
     const account = this.#usable(username);

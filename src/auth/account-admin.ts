@@ -121,7 +121,10 @@ function innerUserFault({ password, userStatus, userType }: User, inner: Credent
   return userType === 'Super' ? undefined : 'is not a super user';
 }
 
-/** Such a state is not refused, because it may be one step of replacing the inner user or its password. */
+/**
+ * A change that breaks the inner user causes a warning, not a refusal, because it may be one step of replacing the
+ * inner user or its password.
+ */
 function innerUserWarning(username: string, fault: string, advice: string): string {
   return (
     `the inner user ${quoted(username)} ${fault}: brokers and proxies sign their own requests with it ` +

@@ -1,4 +1,4 @@
-// Holds a user with its ACL, in a form that decides quickly. RocketMQ calls this AclAuthorizationHandler.
+// Holds a user with its ACL, in a form that allows quick decisions. RocketMQ calls this AclAuthorizationHandler.
 
 import { addressMatcher } from './address-ranges.ts';
 import type { Need, PolicyEntry, User } from './model.ts';
@@ -65,8 +65,8 @@ function matches({ actions, isFrom, resource }: Rule, need: Need, sourceIp: stri
 }
 
 /**
- * Tells which of two matching entries decides. A custom entry wins over a default one. Among entries of one policy type
- * the more exact resource wins, and if that is a tie too, Deny wins.
+ * Returns whether `a` wins over `b` when both entries match. A custom entry wins over a default one. Among entries of
+ * one policy type the more exact resource wins, and if that is a tie too, Deny wins.
  */
 function outranks(a: Rule, b: Rule): boolean {
   if (a.policyType !== b.policyType) return a.policyType === 'Custom';

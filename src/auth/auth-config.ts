@@ -16,7 +16,7 @@ export interface Stage {
 export interface AuthConfig {
   readonly authentication: Stage;
   readonly authorization: Stage;
-  /** After one good signature, a connection is trusted for this many ms. With 0 every signature is checked. */
+  /** After one good signature, a connection is trusted for this many ms. With 0, every signature is checked. */
   readonly statefulMs: number;
   /** The time in a gRPC signature may differ from ours by this many ms. 0 allows any time. */
   readonly signatureAgeMs: number;

@@ -28,7 +28,7 @@ const UNSIGNED =
   `${REQUIRED} is on: sign this request with the innerClientAuthenticationCredentials or the ` +
   'initAuthenticationUser of this server';
 
-/** Any other request counts as a change, so that a new one is never open by mistake. */
+/** Any other request counts as a change, so that a new kind of request is never left unprotected by mistake. */
 const READS = new Set<number>([
   RequestCode.GET_ROUTEINFO_BY_TOPIC,
   RequestCode.GET_BROKER_CLUSTER_INFO,

@@ -1,4 +1,4 @@
-// Explains a decision of the access control to an administrator. It asks the code that decides real requests.
+// Explains a decision of the access control to an administrator. It uses the same code that decides on real requests.
 
 import { type Clock, silentLogger } from '../common/index.ts';
 import { AccessControl } from './access-control.ts';

@@ -27,7 +27,7 @@ export interface Resource {
 
 /** One line of a user's ACL. */
 export interface PolicyEntry {
-  /** Default entries count only where no custom one matches. */
+  /** Default entries apply only where no custom one matches. */
   readonly policyType: (typeof POLICY_TYPES)[number];
   readonly resource: Resource;
   readonly actions: readonly Action[];
@@ -55,7 +55,8 @@ export function parseResource(key: string): Resource | undefined {
   if (key === '*') return { type: 'Any', pattern: 'ANY', name: '' };
   const [, typeName, name = '', star] = /^(\w+):([^*]*)(\*?)$/.exec(key) ?? [];
   const type = named(RESOURCE_TYPES, typeName);
-  // Unlike RocketMQ, we refuse `Any:orders`. There it matches everything, which nobody who writes it wants.
+  // Unlike RocketMQ, we refuse `Any:orders`. In RocketMQ it matches every resource, which its author can't have
+  // intended.
   if (type === undefined || (type === 'Any' && name !== '')) return undefined;
   if (star === '') return name === '' ? undefined : { type, pattern: 'LITERAL', name };
   return { type, pattern: name === '' ? 'ANY' : 'PREFIXED', name };

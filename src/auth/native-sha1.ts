@@ -15,7 +15,7 @@ import { assert, loadKoffi, viewOf } from '../common/index.ts';
 /** The sizes of a SHA-1 block and of its digest, in bytes. */
 export const BLOCK = 64;
 export const DIGEST = 20;
-/** For a longer text, the set-up of node:crypto doesn't matter. */
+/** Longer texts go to node:crypto, whose set-up cost is negligible for them. */
 export const MAX_TEXT_BYTES = 8192;
 
 const STATE_WORDS = 5;

@@ -23,7 +23,8 @@ const PERMISSIONS = new Map<string, Action[]>([
 const ACCOUNT_KEYS = /^(accessKey|secretKey|whiteRemoteAddress|admin|default(Topic|Group)Perm|(topic|group)Perms)$/;
 
 /**
- * Adds the accounts of `folder/plain_acl.yml` and of the files below `folder/acl` that the store doesn't have yet.
+ * Reads the accounts in `folder/plain_acl.yml` and in the files below `folder/acl`, and adds those that the store
+ * doesn't have yet.
  * @throws GantryError CONFIG_FILE if a file has an error. Nothing is added then.
  */
 export function migratePlainAcl(fs: FileSystem, folder: string, store: AccountStore, logger: Logger): void {

@@ -12,7 +12,7 @@ export type AskBroker = (code: number, ext: ExtFields) => Promise<RemotingRespon
 
 /** An account is fetched again in the background after this time. */
 const REFRESH_MS = 20_000;
-/** An older account is not used, even if no broker answers. */
+/** An account fetched longer ago than this is not used, even if no broker answers. */
 const EXPIRY_MS = 60_000;
 /** Unknown users are refused while this many look-ups are under way, so that made-up names can't flood the brokers. */
 const MAX_LOOKUPS = 256;

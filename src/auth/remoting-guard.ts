@@ -56,8 +56,8 @@ const GRANTS_PER_LAYOUT = 16;
 const BODY_LIMIT = 4 * 1024 * 1024;
 
 /**
- * These requests name a message by its physical offset. Each has the action that is needed on the message's topic, and
- * the name of the header field that holds the consumer group, if there is one.
+ * These requests name a message by its physical offset. Each entry gives the action that is needed on the message's
+ * topic, and the name of the header field that holds the consumer group, if there is one.
  */
 const BY_OFFSET = new Map<number, [Action, string?]>([
   [RequestCode.VIEW_MESSAGE_BY_ID, ['Get']],
@@ -181,7 +181,7 @@ export class RemotingGuard implements RequestGuard {
     return true;
   }
 
-  /** Keeps the request, and all that follows it on its connection, until it is known whether it is refused. */
+  /** Holds the request, and all that follows it on its connection, until `refusal` has settled. */
   #hold(request: Request, refusal: Promise<string | undefined>): void {
     const held = request.hold();
     held.channel.holdInput();

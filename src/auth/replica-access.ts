@@ -1,5 +1,5 @@
-// Protects haListenPort and DLedger's port. They carry the whole CommitLog, and RocketMQ's protocols there know no
-// users.
+// Protects haListenPort and DLedger's port. They carry the whole CommitLog, and RocketMQ's protocols on these ports
+// have no notion of users.
 
 import type { Socket } from 'node:net';
 import type { Settings } from '../common/config/index.ts';
@@ -66,7 +66,7 @@ export class ReplicaAccess implements RequestGuard {
     return false;
   };
 
-  /** Hands a new connection to haListenPort to `ready`, or closes it. */
+  /** Checks a new connection on haListenPort, and either passes it to `ready` or closes it. */
   accept(socket: Socket, ready: (socket: Socket) => void): void {
     if (!this.admit(socket)) return;
     const check = (opened: Socket): void => this.#check(opened, ready);

@@ -1,10 +1,10 @@
-// Adds a login to haListenPort, whose own protocol knows no users (docs/formats/replica-requests.md).
+// Adds a login to haListenPort, whose own protocol has no notion of users (docs/formats/replica-requests.md).
 //
 //   master ─► slave   MARK (12 bytes), random bytes (20)
 //   slave ─► master   MARK (12 bytes), HMAC-SHA256 (32)
 //
 // A slave can't know beforehand whether its master asks for a login, and Java masters would not understand one. So it
-// begins the usual protocol at once, and answers only if the master's first bytes are a challenge. The master holds
+// begins the usual protocol immediately, and answers only if the master's first bytes are a challenge. The master holds
 // back what arrives before the answer, and passes it on afterwards.
 
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
@@ -24,8 +24,8 @@ const PROOF_BYTES = 32;
 const MAX_HELD_BYTES = 4096;
 
 /**
- * Challenges the peer, and tells `done` whether its answer is right. The socket is paused then, with all other bytes
- * put back. `done` is not called if the peer stays silent.
+ * Challenges the peer, and tells `done` whether its answer is right. At that point the socket is paused. After a right
+ * answer, all other received bytes are put back into it. `done` is not called if the peer stays silent.
  */
 export function askLogin(socket: Socket, credentials: Credentials, done: (isRight: boolean) => void): void {
   const challenge = Buffer.concat([MARK, randomBytes(CHALLENGE_BYTES - MARK.length)]);

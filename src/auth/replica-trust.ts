@@ -37,8 +37,8 @@ export class ReplicaTrust {
   }
 
   /**
-   * Tells whether a certificate is that of a replica. It must have passed the TLS handshake. Whoever has this server's
-   * own certificate and key is a replica too.
+   * Returns whether a certificate is that of a replica. The certificate must have passed the TLS handshake. Whoever has
+   * this server's own certificate and key is a replica too.
    */
   knows(certificate: X509Certificate | undefined): boolean {
     if (certificate === undefined) return false;
@@ -51,7 +51,7 @@ export class ReplicaTrust {
     return this.namesCertificates && (isNamed || this.#subjects.length === 0) && isIssued !== false;
   }
 
-  /** Returns whether a request comes from a replica. One proof counts for the whole connection. */
+  /** Returns whether a request comes from a replica. One proof is valid for the whole connection. */
   sent(request: Request): boolean {
     const { channel } = request;
     if (this.#proven.has(channel)) return true;

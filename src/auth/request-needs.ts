@@ -101,8 +101,8 @@ function pairIn(json: Fields, groupField: string, actions: Actions = SUB): Need[
 }
 
 /**
- * Each field of an acknowledgement in a batch has a short and a long name. Both are checked, whichever the handler
- * prefers.
+ * Each field of an acknowledgement in a batch has a short and a long name. Both are checked, so it doesn't matter which
+ * of them the handler reads.
  */
 function batchAck(ack: Fields): Need[] {
   const given = (...names: string[]): string[] => names.map((name) => textIn(ack, name)).filter((text) => text !== '');
@@ -195,7 +195,7 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   [cluster(GET), 'AUTH_GET_USER', 'AUTH_LIST_USER', 'AUTH_GET_ACL', 'AUTH_LIST_ACL'],
   [cluster(GET), 'GANTRY_GET_DRAIN', 'GANTRY_GET_HANDOVER'],
   [anyUser, 'GANTRY_IS_RELAYING'],
-  // The broker that forwards a request has checked its client.
+  // The broker that forwards a request has already checked the client's permissions.
   [(request) => cluster(UPDATE)(request).map((need) => ({ ...need, isRoutine: true })), 'GANTRY_FORWARD'],
 ];
 

@@ -80,7 +80,7 @@ export function loadNativeSha1(logger: Logger): NativeSha1 | undefined {
 
 export class SignatureCheck {
   readonly #sha1: NativeSha1 | undefined;
-  /** Without native SHA-1, the text lies here, behind a block for the key. */
+  /** Without native SHA-1, the text is stored here, after a block for the key. */
   readonly #keyAndText = new Uint8Array(BLOCK + MAX_TEXT_BYTES);
   /** Views of `#keyAndText` by the length of the text. */
   readonly #views: Array<Uint8Array | undefined> = new Array(MAX_TEXT_BYTES + 1).fill(undefined);

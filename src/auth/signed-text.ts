@@ -18,14 +18,14 @@ export function signedNames(header: HeaderView): string[] {
 }
 
 /**
- * Knows where the signed bytes lie in all headers of one HeaderLayout (src/remoting). Such headers have the same fields
+ * Knows where the signed bytes are in all headers of one HeaderLayout (src/remoting). Such headers have the same fields
  * in the same places, and differ only in bytes of values that need no JSON escape. So all of them have the same
  * escapes, which are decoded only once.
  */
 export class SignedText {
   /** The number of the field `Signature` in the header. */
   readonly signatureIndex: number;
-  /** The number of signed bytes in front of the body. */
+  /** The number of signed bytes before the body. */
   readonly headerBytes: number = 0;
   /**
    * Values are copied four bytes at a time. Each pair of numbers is the source of one such copy in the header, and its
@@ -78,7 +78,7 @@ export class SignedText {
     for (let i = 0; i < decoded.length; i += 2) target.setUint8(decoded[i + 1]!, decoded[i]!);
   }
 
-  /** Writes the body behind the values. `view` covers exactly `target`. */
+  /** Writes the body after the values. `view` covers exactly `target`. */
   gatherBody({ bodyEnd, bodyStart, buffer, header }: Request, target: Uint8Array, view: DataView): void {
     const length = bodyEnd - bodyStart;
     if (length <= MAX_LOOP_BYTES && buffer === header.buffer) {

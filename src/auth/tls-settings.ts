@@ -81,7 +81,7 @@ function pathsOf(tls: Settings, side: string): TlsPaths {
   return { keyPath, certPath, keyPassword, trustCertPath };
 }
 
-/** Older versions in the list are left out. */
+/** Versions before TLSv1.2 are ignored if the setting lists them. */
 function versionsOf(tls: Settings): NonNullable<TlsConfig['limits']> {
   const names = listOf(tls.text('tls.protocols'));
   if (names.length === 0) return {};

@@ -38,14 +38,14 @@ import type { Replication } from './role/replication.ts';
 import { takeBackProgress } from './role/take-back.ts';
 import { topicAt } from './topic-at.ts';
 
-/** A Java master sends its slave all consumer offsets in one answer, however many they are. */
+/** A Java master sends its slave all consumer offsets in one answer, however many there are. */
 const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
 
 /** Everything that a broker consists of. */
 export interface BrokerParts {
   readonly host: string;
   readonly port: number;
-  /** True if the system had to choose the port. The server then listens already. */
+  /** True if the system had to choose the port. In that case the server is already listening. */
   readonly isListening: boolean;
   readonly copies: LogCopies;
   readonly access: AccessControl;
@@ -254,7 +254,7 @@ async function serveRequests(
   return { routes, hold };
 }
 
-/** Makes the server stop reading from heavy senders while the store is behind, and counts connections. */
+/** Makes the server stop reading from heavy senders while the store can't keep up, and counts connections. */
 function connectServer(server: RemotingServer, { config, store, traffic }: BrokerContext): void {
   server.holdWhile(
     () => store.pressed,

@@ -1,5 +1,5 @@
 // The settings that the broker's own code reads. Their types, defaults and explanations come from the tables in
-// src/common/config. Some, such as those of the timer, stand in the store's table, because RocketMQ has them there.
+// src/common/config. Some, such as those of the timer, are in the store's table, because RocketMQ has them there.
 
 import { BROKER_SETTINGS, type ConfigOf, defaultsOf, STORE_SETTINGS } from '../common/config/index.ts';
 

@@ -117,7 +117,7 @@ export interface BrokerContextOptions {
   /** The store must be open. Its root directory contains the folder `config`. */
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
-  /** Where topics, groups and offsets lie. Default: in JSON files. */
+  /** Where topics, groups and offsets are stored. Default: in JSON files. */
   readonly tables?: OpenTables;
   /** The store writes filter bits from these filters. By default the context makes a table of its own. */
   readonly filters?: ConsumerFilterManager;

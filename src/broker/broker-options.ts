@@ -38,13 +38,13 @@ export interface BrokerOptions {
    * fetchNamesrvAddrByAddressServer is on.
    */
   namesrvAddrs?: string;
-  /** The broker registers with this name server of its own process too, whatever the others are. */
+  /** The broker registers with this name server of its own process too, whichever other name servers it uses. */
   ownNamesrvAddr?: string | undefined;
   /** The name servers are told that the broker is in this zone. The command line takes it from ROCKETMQ_ZONE. */
   zone?: string | undefined;
   /** The broker listens on this address. The default is 0.0.0.0. */
   host?: string;
-  /** Clients are told this port, if it differs from the one that the broker listens on, as with port mapping. */
+  /** The port that clients are told to use, if the broker listens on a different one, as with port mapping. */
   advertisedPort?: number;
   /** Unless this is false, the broker also listens on `listenPort - 2`, which old clients use (vipChannelEnabled). */
   vipPort?: boolean;
@@ -70,7 +70,7 @@ export interface BrokerDependencies {
   lookupNetwork?: LookupNetwork;
   /** @internal Opens the connections to name servers, controllers and other brokers. */
   dial?: Dial;
-  /** Takes the place of the bucket that gantryBucket names, if that is set. */
+  /** Takes the place of the bucket that gantryBucket names. It is used only if gantryBucket is set. */
   bucket?: Bucket;
   memoryBytes?: number;
   processId?: number;

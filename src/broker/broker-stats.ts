@@ -55,10 +55,10 @@ export class BrokerStats {
   getFound = 0;
   getMissed = 0;
   getMessages = 0;
-  /** These tell how many delivered bytes were too old for the page cache, and which group last got some. */
+  /** These record how many delivered bytes were too old for the page cache, and which group last got some. */
   coldBytes = 0;
   coldGroup: string | undefined;
-  /** Totals at the last two midnights (local time); 0 before the first one. */
+  /** Totals at the last two midnights (local time). They are 0 until the broker has run past those midnights. */
   putTodayMorning = 0;
   putYesterdayMorning = 0;
   getTodayMorning = 0;

@@ -12,7 +12,7 @@ import { type BrokerOptions, withDefaults } from './broker-options.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import type { Replication } from './role/replication.ts';
 
-/** As in RocketMQ, the second port lies this far below the first. */
+/** As in RocketMQ, the second port is this far below the first. */
 const VIP_PORT_OFFSET = 2;
 
 export class Broker {
@@ -96,7 +96,7 @@ export class Broker {
   }
 
   /**
-   * The name servers at which the other brokers are found. The one in this process counts only if no other is known,
+   * The name servers at which the other brokers are found. The one in this process is used only if no other is known,
    * because the other brokers may not register there.
    */
   get nameServers(): NameServerSource {
@@ -136,15 +136,15 @@ export class Broker {
   }
 
   /**
-   * Answers the pulls that wait for messages of a topic. Their clients pull again at once, and so report their consumer
-   * offset.
+   * Answers the pulls that wait for messages of a topic. Their clients pull again immediately, and so report their
+   * consumer offset.
    */
   answerPulls(topic: string): void {
     this.#parts.hold.answer(topic);
   }
 
   /**
-   * Tells the progress of a stop: `moved` changes with each finished step, and `filesLeft` counts the files of the
+   * Returns the progress of a stop: `moved` changes with each finished step, and `filesLeft` counts the files of the
    * store that must still be synced.
    */
   get stopState(): { moved: number; filesLeft: number } {

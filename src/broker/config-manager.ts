@@ -9,8 +9,8 @@
 // this before it returns; it is for rare changes by administrators. `persistInSlices` builds the text in slices and
 // writes it in the background; it is for frequent saves and long tables. `saved` waits for such a save.
 //
-// Topics, groups and offsets may lie in RocksDB instead (src/tables). Then the same calls write the rows that have
-// changed.
+// Topics, groups and offsets may be stored in RocksDB instead (src/tables). Then the same calls write the rows that
+// have changed.
 //
 // Unlike Gantry, RocketMQ accepts any file that starts with valid JSON, and starts with empty tables if both files are
 // empty. For a moment during each of its saves only `.bak` exists.
@@ -46,7 +46,7 @@ export interface ConfigDependencies {
   readonly tables?: OpenTables | undefined;
   /** With this setting, every name of a light queue counts as a topic and as a group without an entry in a table. */
   readonly enableLmq?: boolean;
-  /** These rules say which names of topics the store's disk can hold. Without them, it holds all. */
+  /** These rules say which names of topics the store's disk can hold. Without them, it can hold any name. */
   readonly nameRules?: NameRules;
 }
 
@@ -61,13 +61,13 @@ export type ConfigSource = 'file' | 'backup' | 'defaults';
 /** Describes a table that can be kept in RocksDB as well as in a JSON file. */
 export interface MovableTable {
   readonly name: TableName;
-  /** @throws on content that `decode` would refuse, beyond what src/tables checks. */
+  /** @throws on content that `decode` would refuse. It adds to the checks that src/tables makes. */
   readonly check?: (json: JsonObject) => void;
 }
 
 export abstract class ConfigManager {
   readonly path: string;
-  /** The name of the table's JSON file, also if it lies in RocksDB. */
+  /** The name of the table's JSON file, even if the table is stored in RocksDB. */
   readonly fileName: string;
   protected readonly deps: ConfigDependencies;
   /** This increases with every change. A save covers all changes up to the value at its start. */
@@ -140,7 +140,7 @@ export abstract class ConfigManager {
     return prettyDocument(document);
   }
 
-  /** Returns the same as `text`, in small pieces. The table may change between them. */
+  /** Returns the same as `text`, in small pieces. The table may change between two pieces. */
   pieces(): Iterable<string> {
     return this.encode();
   }

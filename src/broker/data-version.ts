@@ -1,4 +1,4 @@
-// The version of a table tells which of two copies is newer. Its fields are compared in this order: the version of the
+// The version of a table shows which of two copies is newer. Its fields are compared in this order: the version of the
 // state machine (the number of the last election), the counter, and the time. RocketMQ's class has the same name.
 
 export class DataVersion {

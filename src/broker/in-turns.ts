@@ -1,5 +1,5 @@
-// Runs long work in small steps, with other work in between. For example, converting all topics or offsets to text at
-// once would block the event loop for a tenth of a second or more.
+// Runs long work in small steps, with other work in between. For example, converting all topics or offsets to text in
+// one go would block the event loop for a tenth of a second or more.
 
 import type { Clock } from '../common/index.ts';
 import { toJson } from '../remoting/index.ts';
@@ -59,8 +59,8 @@ export async function forEachInTurns<T>(clock: Clock, items: Iterable<T>, look: 
 }
 
 /**
- * Runs several pieces of work one after the other, step by step. Short work is finished at once. During long work other
- * code runs in between, so tables may change from one step to the next.
+ * Runs several pieces of work one after the other, step by step. Short work is finished immediately. During long work,
+ * other code runs in between, so tables may change from one step to the next.
  */
 export class InTurns {
   readonly #clock: Clock;

@@ -15,7 +15,7 @@ export interface InternalMessage {
   flag: number;
   sysFlag: number;
   bornTimestamp: number;
-  /** The address of the client that created the message, in the form of records. */
+  /** The address of the client that created the message, in the form in which records store it. */
   bornHost: Uint8Array;
   reconsumeTimes: number;
   preparedTransactionOffset: number;

@@ -50,7 +50,7 @@ export function readInteger(json: JsonObject, name: string): number | undefined 
 
 /**
  * Returns an i32, or undefined if missing.
- * @throws GantryError CONFIG_FILE otherwise: a larger number would stop a Java broker.
+ * @throws GantryError CONFIG_FILE otherwise: a Java broker could not load a file with a larger number.
  */
 export function readInt32(json: JsonObject, name: string): number | undefined {
   const value = readInteger(json, name);

@@ -13,7 +13,7 @@ import { type RouteWatchDependencies, watchRoute } from './role/route-watch.ts';
 type Dependencies = RouteWatchDependencies & Pick<BrokerContext, 'fs' | 'random' | 'store'>;
 
 const FIND_MASTER_MS = 1000;
-/** How long a stopping leader waits for its last entries to be committed, and how often it looks. */
+/** How long a stopping leader waits for its last entries to be committed, and how often it checks. */
 const DRAIN_MS = 1000;
 const DRAIN_LOOK_MS = 10;
 const MEMBERS_MS = 3000;
@@ -30,7 +30,7 @@ export class LedgerRole implements Elector {
   readonly #registration: NameServerRegistration;
   readonly #search: Rounds;
   #endRouteWatch: (() => void) | undefined;
-  /** The term in which this broker is master, or becomes it. */
+  /** The term in which this broker is master, or is becoming master. */
   #masterTerm: number | undefined;
   /**
    * How many more times the name servers are asked for the master. After an election they may still name the old one
@@ -81,7 +81,7 @@ export class LedgerRole implements Elector {
     void this.#search.run();
   }
 
-  /** Stops following elections. The log is still replicated, because the answers to the last sends wait for that. */
+  /** Stops reacting to elections. The log is still replicated, because the answers to the last sends wait for that. */
   stop(): void {
     this.#search.stop();
     this.#endRouteWatch?.();

@@ -27,7 +27,7 @@ export interface NameServers {
   readonly nameServers: () => readonly string[];
 }
 
-/** RocketMQ waits for a route just as long. */
+/** RocketMQ uses the same timeout for a route. */
 const ROUTE_TIMEOUT_MS = 3000;
 /** A route may give one broker at most this many queues. */
 export const MAX_QUEUES = 65_536;

@@ -33,7 +33,7 @@ export class OwnLog implements MessageSink {
 
   /**
    * The records before this offset also survive a power cut. A service may save its progress only when the records that
-   * it has stored for that progress lie before this offset.
+   * it has stored for that progress are all before this offset.
    */
   get safeEnd(): number {
     return Math.min(this.keptEnd, this.sink.watermarks.flushed);

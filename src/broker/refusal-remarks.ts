@@ -1,5 +1,5 @@
-// The remarks of refusals that a setting causes. Each begins with RocketMQ's text, which tools and people search for,
-// and goes on with the setting that would allow the request.
+// The remarks for requests that are refused because of a setting. Each begins with RocketMQ's text, which tools and
+// people search for, and goes on with the setting that would allow the request.
 
 import { groupNameFault } from '../protocol/index.ts';
 import type { BrokerConfig } from './broker-config.ts';

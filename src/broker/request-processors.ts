@@ -1,5 +1,5 @@
 // Connects the broker's request processors to its server: each registers the request codes that it answers. The server
-// then reports the end of each event-loop turn, when everything the turn has appended is committed at once.
+// then reports the end of each event-loop turn, when everything the turn has appended is committed in one go.
 
 import { UniqueIds } from '../message/index.ts';
 import type { RemotingServer } from '../remoting/index.ts';
@@ -66,7 +66,7 @@ export async function registerRequestProcessors(
     ends.endTurn();
     for (const processor of popAcks) processor.endTurn();
     store.endTurn();
-    // A client that has its answer may ask for the message at once, and that request may be read in this same turn.
+    // A client that has its answer may ask for the message immediately, and that request may be read in this same turn.
     if (isEarly) store.dispatchNow();
   });
 }

@@ -1,6 +1,6 @@
 // Shows and changes settings while the broker runs. A change is written into the file that the broker was started with.
-// Only the line of that setting is changed or added, so comments and order stay. A "live" setting takes effect at once,
-// and any other at the next start.
+// Only the line of that setting is changed or added, so comments and order stay. A "live" setting takes effect
+// immediately, and any other at the next start.
 //
 // Unlike RocketMQ, Gantry doesn't overwrite the file with all settings, and it refuses unknown names and invalid
 // values. RocketMQ calls this Configuration.
@@ -29,7 +29,10 @@ export interface RuntimeConfigOptions {
   readonly tables: readonly object[];
   /** Names of settings that can't be changed, separated by `;`. */
   readonly blackList: string;
-  /** Tells whether a change of a setting that is not live can take effect at once in the broker's present state. */
+  /**
+   * Is asked about settings that are not live. Returns whether the broker's present state lets this change take effect
+   * immediately anyway.
+   */
   readonly isLive?: (key: string, value: SettingValue) => boolean;
 }
 
@@ -85,7 +88,7 @@ export class RuntimeConfig {
    * the changed names and all values that would then be saved for the next start, and throws to refuse them.
    * @throws GantryError CONFIG_VALUE or CONFIG_UNSUPPORTED: responseCode 16 for a setting that can't be changed, 1 for
    * an unknown name or an invalid value; IO or DISK_FULL if the file can't be saved, in which case the changes that
-   * count at once last until the next start
+   * take effect immediately still apply, but only until the next start
    */
   change(
     body: Uint8Array,

@@ -31,7 +31,10 @@ import { registerSendBack } from './send/send-back.ts';
 import { withStaticOffsets } from './statictopic/static-offsets.ts';
 import { registerResumeCheck } from './transaction/resume-check.ts';
 
-/** A body that is parsed may have this many bytes. Lists get more, since 20,000 topics take 3 MiB. */
+/**
+ * A body that is parsed may have this many bytes. Requests that carry lists may have more, since 20,000 topics take 3
+ * MiB.
+ */
 const BODY_LIMIT = 1024 * 1024;
 const LIST_BODY_LIMIT = 4 * BODY_LIMIT;
 const LISTS: readonly number[] = [

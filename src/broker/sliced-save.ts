@@ -111,7 +111,7 @@ export class SlicedSave {
 
 /**
  * Does the same as SlicedSave for a table in RocksDB. If it is cancelled, the save that overtakes it writes the changes
- * that it has found.
+ * that this one has found.
  */
 export class SlicedRowSave {
   readonly #clock: Clock;

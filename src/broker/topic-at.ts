@@ -13,14 +13,15 @@ export async function topicAt(store: MessageStore, offset: number): Promise<stri
   const record = await store.recordAt(offset);
   if (record === undefined || coversAnotherRecord(record, offset)) return undefined;
   const [message] = decodeMessages(record);
-  // REAL_TOPIC counts only in the system topics in which messages wait. In any other topic a producer may have set it.
+  // REAL_TOPIC is trusted only in the system topics in which messages wait. In any other topic a producer may have set
+  // it.
   if (message === undefined || !isWaitingTopic(message.topic)) return message?.topic;
   return message.properties.get(PropertyName.REAL_TOPIC) ?? message.topic;
 }
 
 /**
- * Tells whether another record begins inside these bytes, which shows that they are forged. A producer can send a body
- * that looks like a record of its own topic, with a length that reaches into the messages behind it. Reading that
+ * Returns whether another record begins inside these bytes, which shows that they are forged. A producer can send a
+ * body that looks like a record of its own topic, with a length that reaches into the messages after it. Reading that
  * "record" would reveal messages of other topics.
  */
 function coversAnotherRecord(record: Uint8Array, offset: number): boolean {

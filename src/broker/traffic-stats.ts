@@ -3,7 +3,7 @@
 //
 // RocketMQ has this in BrokerStatsManager, LmqBrokerStatsManager, StatsItemSet and StatsItem. Two of its statistics are
 // missing, since they would need a clock and a table lookup for each message: TOPIC_PUT_LATENCY and GROUP_GET_LATENCY.
-// Others stay empty, as they do there: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and
+// Others stay empty, as they do in RocketMQ: GROUP_GET_FROM_DISK_..., BROKER_GET_FROM_DISK_..., DLQ_PUT_NUMS and
 // COMMERCIAL_...
 
 import type { Clock, Timer } from '../common/index.ts';
@@ -29,9 +29,9 @@ const MIN_IDLE_KEPT_MINUTES = 30;
 /** Values over a period. RocketMQ calls this BrokerStatsItem. */
 export interface TrafficRate {
   readonly sum: number;
-  /** The amount for each second. */
+  /** The amount per second. */
   readonly tps: number;
-  /** The amount for each request. */
+  /** The amount per request. */
   readonly avgpt: number;
 }
 
@@ -356,7 +356,7 @@ export class TrafficStats {
   /** Returns the values for a statistic's name in RocketMQ and a key, or undefined if there are none. */
   view(name: string, key: string): TrafficView | undefined {
     const entry = this.#byName.get(name);
-    // As in RocketMQ, the broker's totals are there from its first message on.
+    // As in RocketMQ, the broker's totals exist only once they have counted a message.
     const isTotal = entry?.[0] === this.#brokerPuts || entry?.[0] === this.#brokerGets;
     return isTotal && entry[0].find(key)?.messages === 0 ? undefined : entry?.[0].view(key, entry[1]);
   }

@@ -25,7 +25,8 @@ export class BallotFile {
   }
 
   #read(): Ballot {
-    // Only the backup is there if a save was interrupted. Nobody was told of the new ballot then.
+    // If a save was interrupted, only the backup may exist. It is safe to use, because nobody was told of the new
+    // ballot.
     const bytes = readWhole(this.#fs, this.#path) ?? readWhole(this.#fs, `${this.#path}.bak`);
     if (bytes === undefined) return { term: 0 };
     const text = Buffer.from(bytes).toString();

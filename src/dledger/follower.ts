@@ -1,9 +1,9 @@
 // Handles the pushes that a DLedger follower gets from its leader.
 //
-//   COMPARE until an entry is equal ─► TRUNCATE what lies behind it ─► APPEND and COMMIT
+//   COMPARE until an entry is equal ─► TRUNCATE what comes after it ─► APPEND and COMMIT
 //
-// An APPEND does not name the entry before it, as Raft's does. So it is taken only if a comparison on the same
-// connection and in the same term has shown this log to be a prefix of the leader's.
+// Unlike in Raft, an APPEND does not name the entry before it. So an APPEND is accepted only if a comparison on the
+// same connection and in the same term has shown this log to be a prefix of the leader's.
 
 import { errorText, GantryError, viewOf } from '../common/index.ts';
 import { type EntryHead, RecordView, readEntryHead } from '../message/index.ts';
@@ -45,7 +45,7 @@ export class Follower {
     this.#session = undefined;
   }
 
-  /** Takes a push of the current leader. */
+  /** Handles a push from the current leader. */
   push({ type, term = -1, leaderId = '', entries, commitIndex = -1 }: Packet, connection: number, reply: Reply): void {
     const ledger = this.#ledger;
     if (this.#session?.connection !== connection) {
@@ -67,7 +67,7 @@ export class Follower {
       if (last < ledger.endIndex || this.#waiting.length === 1) this.written();
       return;
     }
-    // The answer is not INCONSISTENT_STATE, because the leader would take that for "the entry differs".
+    // The answer is not INCONSISTENT_STATE, because the leader would read that code as "the entry differs".
     const isInOrder = type === 'COMPARE' || (type === 'TRUNCATE' && session.hasCompared);
     if (this.work !== undefined || !isInOrder) return answer(LedgerCode.ILLEGAL_MEMBER_STATE);
     const entry = Buffer.from(entries!.subarray(0, head.size));
@@ -121,8 +121,8 @@ export class Follower {
   }
 
   /**
-   * Tells whether this log has the entry. Equal index and term are not enough: a Java leader can lose entries and lead
-   * again in the same term.
+   * Returns whether this log has the entry. Equal index and term are not enough: a Java leader can lose entries and
+   * lead again in the same term.
    */
   async #has(entry: Buffer, head: EntryHead): Promise<boolean> {
     const { index } = head;
@@ -132,7 +132,7 @@ export class Follower {
       return entry.equals((await this.#ledger.read(index, 0)).bytes);
     } catch (error) {
       if (!(error instanceof GantryError) || error.code !== 'STORE_DAMAGED') throw error;
-      // The entry's block is damaged and can't be mended. The damage may lie in another entry of the block.
+      // The entry's block is damaged and can't be mended. The damage may be in another entry of the block.
       if ((await this.#readAsStored(head)).equals(entry)) return true;
       // The damage may be the only difference. The answer "differs" could then make the leader cut a committed entry.
       // A cut would also drop the block's checksum, and so hide the damage in the entries that stay.
@@ -140,7 +140,7 @@ export class Follower {
     }
   }
 
-  /** Returns the bytes that this log has in the place of the leader's entry, even if they fail their checksum. */
+  /** Returns the bytes that this log has at the position of the leader's entry, even if they fail their checksum. */
   async #readAsStored({ pos, size }: EntryHead): Promise<Buffer> {
     const bytes = Buffer.alloc(size);
     const length = await new Promise<number>((resolve, reject) => {
@@ -164,7 +164,9 @@ export class Follower {
     );
   }
 
-  /** Cuts the log so that `entry` is its last one. If this log lacks the entry, that is the leader's oldest. */
+  /**
+   * Cuts the log so that `entry` is its last one. This log can lack `entry` only if it is the leader's oldest entry.
+   */
   async #truncate(entry: Buffer, head: EntryHead, session: Session): Promise<boolean> {
     const ledger = this.#ledger;
     const isHere = await this.#has(entry, head);

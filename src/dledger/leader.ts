@@ -10,7 +10,10 @@ const PUSH_BYTES = 512 * 1024;
 /** A successor must lack fewer entries than this when a transfer begins. */
 const TRANSFER_LAG = 1000;
 const TRANSFER_TICKS = 2 * TICKS_PER_SECOND;
-/** A preferred member follows this long before it gets the lead, so that it has copied the consumers' offsets. */
+/**
+ * A preferred member must have followed for this long before it gets the lead, so that it has copied the consumers'
+ * offsets.
+ */
 const PREFERRED_TICKS = 15 * TICKS_PER_SECOND;
 
 export interface LeaderOptions {
@@ -68,7 +71,7 @@ export class Leader {
     return steady.map(([id, { matched }]) => ({ id, behindBytes: this.#ledger.bytesAfter(matched) }));
   }
 
-  /** More of the log is written or synced. */
+  /** Called when more of the log has been written or synced. */
   written(): void {
     for (const pusher of this.#pushers.values()) pusher.pump();
     this.#lastRead = undefined;
@@ -82,8 +85,8 @@ export class Leader {
   }
 
   /**
-   * Hands the lead over, as in §3.10 of the Raft thesis. The leader takes no more messages, waits until `to` has all,
-   * and tells it to begin an election.
+   * Hands the lead over, as in §3.10 of the Raft thesis. The leader takes no more messages, waits until `to` has all
+   * entries, and tells it to begin an election.
    */
   transfer(to: string, reply: Reply): void {
     const pusher = this.#pushers.get(to);

@@ -1,4 +1,5 @@
-// One member of a DLedger group, without sockets. Raft's Election decides the role; Leader and Follower move the log.
+// One member of a DLedger group, without sockets. Raft's Election decides the role; Leader and Follower replicate the
+// log.
 
 import {
   assert,
@@ -40,8 +41,8 @@ export interface MemberOptions {
 }
 
 /**
- * An election begins after this many seconds of silence, or by chance up to twice as many. A Java leader sends a
- * heartbeat only every two seconds.
+ * An election begins after a silence of random length, between this many seconds and twice as many. A Java leader sends
+ * a heartbeat only every two seconds.
  */
 const Patience = { CANDIDATE: 0.5, GANTRY_LEADER: 1.5, ANY_LEADER: 3 } as const;
 const TAKE_OVER_TICKS = 2 * TICKS_PER_SECOND;
@@ -133,7 +134,7 @@ export class LedgerMember {
     return !this.#ledger.hasFailed && (!this.#standing.isUnfit || this.#others.length === 0);
   }
 
-  /** Tells monitors who follows this leader, and how many must for a majority. */
+  /** Tells monitors who follows this leader, and how many followers a majority needs. */
   get replication(): { replicas: Array<{ address: string; behindBytes: number; inSync: boolean }>; needed: number } {
     const { haMaxGapNotInSync } = this.#options.store.config;
     const replicas = (this.#leader?.followers ?? []).map(({ id, behindBytes }) => ({
@@ -144,7 +145,7 @@ export class LedgerMember {
     return { replicas, needed: Object.keys(this.#peers).length >> 1 };
   }
 
-  /** Lists the other members, and tells of each whether it follows this leader. */
+  /** Lists the other members, and says for each whether it follows this leader. */
   get others(): Array<{ id: string; inSync: boolean }> {
     const following = this.#leader?.followers.map(({ id }) => id) ?? [];
     return this.#others.map((id) => ({ id, inSync: following.includes(id) }));
@@ -220,7 +221,7 @@ export class LedgerMember {
       this.#ballots.save(this.#election.ballot);
       reply({ voteResult });
     };
-    // The question of a member on probation is answered at once, or two such members would ask each other for ever.
+    // The question of a member on probation is answered immediately, or two such members would ask each other for ever.
     const isQuestion = (packet.gantryPreVoteTerm ?? packet.term ?? -1) < 0;
     if (this.#probation.isOver || isQuestion) return cast();
     this.#probation.check(candidate, packet, (isFit) => {
@@ -317,8 +318,8 @@ export class LedgerMember {
   }
 
   /**
-   * Called when this member has lost entries. It steps down, because its votes were given for a log that it no longer
-   * has.
+   * Called when this member has lost entries. It steps down, because the others voted for it on the basis of a log that
+   * it no longer has.
    */
   #lostEntries(): void {
     this.#follower.lostEntries();

@@ -74,7 +74,8 @@ export class LedgerServer {
     const address = this.#peers[to]!;
     const open = this.#client.channel(address);
     if (open !== undefined) return this.#request(open, code, packet, done);
-    // The peer may have restarted, so pushes wait for a new comparison. Any other request makes the connection.
+    // The peer may have restarted, so a push fails here, and the logs must be compared again. Any other request is sent
+    // once the connection is made.
     const connected = this.#client.connect(address).catch(() => undefined);
     void connected.then((channel) => {
       if (channel === undefined || code === LedgerRequest.PUSH) return done(NO_ANSWER);

@@ -1,14 +1,14 @@
 // After its start, a member is on probation until it has found out that it may take a full part in the group. Raft
-// assumes that a member remembers its terms and entries, and one on an empty or restored disk does not. But everything
-// that it has forgotten is known to a majority. So it asks enough other members to be sure that one of them belongs to
-// that majority. In a group of three, it asks both others.
+// assumes that a member remembers its terms and entries, but a member on an empty or restored disk does not. However,
+// everything that it has forgotten is known to a majority. So it asks enough other members to be sure that one of them
+// belongs to that majority. In a group of three, it asks both others.
 //
 //   it acknowledges entries   once it has heard their terms, so that it helps no leader that was deposed
 //   it votes for a candidate  if none of them has a newer log than the candidate
 //   its probation ends        if none of them has a newer log than itself, or it has caught up with the leader
 //
-// The question is a request for a vote in the term -1. Every member, Java's too, compares the logs, names its term and
-// refuses without changing anything.
+// The question is a request for a vote in the term -1. Every member, including a Java one, compares the logs, names its
+// term and refuses without changing anything.
 
 import type { Ledger, Standing } from '../store/index.ts';
 import { type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';
@@ -98,7 +98,7 @@ export class Probation {
     }
   }
 
-  /** Finds out whether a candidate, whose request for a vote is given, has a log as new as those of the others. */
+  /** Given a candidate's request for a vote, finds out whether its log is at least as new as those of the others. */
   check(candidate: string, { ledgerEndIndex = -1, ledgerEndTerm = -1 }: Packet, done: (isFit: boolean) => void): void {
     const asked = this.#host.others.filter((id) => id !== candidate);
     let [lacking, open] = [this.#needed - 1, asked.length];

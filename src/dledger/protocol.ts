@@ -72,7 +72,10 @@ export interface Packet {
 
 export type Reply = (answer: Packet) => void;
 
-/** Requests to one peer arrive in order. `done` runs once and later, with NETWORK_ERROR if no answer comes. */
+/**
+ * Requests to one peer arrive in order. `done` is called once, never synchronously. It gets NETWORK_ERROR if no answer
+ * comes.
+ */
 export type Send = (to: string, code: number, request: Packet, done: Reply) => void;
 
 export const TICK_MS = 50;

@@ -1,10 +1,10 @@
-// Copies the leader's log to one follower: finds the last common entry, cuts behind it, then streams.
+// Copies the leader's log to one follower: finds the last common entry, cuts off what comes after it, then streams.
 
 import { errorText, GantryError } from '../common/index.ts';
 import type { Entries, Ledger } from '../store/index.ts';
 import { LedgerCode, LedgerRequest, type Packet, type Reply, TICKS_PER_SECOND } from './protocol.ts';
 
-/** While this many pushes wait for answers, new entries gather into one. */
+/** While this many pushes wait for answers, new entries are collected for a single later push. */
 const PUSHES_IN_FLIGHT = 4;
 const HEARTBEAT_TICKS = 4;
 
@@ -42,7 +42,7 @@ export class Pusher {
     this.#host = host;
   }
 
-  /** Tells for how long the follower has followed without a failure; 0 if it does not. */
+  /** Returns for how many ticks the follower has followed without a failure, or 0 if it is not following. */
   get steadyTicks(): number {
     return this.#stream?.ticks ?? 0;
   }
@@ -52,7 +52,8 @@ export class Pusher {
     if (--this.#ticksToHeartbeat <= 0 && !this.#awaitsHeartbeat) this.#heartbeat();
     const stream = this.#stream;
     if (stream?.next === undefined) return;
-    // A push is sent once a second even without news. That is how an idle leader finds a follower that has restarted.
+    // A push is sent once a second even if there is nothing new. That is how an idle leader finds a follower that has
+    // restarted.
     const isDue = ++stream.ticks % TICKS_PER_SECOND === 0 || stream.sentCommit < this.#host.ledger.committedIndex;
     if (isDue && stream.inFlight === 0) this.#push(stream, undefined);
   }

@@ -35,7 +35,7 @@ export function encodePacket(
   return { ext: null, body: Buffer.from(JSON.stringify(fields)) };
 }
 
-/** The entries may lie in `body`. @throws for anything that is no packet. */
+/** The returned entries may share their memory with `body`. @throws if the input is not a valid packet. */
 export function decodePacket(body: Uint8Array, gantryPacket?: string): Packet {
   const packet = JSON.parse(gantryPacket ?? bufferOf(body).toString());
   if (typeof packet !== 'object' || packet === null) throw malformed('the body');

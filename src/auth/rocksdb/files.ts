@@ -12,7 +12,7 @@ import {
   WriteBatch,
 } from '../../rocksdb/index.ts';
 
-/** Of all changes of a key, the one with the highest sequence number counts. No value means that it was deleted. */
+/** Of all changes of a key, the one with the highest sequence number wins. A change without a value deletes the key. */
 export interface Change {
   readonly sequence: number;
   readonly key: string;
@@ -24,7 +24,7 @@ export interface Manifest {
   logNumber: number;
   lastSequence: number;
   readonly tables: Set<number>;
-  /** Whether Gantry wrote it. Its log is never empty then. */
+  /** Whether Gantry wrote it. If so, its log is never empty. */
   isOurs: boolean;
 }
 

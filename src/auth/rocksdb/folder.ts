@@ -32,7 +32,10 @@ export class RocksFolder {
     return this.#entries;
   }
 
-  /** Sets keys, and deletes those without a value. All is durable on return. @throws GantryError IO or DISK_FULL */
+  /**
+   * Sets keys, and deletes those without a value. All changes are durable on return. @throws GantryError IO or
+   * DISK_FULL
+   */
   save(changes: ReadonlyArray<readonly [key: string, value: string | undefined]>): void {
     const fs = this.#fs;
     const entries = new Map(this.#entries);

@@ -1,4 +1,4 @@
-// Keeps whether a group pulls or pops a topic, as an administrator has set it (config/messageRequestMode.json).
+// Records whether a group pulls or pops a topic, as an administrator has set it (config/messageRequestMode.json).
 // RocketMQ calls this MessageRequestModeManager.
 
 import type { JsonObject, PrettyDocument } from '../../common/index.ts';
@@ -81,7 +81,7 @@ export class MessageRequestModeManager extends ConfigManager {
 }
 
 /**
- * Reads one setting. An unknown mode becomes PULL, where RocketMQ turns it into null.
+ * Reads one setting. An unknown mode becomes PULL, whereas RocketMQ turns it into null.
  * @throws GantryError CONFIG_FILE if a field has the wrong type.
  */
 export function readRequestMode(json: JsonObject): RequestModeSetting {

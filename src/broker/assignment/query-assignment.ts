@@ -43,7 +43,7 @@ function queryAssignment(context: Context, routes: TopicRoutes, request: Request
   const answer = (respond: Request['respond'], known: readonly MessageQueue[] | undefined): void => {
     const setting = modeOf(context, wanted);
     const queues = assigned(context, wanted, setting, known);
-    // As in RocketMQ, no list at all tells the client to keep its queues, and an empty list tells it that it has none.
+    // As in RocketMQ, a missing list tells the client to keep its queues, and an empty list tells it that it has none.
     const messageQueueAssignments = queues?.map((messageQueue) => ({ messageQueue, mode: setting.mode }));
     respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ messageQueueAssignments }));
   };

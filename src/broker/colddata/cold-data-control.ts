@@ -20,7 +20,7 @@ import type { WaitingRequest } from '../longpolling/waiting-request.ts';
 const WINDOW_MS = 5000;
 /** A group that has read no cold data for this long is forgotten. */
 const RESIDE_MS = 60_000;
-/** As in RocketMQ, a waiting pull runs again after this time, at the next end of a window. */
+/** As in RocketMQ, a waiting pull runs again at the first end of a window after it has waited this long. */
 const HOLD_MS = 3000;
 const MAX_HELD = 10_000;
 /** RocketMQ marks automatically adapted thresholds with this text. */
@@ -47,7 +47,7 @@ interface Account {
   lastReadAt: number;
 }
 
-/** A pull that waits for the next windows. */
+/** A pull that waits for a later window. */
 export type ColdPull = Pick<WaitingRequest, 'resume' | 'forget'>;
 
 export class ColdDataControl {

@@ -16,7 +16,7 @@ import {
 } from '../../store/index.ts';
 import { messageAt } from '../store-reads.ts';
 
-/** A queue is sampled in this many runs of units, from its first unit to its last. */
+/** A queue is sampled in this many runs of consecutive units, spread between its first unit and its last. */
 const SAMPLES = 16;
 const RUN_UNITS = 64;
 
@@ -54,7 +54,7 @@ export async function comparePair(
   for (const [from, to] of runsOf(queue.minOffset, queue.maxOffset, allFrom)) {
     signal.throwIfAborted();
     const difference = await compareRun(store, pair, from, to);
-    // The units may have expired meanwhile, or their topic was deleted.
+    // The units may have expired meanwhile, or their topic may have been deleted.
     if (!exists() || from < queue.minOffset || to > queue.maxOffset) continue;
     if (difference !== undefined) return { units, difference };
     units += to - from;

@@ -15,7 +15,7 @@ const MAX_NAMED = 20;
 
 export interface CheckScope {
   readonly topic?: string | undefined;
-  /** All units stored since then are compared; of older ones only samples. */
+  /** All units stored since this time are compared. Older ones are only sampled. */
   readonly since?: number | undefined;
 }
 
@@ -68,7 +68,7 @@ export class DoubleWriteCheck {
     return `the queues in ${SIDE_NAMES[follower]} are not complete yet (${countOf(progress.unitsLeft, 'unit')} to copy)`;
   }
 
-  /** Begins a comparison, whose result goes to the log. False if one runs already. */
+  /** Begins a comparison, whose result goes to the log. Returns false if one is already running. */
   begin(scope: CheckScope): boolean {
     if (this.comparison?.checkStatus === CheckStatus.IN_PROGRESS) return false;
     const counts = { queues: 0, comparedQueues: 0, comparedUnits: 0, differentQueues: 0, differences: [] };

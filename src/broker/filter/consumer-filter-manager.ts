@@ -1,7 +1,7 @@
-// Keeps the SQL92 filters of consumer groups, by topic and group (config/consumerFilter.json). Heartbeats bring
+// Keeps the SQL92 filters of consumer groups, by topic and group (config/consumerFilter.json). Heartbeats register
 // them, and pulls use them. The store also writes filter bits into the queues (in "ext units"), which say which groups
 // a message matches. The filters are saved because these bits refer to them. The filter of a disconnected group counts
-// as dead, but is kept for a day, so that its bits are still valid when it returns. RocketMQ calls this
+// as dead, but is kept for a day, so that its bits are still valid if the group reconnects. RocketMQ calls this
 // ConsumerFilterManager.
 
 import {
@@ -107,7 +107,7 @@ export class ConsumerFilterManager extends ConfigManager {
     }
   }
 
-  /** The last client of a group has disconnected. */
+  /** Called when the last client of a group has disconnected. */
   unregister(group: string): void {
     for (const groups of this.#topics.values()) {
       const data = groups.get(group);
@@ -158,7 +158,7 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   /**
-   * Tells whether a subscription needs no compiling, because the table has the same expression, or a version at least
+   * Returns whether a subscription needs no compiling, because the table has the same expression, or a version at least
    * as new.
    */
   has(group: string, { topic, subString, expressionType, subVersion }: SubscriptionData): boolean {

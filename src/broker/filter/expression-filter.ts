@@ -13,7 +13,7 @@ const RETRY_TOPIC = 'RETRY_TOPIC';
 export const SQL92 = 'SQL92';
 
 /**
- * An expression may have this many characters. One of this length takes some ms to compile, and all other work waits
+ * An expression may have this many characters. One of this length takes a few ms to compile, and all other work waits
  * meanwhile.
  */
 export const MAX_EXPRESSION_LENGTH = 32_768;

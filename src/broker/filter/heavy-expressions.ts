@@ -1,6 +1,7 @@
-// Keeps long SQL92 expressions from blocking the event loop. Compiling the longest takes some ms, and ten times as long
-// shortly after startup. So they are compiled in several turns, and further requests of the same connection wait. A
-// client with many expressions thus delays only itself. Unlike Gantry, RocketMQ compiles them in its request threads.
+// Keeps long SQL92 expressions from blocking the event loop. Compiling the longest allowed expression takes a few ms,
+// and ten times as long shortly after startup. So they are compiled in several turns, and further requests of the same
+// connection wait. A client with many expressions thus delays only itself. Unlike Gantry, RocketMQ compiles them in its
+// request threads.
 
 import type { Clock } from '../../common/index.ts';
 import { isTagType, type Sql92Filter, type SubscriptionData } from '../../filter/index.ts';
@@ -8,7 +9,7 @@ import type { Channel } from '../../remoting/index.ts';
 import type { ConsumerFilterManager } from './consumer-filter-manager.ts';
 import { compileExpression, type Prepared, preparedKey } from './expression-filter.ts';
 
-/** Up to this many characters, expressions are compiled at once. */
+/** Up to this many characters, expressions are compiled immediately. */
 const LIGHT_CHARS = 4096;
 const CHARS_PER_MS = 2000;
 

@@ -59,7 +59,10 @@ export function ackLite(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS);
 }
 
-/** Changes when a message of a lite topic becomes visible again; with `suspend`, when the whole queue does. */
+/**
+ * Changes when a message of a lite topic becomes visible again. With `suspend`, the change applies to all outstanding
+ * messages of the queue.
+ */
 export function changeLiteInvisible(context: Context, request: Request): void {
   const { clock, lite, offsets } = context;
   const { header } = request;

@@ -112,7 +112,7 @@ export class LiteEvents implements SubscriptionListener {
     return (this.#clients.get(clientId)?.queues.size ?? 0) > 0;
   }
 
-  /** Records that a client pops. As RocketMQ does, it ignores a client that never had an event. */
+  /** Records the time of a client's pop. As in RocketMQ, a client that never had an event is ignored. */
   asked(clientId: string): void {
     const events = this.#clients.get(clientId);
     if (events !== undefined) events.accessedAt = this.#options.clock.now();

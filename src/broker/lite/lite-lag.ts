@@ -30,7 +30,9 @@ export class LiteLags {
     this.#options = options;
   }
 
-  /** Records the store time of the first unread message after a pop; undefined if the queue has none left. */
+  /**
+   * Records the store time of the first unread message after a pop. `time` is undefined if no unread message is left.
+   */
   note(group: string, parent: string, queue: string, time: number | undefined): void {
     const key = `${parent}@${group}`;
     let times = this.#times.get(key);

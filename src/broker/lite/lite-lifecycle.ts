@@ -1,8 +1,8 @@
 // Deletes lite topics, with their offsets and subscriptions. A lite topic is deleted when it has had no new message for
 // the time that its parent topic sets, or when the parent is deleted.
 //
-// Unlike RocketMQ's AbstractLiteLifecycleManager, it loses no message that arrives between the check and the deletion.
-// The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
+// Unlike RocketMQ's AbstractLiteLifecycleManager, this class loses no message that arrives between the check and the
+// deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
 import { type Clock, errorText, type Logger } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -18,7 +18,7 @@ import type { LiteOrder } from './lite-order.ts';
 import type { LiteSettings } from './lite-settings.ts';
 import type { LiteSubscriptions } from './lite-subscriptions.ts';
 
-/** An empty queue is deleted if more checks than this in a row have found it empty. */
+/** An empty queue is deleted once more than this many consecutive checks have found it empty. */
 const EMPTY_LOOKS = 5;
 /** This many queues are deleted together, because each deletion writes a file. */
 const DELETED_AT_ONCE = 500;
@@ -75,7 +75,10 @@ export class LiteLifecycle {
     return queues;
   }
 
-  /** Deletes expired lite topics, except shortly after startup. It never rejects, and runs only once at a time. */
+  /**
+   * Deletes expired lite topics, except shortly after startup. It never rejects, and only one run is under way at a
+   * time.
+   */
   clean(): Promise<void> {
     const { clock, config } = this.#options;
     if (clock.now() - this.#startedAt < config.minLiteTTl || this.#stopped) return Promise.resolve();
@@ -146,7 +149,7 @@ export class LiteLifecycle {
     return expired;
   }
 
-  /** Tells whether no message has arrived since the check, including messages that are not dispatched yet. */
+  /** Returns whether no message has arrived since the check, including messages that are not dispatched yet. */
   #isAsSeen(queue: string): boolean {
     const seen = this.#seen.get(queue);
     if (seen === undefined) return this.#isEmpty(queue);

@@ -9,7 +9,7 @@ import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 /** A client may subscribe to this many lite topics, unless its group sets another limit. */
 const CLIENT_QUOTA = 2000;
 
-/** Tells whether a topic is a parent topic for lite topics. */
+/** Returns whether a topic is a parent topic for lite topics. */
 export function isLiteTopic(topic: TopicConfig | undefined): topic is TopicConfig {
   return topic?.attributes.get('message.type') === 'LITE';
 }
@@ -24,7 +24,7 @@ export function bindTopicOf(group: SubscriptionGroupConfig | undefined): string 
   return group?.attributes.get('lite.bind.topic');
 }
 
-/** Tells whether a `topic@group` key consists of a lite group and its parent topic. Such pairs have no offsets. */
+/** Returns whether a `topic@group` key consists of a lite group and its parent topic. Such pairs have no offsets. */
 export function isBound(groups: SubscriptionGroupManager, key: string): boolean {
   const at = key.lastIndexOf('@');
   return bindTopicOf(groups.find(key.slice(at + 1))) === key.slice(0, at);
@@ -35,13 +35,13 @@ export function isWildcardGroup(group: SubscriptionGroupConfig | undefined): boo
   return group?.attributes.has('lite.sub.wildcard') === true;
 }
 
-/** Tells whether only one client of a group may subscribe to a lite topic at a time. */
+/** Returns whether only one client of a group may subscribe to a lite topic at a time. */
 export function isExclusive(group: SubscriptionGroupConfig | undefined): boolean {
   return group?.attributes.get('lite.sub.model') === 'Exclusive';
 }
 
 /**
- * Tells whether the group's offset in a lite topic goes back to 0 on an event: `exclusive` when another client takes
+ * Returns whether the group's offset in a lite topic goes back to 0 on an event: `exclusive` when another client takes
  * the lite topic over, `unsubscribe` when its client unsubscribes.
  */
 export function isReset(group: SubscriptionGroupConfig | undefined, when: 'exclusive' | 'unsubscribe'): boolean {

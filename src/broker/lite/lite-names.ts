@@ -13,12 +13,12 @@ const SEPARATOR = '$';
 /** All file systems accept folder names of up to this many bytes. */
 const MAX_BYTES = 255;
 
-/** Tells whether a queue belongs to a lite topic. Checks only the beginning of the name. */
+/** Returns whether a queue belongs to a lite topic. Checks only the beginning of the name. */
 export function isLiteQueue(name: string): boolean {
   return name.startsWith(PREFIX);
 }
 
-/** Tells whether a queue belongs to a lite topic below this parent. */
+/** Returns whether a queue belongs to a lite topic below this parent. */
 export function isLiteQueueOf(name: string, parent: string): boolean {
   return name.startsWith(`${PREFIX}${parent}${SEPARATOR}`);
 }

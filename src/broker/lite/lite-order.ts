@@ -1,7 +1,7 @@
-// Tracks which messages of each lite topic are delivered but not acknowledged. A group gets further messages of the
-// queue only when all of them are acknowledged or visible again. The state is kept in memory only: after a restart,
-// unacknowledged messages are delivered again. (Ordinary topics use pop/queue-level-consumer-manager.ts, which saves
-// this state in a file.)
+// Tracks which messages of each lite topic are delivered but not acknowledged. A group gets more messages from the
+// queue only when all the delivered ones are acknowledged or visible again. The state is kept in memory only: after a
+// restart, unacknowledged messages are delivered again. (Ordinary topics use pop/queue-level-consumer-manager.ts, which
+// saves this state in a file.)
 //
 //   popped 5 6 7 ─► acked 5 ─► offset 6 ─► acked 7 ─► offset 6 ─► acked 6 ─► offset 8, the queue is free
 //
@@ -62,7 +62,8 @@ export class LiteOrder {
   }
 
   /**
-   * Tells whether messages of an earlier pop are still outstanding. A repeated attempt of the same pop is not blocked.
+   * Returns whether messages of an earlier pop are still outstanding. A repeated attempt of the same pop is not
+   * blocked.
    */
   isBlocked(attemptId: string | undefined, queue: string, group: string, invisibleTime: number): boolean {
     const popped = this.#table.get(keyOf(queue, group));
@@ -113,8 +114,8 @@ export class LiteOrder {
   /**
    * Records an acknowledgement. Returns the offset to commit, ILLEGAL if the pop has no such message, or STALE if the
    * messages were popped again meanwhile. `committed` is the group's present offset. After a restart nothing is known
-   * about the pop, so only an acknowledgement of the very next message counts. RocketMQ accepts any, and so skips
-   * earlier messages.
+   * about the pop, so only an acknowledgement of the message at `committed` is accepted. RocketMQ accepts any, and so
+   * skips earlier messages.
    */
   ack(queue: string, group: string, offset: number, popTime: number, committed: number): number {
     const popped = this.#table.get(keyOf(queue, group));
@@ -143,12 +144,12 @@ export class LiteOrder {
     if (popped === undefined || popped.popTime !== popTime) return;
     popped.counts = new Map([...popped.counts].map(([offset, count]) => [offset, Math.max(0, count - 1)]));
     popped.visibleAt = undefined;
-    // `isBlocked` would take 0 or less for a time that was never set.
+    // `isBlocked` would mistake a value of 0 or less for a time that was never set.
     popped.invisibleTime = Math.max(1, visibleAt - popTime);
     this.#timeChanged(popped, queue, group);
   }
 
-  /** A client can make its messages visible at once. No timer is set then, so the free queue is reported here. */
+  /** A client can make its messages visible immediately. No timer is set then, so the free queue is reported here. */
   #timeChanged(popped: Popped, queue: string, group: string): void {
     this.#setTimer(popped, queue, group);
     if (popped.timer === undefined) this.#onFree(queue, group);
@@ -190,8 +191,8 @@ export class LiteOrder {
   }
 
   /**
-   * Sets the timer for the end of the block; otherwise nobody would pop the messages again. Unlike in RocketMQ, this
-   * does not depend on enableNotifyAfterPopOrderLockRelease.
+   * Sets a timer for the moment when the queue is unblocked; otherwise nobody would pop the messages again. Unlike in
+   * RocketMQ, this does not depend on enableNotifyAfterPopOrderLockRelease.
    */
   #setTimer(popped: Popped, queue: string, group: string): void {
     popped.timer?.cancel();

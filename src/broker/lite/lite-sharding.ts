@@ -37,7 +37,7 @@ export class LiteSharding {
     this.#warnings = new SeldomWarning(clock, logger);
   }
 
-  /** Tells whether a lite topic belongs to this broker, as far as the route is known. */
+  /** Returns whether a lite topic belongs to this broker, as far as the route is known. */
   isOwn(parent: string, queue: string): boolean {
     const brokers = this.#routes.get(parent)?.brokers;
     const lite = liteParts(queue)?.lite;
@@ -45,15 +45,15 @@ export class LiteSharding {
     return brokers[consistentHash(javaStringHash(lite), brokers.length)] === this.#brokerName;
   }
 
-  /** Tells whether the route of a topic is known, so that `know` need not be awaited. */
+  /** Returns whether the route of a topic is known, so that `know` need not be awaited. */
   isKnown(parent: string): boolean {
     const known = this.#routes.get(parent);
     return known !== undefined && this.#clock.now() - known.at < FRESH_MS;
   }
 
   /**
-   * Loads the route of a topic if necessary, and never rejects. As in RocketMQ, a broker without name servers has all
-   * lite topics.
+   * Loads the route of a topic if necessary, and never rejects. As in RocketMQ, a broker without name servers treats
+   * all lite topics as its own.
    */
   async know(parent: string): Promise<void> {
     if (this.isKnown(parent)) return;

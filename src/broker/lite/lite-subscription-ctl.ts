@@ -1,5 +1,5 @@
 // Handles LITE_SUBSCRIPTION_CTL (200071): a proxy reports which lite topics its clients subscribe to. It sends changes
-// at once, and the complete list from time to time. RocketMQ calls this LiteSubscriptionCtlProcessor.
+// immediately, and the complete list from time to time. RocketMQ calls this LiteSubscriptionCtlProcessor.
 
 import { lightQueueOf } from '../../protocol/index.ts';
 import { type JsonObject, type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';

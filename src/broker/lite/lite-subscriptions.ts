@@ -110,8 +110,8 @@ export class LiteSubscriptions {
 
   /**
    * Returns why a client may not subscribe to these lite topics, or undefined. If `whole` is true, they replace its
-   * present subscriptions. The quota applies to what the client would have afterwards. RocketMQ checks only additions,
-   * and allows any number in one request.
+   * present subscriptions. The quota applies to what the client would have afterwards. Unlike Gantry, RocketMQ checks
+   * only additions, and allows any number in one request.
    */
   overQuota(
     clientId: string,
@@ -244,7 +244,7 @@ export class LiteSubscriptions {
     return [...(this.#queues.get(wildcardName(topic, group))?.values() ?? [])];
   }
 
-  /** Tells whether there are no subscriptions at all. */
+  /** Returns whether there are no subscriptions at all. */
   get isEmpty(): boolean {
     return this.#queues.size === 0 && this.#wildcards.size === 0;
   }

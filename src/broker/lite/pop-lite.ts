@@ -28,7 +28,7 @@ type Context = Pick<
 const MAX_MESSAGES = 32;
 /** A request that arrives more than this many ms after its deadline is refused. */
 const TOO_LATE_MS = 500;
-/** A pop reads no further queue once its response has this many bytes. */
+/** A pop reads no more queues once its response has this many bytes. */
 const MAX_POP_BYTES = 4 * 1024 * 1024;
 
 /** The fields of the request. */
@@ -297,7 +297,7 @@ export class PopLiteProcessor {
   }
 }
 
-/** Tells whether the group's offset was invalid; the result then contains the next valid one. */
+/** Returns whether the group's offset was invalid; the result then contains the next valid one. */
 function isElsewhere(status: GetMessageStatus): boolean {
   switch (status) {
     case GetMessageStatus.OFFSET_TOO_SMALL:

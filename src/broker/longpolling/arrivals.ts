@@ -6,14 +6,14 @@ import type { MessageStore, TagFilter } from '../../store/index.ts';
 
 const NO_BYTES = new Uint8Array(0);
 
-/** A record that has arrived in a watched queue. One object serves for all records, so nobody may keep it. */
+/** A record that has arrived in a watched queue. One object is reused for all records, so nobody may keep it. */
 export class Arrival {
   topic = '';
   queueId = 0;
   /** The queue offset after the record. */
   maxOffset = 0;
   tagsCode = 0;
-  /** The record lies in `bytes` from `start` to `end`. */
+  /** The record is in `bytes` from `start` to `end`. */
   bytes: Uint8Array = NO_BYTES;
   start = 0;
   end = 0;

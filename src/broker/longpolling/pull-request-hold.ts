@@ -108,7 +108,7 @@ export class PullRequestHold implements ArrivalWaiter {
 
 /**
  * A pull can wait beyond the end of its queue if the topic was deleted and created again. A message wakes such a pull
- * too, so that its client learns of it.
+ * too, so that its client learns that its offset is no longer valid.
  */
 function isWokenBy(pull: HeldPull, arrival: Arrival): boolean {
   return arrival.maxOffset !== pull.offset && arrival.matches(pull.filter);

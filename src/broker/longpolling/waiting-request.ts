@@ -9,7 +9,7 @@ export interface WaitingRequest {
   forget(): void;
 }
 
-/** A pop or a notification. Its client says until when it waits. */
+/** A pop or a notification. Its client sets the deadline. */
 export interface PollingRequest extends WaitingRequest {
   /** The wall-clock time in ms by which the client expects an answer. */
   readonly deadline: number;
@@ -18,7 +18,7 @@ export interface PollingRequest extends WaitingRequest {
 export interface PollingLimits {
   /** The limit for the requests in one room. */
   readonly maxPopPollingSize: number;
-  /** Limits how many requests may stand in a line before a new one. */
+  /** A request is refused if more than this many are already waiting in its line. */
   readonly popPollingSize: number;
 }
 
@@ -27,8 +27,8 @@ export const Polling = { HELD: 0, FULL: 1, TIMEOUT: 2, NOT_POLLING: 3 } as const
 export type Polling = (typeof Polling)[keyof typeof Polling];
 
 /**
- * Tells when a client sent a request. A time in the future counts as now, so a fast client clock doesn't extend the
- * wait.
+ * Returns the time at which a client sent a request. A time in the future counts as now, so a fast client clock doesn't
+ * extend the wait.
  */
 export function sentAt(bornTime: number, now: number): number {
   return bornTime === 0 ? now : Math.min(bornTime, now);

@@ -135,7 +135,9 @@ export class WaitingRoom<R extends WaitingRequest, K> {
     this.#wake(line, line.waits.splice(index, 1)[0]!.request);
   }
 
-  /** Wakes all requests of a line that `test` selects. It is given `argument`, so that the caller needs no closure. */
+  /**
+   * Wakes all requests of a line that `test` selects. `test` is given `argument`, so that the caller needs no closure.
+   */
   wakeIf<A>(line: Line<R, K>, test: (request: R, argument: A) => boolean, argument: A): void {
     const { waits } = line;
     let kept = 0;
@@ -146,11 +148,11 @@ export class WaitingRoom<R extends WaitingRequest, K> {
     waits.length = kept;
   }
 
-  /** Ends the waits that `test` selects at once. Their requests run again if their clients are still connected. */
+  /** Immediately ends the waits that `test` selects. Their requests run again if their clients are still connected. */
   release(line: Line<R, K>, test: (wait: Wait<R>) => boolean): void {
     const { waits } = line;
     if (!waits.some(test)) return;
-    // A request that runs may join the line again, so the line is put in order first.
+    // A request that runs may join the line again, so all selected waits are removed before any request runs.
     const released: Array<Wait<R>> = [];
     for (const wait of waits.splice(0)) (test(wait) ? released : waits).push(wait);
     for (const { request } of released) this.#end(request);
@@ -172,8 +174,8 @@ export class WaitingRoom<R extends WaitingRequest, K> {
   }
 
   /**
-   * Drops all waiting requests, and any later ones, without an answer. A client that is answered would ask again at
-   * once, whereas a client whose connection closes looks for another broker.
+   * Drops all waiting requests, and any later ones, without an answer. A client that is answered would ask again
+   * immediately, whereas a client whose connection closes looks for another broker.
    */
   stop(): void {
     this.#stopped = true;

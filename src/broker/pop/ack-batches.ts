@@ -13,8 +13,8 @@ import type { TurnAnswers } from '../requests/turn-answers.ts';
 type Context = Pick<BrokerContext, 'pop' | 'store' | 'traffic'>;
 
 /**
- * One record has at most this many acknowledgements. A check point has at most 32 messages, but a client may repeat
- * itself.
+ * One record has at most this many acknowledgements. A check point has at most 32 messages, but a client may
+ * acknowledge a message more than once.
  */
 const MAX_OFFSETS = 64;
 /** At most this many PendingAck objects are kept for reuse. */
@@ -133,8 +133,8 @@ export class AckBatches {
 }
 
 /**
- * Tells whether a field of the header begins with `text`. It compares bytes, to avoid creating a string. So it may
- * return false for equal text beyond ASCII; such a request is then parsed completely.
+ * Returns whether a field of the header begins with `text`. It compares bytes, to avoid creating a string. So it may
+ * wrongly return false if the text has non-ASCII characters; such a request is then parsed completely.
  */
 function startsWith(header: HeaderView, name: string, text: string): boolean {
   const index = header.indexOf(name);

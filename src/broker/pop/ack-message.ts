@@ -114,7 +114,7 @@ export class AckMessageProcessor {
       return;
     }
     if (!pop.isReviveQueue(reviveQueueId)) {
-      // Unlike RocketMQ, which stores it in a queue that nobody reads, we refuse it.
+      // We refuse an acknowledgement for an unknown revive queue. RocketMQ stores it in a queue that nobody reads.
       request.respond(ResponseCode.MESSAGE_ILLEGAL, noReviveQueue(reviveQueueId));
       return;
     }
@@ -172,7 +172,7 @@ export class AckMessageProcessor {
 
   /**
    * Answers a batch when the outcome of its ordered messages is known, as RocketMQ does. The answer also waits for the
-   * records of the batch's other messages, which end at `logEnd`; that is 0 if there are none.
+   * records of the batch's other messages, which end at `logEnd`. If there are none, `logEnd` is 0.
    */
   #answerAfter(orderly: OrderlyBatch, logEnd: number, responder: Responder): void {
     const settle = (status: PutMessageStatus, reason: string): void => {

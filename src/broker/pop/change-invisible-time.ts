@@ -177,7 +177,7 @@ export class ChangeInvisibleTimeProcessor {
     logger.error(`the old invisible time of ${topic} queue ${queueId} offset ${offset} stays: ${pop.revive.reason}`);
   }
 
-  /** As in RocketMQ, the pop time of an ordered pop stays, and the invisible time is counted from it. */
+  /** As in RocketMQ, the pop time of an ordered pop does not change, and the invisible time is counted from it. */
   #changeInOrder(responder: Responder, change: Change): void {
     const { clock, offsets, pop } = this.#context;
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;

@@ -202,7 +202,7 @@ export class NotificationProcessor {
     return places;
   }
 
-  /** Tells whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
+  /** Returns whether a queue has something to pop. Returns undefined if the check continues after a disk read. */
   #hasMessage(notification: Notification, place: Place): boolean | undefined {
     const { topic, queueId, filter } = place;
     const { config, orders, pop, store } = this.#context;

@@ -5,8 +5,8 @@ import type { JsonObject, PrettyBean } from '../../common/index.ts';
 import { readInteger, readIntegerMap, readList, readObject, readText, toInteger } from '../json-fields.ts';
 
 /**
- * The results of an acknowledgement that moves no offset. ILLEGAL: the pop did not deliver this message. STALE: it
- * belongs to an earlier pop. UNKNOWN: nothing is known about pops of this queue.
+ * The possible results of an acknowledgement that doesn't move the offset. ILLEGAL: the pop did not deliver this
+ * message. STALE: it belongs to an earlier pop. UNKNOWN: nothing is known about pops of this queue.
  */
 export const Acknowledged = { ILLEGAL: -1, STALE: -2, UNKNOWN: -3 } as const;
 
@@ -19,8 +19,8 @@ export class OrderInfo {
   /** The queue offsets, ascending. */
   readonly offsets: readonly number[];
   /**
-   * The wall-clock time in ms at which a message becomes visible again, by queue offset. Others become visible
-   * at `popTime + invisibleTime`.
+   * The wall-clock time in ms at which a message becomes visible again, by queue offset. Messages without an entry
+   * become visible at `popTime + invisibleTime`.
    */
   readonly nextVisible: Map<number, number>;
   /**
@@ -70,7 +70,7 @@ export class OrderInfo {
   }
 
   /**
-   * Tells whether a new pop must wait for these messages. A pop with the same `attemptId` need not wait: its client
+   * Returns whether a new pop must wait for these messages. A pop with the same `attemptId` need not wait: its client
    * repeats it because the answer was lost. RocketMQ calls this needBlock.
    */
   blocks(attemptId: string | undefined, invisibleTime: number, now: number): boolean {

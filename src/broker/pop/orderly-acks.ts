@@ -17,7 +17,7 @@ export interface OrderlyAck {
 }
 
 /**
- * Acknowledges a message: at once, or as soon as no pop is reading its queue. `done` gets the reason if the
+ * Acknowledges a message, either immediately or as soon as no pop is reading its queue. `done` gets the reason if the
  * acknowledgement is invalid (answered with MESSAGE_ILLEGAL).
  */
 export function ackOrderly(
@@ -60,9 +60,9 @@ export function ackOrderly(
   });
 }
 
-/** The acknowledgements of ordered messages in one BATCH_ACK. Some may have to wait for a pop that reads their queue. */
+/** The acknowledgements of ordered messages in one BATCH_ACK. Some may have to wait while a pop reads their queue. */
 export class OrderlyBatch {
-  /** The reason of the first invalid acknowledgement. */
+  /** Why the first invalid acknowledgement was refused. */
   fault: string | undefined;
   #waiting = 0;
   #whenDone: (() => void) | undefined;

@@ -89,7 +89,7 @@ function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal |
   return undefined;
 }
 
-/** Returns the queues in the order in which they are looked into. */
+/** Returns the queues in the order in which they are read. */
 function queuesOf(context: Context, peek: Peek): Array<{ topic: string; queueId: number }> {
   const { config, random, topics } = context;
   const chance = random.int(HUNDRED);

@@ -1,6 +1,6 @@
 // With enablePopBufferMerge, pops and their acknowledgements are matched in memory, so a pop that is acknowledged
-// within seconds is never stored. The group's offset moves only afterwards. If the process is killed, the messages are
-// popped again, even acknowledged ones.
+// within seconds is never stored. The group's offset moves only once the pop is fully acknowledged or stored. If the
+// process is killed, the messages are popped again, even acknowledged ones.
 //
 //   pop ─► entry ─► each acknowledgement sets a bit ─► all set: entry removed, offset moves
 //                   │ after popCkStayBufferTime, or popCkStayBufferTimeOut before the messages become visible again
@@ -204,7 +204,7 @@ export class PopBufferMerge {
       else return false;
     }
     if (ackOffsets.length === 0) return true;
-    // As RocketMQ does, we omit the broker name. The reader then assumes its own.
+    // As RocketMQ does, we omit the broker name. The broker that reads the record then assumes its own name.
     if (!revive.bufferedAck({ ...ack, ackOffsets }, reviveQueueId, reviveTimeOf(ck))) return false;
     entry.storedAcks = entry.acked;
     return true;

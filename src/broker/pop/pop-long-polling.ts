@@ -158,8 +158,8 @@ export class PopLongPolling implements ArrivalWaiter {
   #wakeFor(line: PopLine | undefined, arrival: Arrival): void {
     if (line === undefined || (line.isWoken && !this.#notifications)) return;
     const { waits } = line;
-    // Now and then a message wakes a pop whatever its filter, so that the group's offset moves past messages that match
-    // no filter.
+    // Now and then a message wakes a pop even if it doesn't match the pop's filter, so that the group's offset moves
+    // past messages that match no filter.
     const interval = this.#config.popLongPollingForceNotifyInterval;
     const isForced = interval > 0 && (arrival.maxOffset - 1) % interval === 0;
     const step = this.#notifications ? -1 : 1;

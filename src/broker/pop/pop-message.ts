@@ -50,14 +50,15 @@ const SPARE_BODIES = 8;
 const MAX_SPARE_BYTES = 1024 * 1024;
 const HUNDRED = 100;
 /**
- * `#turnOf` prefers its second queue if the first is ahead of it in the log by more than MIN_LEAD_BYTES and less than
- * MAX_LEAD_BYTES. Queues that are further apart could not share their reads from disk anyway.
+ * `#turnOf` compares two queues. It prefers the second if the first has been popped further in the log by more than
+ * MIN_LEAD_BYTES and less than MAX_LEAD_BYTES. Queues that are further apart could not share their reads from disk
+ * anyway.
  */
 const MIN_LEAD_BYTES = 256 * 1024;
 const MAX_LEAD_BYTES = 64 * 1024 * 1024;
 /** Describes the outcome of a pop that found nothing, indexed by Polling. */
 const WAITS = ['it waits', 'too many wait', 'its time is over', 'it does not wait'] as const;
-/** A pop that waited for the disk and found nothing retries this often before it waits for a message. */
+/** A pop that waited for the disk and found nothing runs up to this many times before it waits for a message. */
 const MAX_EMPTY_RUNS = 3;
 /** Enough for a response header, not counting its strings. */
 const HEADER_ROOM = 1024;
@@ -153,8 +154,8 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
   /**
    * Chooses the queue at which a pop begins, and returns it as a value for `Pop.turn`. Normally the choice is random,
    * as in RocketMQ. That is costly for a backlog that is larger than the read cache. The messages of all queues are
-   * mixed in the log, so if the queues drift apart, each of them reads the same blocks from disk again. In that case
-   * two queues are compared, and the pop begins at the one that is further back in the log.
+   * mixed in the log, so if the queues drift apart, each of them reads the same blocks from disk again. So with such a
+   * backlog, two queues are compared, and the pop begins at the one whose last popped message comes earlier in the log.
    */
   #turnOf(pop: Pop, topic: TopicConfig, chance: number): number {
     const { store } = this.context;
@@ -325,7 +326,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     if (polling === Polling.HELD) {
       pop.channel.meter?.waits(pop.opaque);
       this.#giveBody(pop);
-      // A pop is woken at once only if the filter has skipped messages and more follow. RocketMQ wakes one whenever
+      // A pop is woken immediately only if the filter has skipped messages and more follow. RocketMQ wakes one whenever
       // messages are left, which is a busy loop while a queue is locked or has too many unacknowledged messages.
       if (pop.hasMore) pops.waiting.notify(pop.topic, pop.group, pop.queueId);
       return;

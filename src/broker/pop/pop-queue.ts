@@ -4,7 +4,7 @@
 //        │  check points   │  check points     │
 //        │  not synced     │  not stored       │  not popped yet
 //
-// A pop moves the third position.. The committed offset, which everybody else sees, follows when the pop's check point
+// A pop moves the third position. The committed offset, which everybody else sees, follows when the pop's check point
 // is in the log. (With the merge buffer it also follows when all messages are acknowledged.) Pops are committed in
 // their order. consumerOffset.json gets an offset only after the check point is synced. So after a power failure, each
 // message is popped again or comes back through its check point.
@@ -13,7 +13,7 @@
 
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 
-/** Finished pops are joined each time this many more pops wait to be committed. */
+/** `#joinFinished` runs each time the number of uncommitted pops has grown by this much. */
 const MANY_WAITING = 1024;
 
 /** One pop whose offset may not be saved yet. */
@@ -91,7 +91,7 @@ export class PopQueue {
     for (const run of waiting) this.whenFree(run);
   }
 
-  /** Calls `run` when the lock is free: at once, or later. */
+  /** Calls `run` when the lock is free, which may be immediately. */
   whenFree(run: () => void): void {
     if (this.#isLocked) this.#waiting.push(run);
     else run();
@@ -111,7 +111,7 @@ export class PopQueue {
   get #groupOffsets(): GroupOffsets {
     const known = this.#offsets;
     if (known !== undefined && !known.removed) return known;
-    // The topic or group was deleted, so earlier pops no longer count.
+    // The topic or group was deleted, so earlier pops are forgotten.
     if (known !== undefined) this.clear();
     this.#offsets = this.#positions.of(this.group, this.topic);
     return this.#offsets;
@@ -140,7 +140,7 @@ export class PopQueue {
     return this.#groupOffsets.committed.get(this.queueId) ?? -1;
   }
 
-  /** Tells whether an administrator has reset the offset and no pop has applied it yet. */
+  /** Returns whether an administrator has reset the offset and no pop has applied it yet. */
   get hasReset(): boolean {
     return this.#groupOffsets.resets?.has(this.queueId) ?? false;
   }
@@ -164,7 +164,7 @@ export class PopQueue {
   }
 
   /**
-   * Joins neighbouring pops that need no check point into one range. They pile up behind a pop whose check point is not
+   * Joins neighbouring pops that need no check point into one range. They pile up after a pop whose check point is not
    * stored yet, so one slow message could otherwise fill the memory.
    */
   #joinFinished(): void {
@@ -177,7 +177,7 @@ export class PopQueue {
     this.#ranges = joined;
   }
 
-  /** Moves the group's offset over all pops whose check points are stored. */
+  /** Moves the group's offset past all pops whose check points are stored. */
   advance(): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;

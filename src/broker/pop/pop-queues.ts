@@ -12,7 +12,7 @@ import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
 const UNUSED_MS = 300_000;
 /** The time between two searches for unused queues. */
 const SWEEP_MS = 30_000;
-/** Each time a queue has this many more unsaved pops, it forgets those that are synced by now. */
+/** Each time a queue's number of unsaved pops reaches a multiple of this, it forgets those that are already synced. */
 const MANY_PENDING = 256;
 
 export interface PopQueuesOptions {
@@ -26,7 +26,7 @@ export interface PopQueuesOptions {
   readonly hasGroup: (group: string) => boolean;
   /** If a queue has more delivered but unacknowledged messages than this, nothing is popped from it. */
   readonly threshold: () => number;
-  /** Called when a queue has come down to the threshold again. */
+  /** Called when a queue's number of unacknowledged messages has dropped back to the threshold. */
   readonly onRelief: (queue: PopQueue) => void;
 }
 
@@ -101,7 +101,7 @@ export class PopQueues {
     return this.#topics.get(topic)?.get(group)?.[queueId];
   }
 
-  /** Calls `run` when no pop is reading the queue: at once, or later. */
+  /** Calls `run` when no pop is reading the queue, which may be immediately. */
   whenFree(topic: string, group: string, queueId: number, run: () => void): void {
     const queue = this.find(topic, group, queueId);
     if (queue === undefined) run();
@@ -190,7 +190,7 @@ export class PopQueues {
     }
   }
 
-  /** Undoes the pops whose check points lie beyond `end`. */
+  /** Undoes the pops whose check points end after `end`. */
   cut(end: number): void {
     for (const queue of this.#pending) queue.cut(end);
   }

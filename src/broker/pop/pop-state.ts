@@ -1,10 +1,11 @@
 // Everything that the broker knows about pops, in one object for all services and request processors.
 //
 // A pop delivers messages and hides them from the rest of the group for an "invisible time". The group's offset moves
-// past them at once, so that other members can pop the next ones. The offset alone therefore can't bring back a message
-// that is never acknowledged. A check point does that: it is a record that says which messages were delivered, to which
-// group, and until when. Acknowledgements are records too. When the time is up, the revive service (revive/) matches
-// the two. It copies every message without an acknowledgement to the group's retry topic, which pops read as well.
+// past them immediately, so that other members can pop the next ones. The offset alone therefore can't bring back a
+// message that is never acknowledged. A check point does that: it is a record that says which messages were delivered,
+// to which group, and until when. Acknowledgements are records too. When the time is up, the revive service (revive/)
+// matches the two. It copies every message without an acknowledgement to the group's retry topic, which pops read as
+// well.
 //
 // One rule holds all of this together: the saved offset of a group passes a message only if that message is
 // acknowledged or a durable check point covers it. So a crash can deliver a message twice, but can't lose one.
@@ -17,10 +18,11 @@
 //   enablePopBufferMerge is on   `buffer`    the pop, in memory for some seconds   it is acknowledged, or stored
 //   otherwise                    `revive`    a check point, in the log or RocksDB  the check point is stored
 //
-// The first two need no retry topic. Their unacknowledged messages still lie ahead of the group's offset, and are
+// The first two need no retry topic. The group's offset has not passed their unacknowledged messages, so these are
 // popped again from their own queue. The third saves writes: only a pop that stays open for long is passed on to
-// `revive`. An acknowledgement takes the same way as its pop. Its receipt handle shows only whether the pop was in
-// order, so `ackInMemory` asks `unstored` and `buffer` first, and what they don't know is stored through `revive`.
+// `revive`. An acknowledgement goes to the same place as its pop. Its receipt handle shows only whether the pop was in
+// order, so `ackInMemory` asks `unstored` and `buffer` first, and an acknowledgement that neither of them accepts is
+// stored through `revive`.
 //
 // This is an example of the usual, fourth way. A group pops offsets 10 to 12 with an invisible time of 30 s:
 //
@@ -31,7 +33,7 @@
 //   30 s   The timer has delivered all of them to the revive topic. The revive service finds no acknowledgement for
 //          11, and copies that message to the retry topic. A later pop finds it there.
 //
-// `queues` keeps track of these offsets for each queue and group; pop-queue.ts draws them.
+// `queues` keeps track of these offsets for each queue and group; pop-queue.ts has a diagram of them.
 //
 // A pop that finds nothing is held in `waiting`. A new message wakes it through `Arrivals`. But messages can also
 // become available without any arrival, so the constructor connects three more events to `waiting`: the block of an
@@ -124,8 +126,8 @@ export class PopState {
   }
 
   /**
-   * Tells whether this broker can have handed out a receipt handle with this queue of the revive topic. The topic's own
-   * number of queues counts too, because `reviveQueueNum` may have been higher earlier.
+   * Returns whether this broker can have handed out a receipt handle with this queue of the revive topic. Any queue
+   * that the topic has is accepted, because `reviveQueueNum` may have been higher earlier.
    */
   isReviveQueue(queueId: number): boolean {
     const { config, topics } = this.#deps;

@@ -1,9 +1,9 @@
 // State of ordered pops (config/consumerOrderInfo.json): the delivered messages of each topic, group and queue, and
-// timers that report when a queue is no longer blocked. It is saved from time to time. After a crash the committed
-// offsets decide, and messages may be delivered again.
+// timers that report when a queue is no longer blocked. It is saved from time to time. After a crash, pops resume at
+// the committed offsets, and messages may be delivered again.
 //
-// RocketMQ's class of the same name keeps the state of a deleted topic until the next save, so there a new topic with
-// the same name can start blocked.
+// RocketMQ's class of the same name keeps the state of a deleted topic until the next save, so in RocketMQ a new topic
+// with the same name can start blocked.
 
 import { type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
 import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../message/index.ts';
@@ -120,7 +120,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return addItem(items, queueOrderCountItem(topic, queueId, least));
   }
 
-  /** Tells whether a pop must skip this queue. RocketMQ calls this checkBlock. */
+  /** Returns whether a pop must skip this queue. RocketMQ calls this checkBlock. */
   isBlocked(
     attemptId: string | undefined,
     topic: string,
@@ -132,12 +132,12 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return info?.blocks(attemptId, invisibleTime, this.deps.clock.now()) ?? false;
   }
 
-  /** Returns the offset behind the messages of the last pop, or 0 if there was none. */
+  /** Returns the offset after the messages of the last pop, or 0 if there was none. */
   deliveredTo(topic: string, group: string, queueId: number): number {
     return (this.#find(topic, group, queueId)?.info.offsets.at(-1) ?? -1) + 1;
   }
 
-  /** Frees a queue whose offset has been set. */
+  /** Unblocks a queue after the group's offset in it has been reset. */
   clearBlock(topic: string, group: string, queueId: number): void {
     const queues = this.#table.get(keyOf(topic, group))?.queues;
     queues?.get(queueId)?.timer?.cancel();
@@ -164,7 +164,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
     nextVisibleTime: number,
   ): void {
     const order = this.#find(topic, group, queueId);
-    // Unlike RocketMQ, we record no offset that was not delivered.
+    // Unlike RocketMQ, we ignore an offset that was not delivered.
     if (order === undefined || popTime !== order.info.popTime || !order.info.offsets.includes(offset)) return;
     order.info.nextVisible.set(offset, nextVisibleTime);
     this.#changed(topic, group, queueId, order);

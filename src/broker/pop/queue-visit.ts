@@ -3,7 +3,8 @@
 //   lock ─► find the start offset ─► select ─► copy ─► store the check point ─► move the offset ─► unlock
 //           (a reset, the group's, or a new group's)   └ if that fails, take nothing
 //
-// A visit waits only for data from disk. Then the pop continues later, and the queue stays locked until then.
+// A visit waits only for data from disk. If it has to wait, the queue stays locked until the data arrives and the pop
+// continues.
 
 import { type GantryError, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
@@ -103,8 +104,8 @@ export class QueueVisit {
   /** The pop goes on with its other queues, unless the error is a broken invariant. */
   #failed(error: unknown): void {
     const { topic, group, queueId } = this.#queue;
-    // A pop that finds nothing may run again at once. It would only meet the same error, so its repeats are used up
-    // here.
+    // A pop that finds nothing may run again immediately. This pop would only hit the same error, so mark its repeats
+    // as used up.
     this.#pop.emptyRuns = Number.POSITIVE_INFINITY;
     reportFailure(this.#deps.context.logger, `a pop of ${group} from ${topic} queue ${queueId}`, error);
   }
@@ -136,8 +137,8 @@ export class QueueVisit {
 
   /**
    * Finds the start for a group that has no offset in this queue. If the group is new to the topic, the client's
-   * `initMode` decides. But the queue may be the new one, and then the group must miss none of its messages
-   * (docs/design/delivery.md, "Where a group begins").
+   * `initMode` decides. But it may be the queue that is new, not the group. In that case the group must miss none of
+   * its messages (docs/design/delivery.md, "Where a group begins").
    */
   #findBeginning(): boolean {
     const { beginnings, offsets, store } = this.#deps.context;
@@ -164,7 +165,7 @@ export class QueueVisit {
     return this.#beginNew(this.#first);
   }
 
-  /** As in RocketMQ, a new group starts at the last message, not behind it, so that it gets an offset. */
+  /** As in RocketMQ, a new group starts at the last message, not after it, so that it gets an offset. */
   #last(): number {
     const { topic, queueId } = this.#queue;
     return Math.max(0, this.#deps.context.store.maxOffsetInQueue(topic, queueId) - 1);
@@ -237,7 +238,7 @@ export class QueueVisit {
       status === GetMessageStatus.OFFSET_OVERFLOW_BADLY ||
       status === GetMessageStatus.OFFSET_FOUND_NULL;
     if (isLost && !this.#hasMoved && !this.#isAgain) {
-      // The group's offset lies outside the queue, so the read begins again at the nearest valid offset. The check
+      // The group's offset is outside the queue, so the read begins again at the nearest valid offset. The check
       // point will start there too. RocketMQ keeps the invalid offset as its start, so its offset differences can be
       // negative.
       this.#hasMoved = true;
@@ -263,7 +264,7 @@ export class QueueVisit {
     if (!this.#deps.context.store.copyRecords(result, pop.body, pop.bodyBytes, this.#ready)) return false;
     // All records were damaged.
     if (result.count === 0) return this.#nothing(result);
-    // The client is gone; the messages would be invisible for nothing.
+    // The client is gone; the messages would be hidden although nobody receives them.
     if (!pop.isWanted) return true;
     return this.#take(result);
   }
@@ -319,7 +320,7 @@ export class QueueVisit {
       pop.bodyBytes += records.length;
     }
     // A batch that is stored as one record is acknowledged as one message, so it counts once here. RocketMQ counts each
-    // of its members, so there the count keeps growing until it blocks the queue.
+    // of its members, so in RocketMQ the count keeps growing until it blocks the queue.
     if (!this.#isAgain) this.#queue.inFlight += count;
     const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;
@@ -335,8 +336,8 @@ export class QueueVisit {
   }
 
   /**
-   * Hides messages again that are popped a second time from their own queue. It raises `reconsumeTimes` in the answer's
-   * bytes, so the client sees the same count as if they had come through the retry topic.
+   * Makes messages invisible again when they are popped a second time from their own queue. It raises `reconsumeTimes`
+   * in the answer's bytes, so the client sees the same count as if they had come through the retry topic.
    */
   #takeAgain({ count, queueOffsets, sizes }: GetResult): void {
     const { body, bodyBytes, popTime, wants } = this.#pop;
@@ -379,7 +380,7 @@ export class QueueVisit {
     const queue = this.#queue;
     const { offset } = this.#request;
     const { count, nextBeginOffset } = result;
-    // Only a damaged batch queue, whose units hold their own offsets, can lead backwards.
+    // The next offset can fail to advance only in a damaged batch queue, because its units store their own offsets.
     if (nextBeginOffset <= offset) {
       pop.refused = `queue ${queue.queueId} of ${queue.topic} is damaged at offset ${offset}`;
       return false;

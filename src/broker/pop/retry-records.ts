@@ -26,8 +26,8 @@ export class RetryRecords {
   readonly #crc = nameBytes(PropertyName.CRC32);
 
   /**
-   * Rewrites the records in `bytes[start, end)`. `handlePrefix` is their common part of the handle; queue id and offset
-   * of each message follow. Unreadable records are left out.
+   * Rewrites the records in `bytes[start, end)`. `handlePrefix` is the part of the handle that they share. Each
+   * message's queue id and offset are appended to it. Unreadable records are left out.
    */
   recode(bytes: Uint8Array, start: number, end: number, topic: string, handlePrefix: string): Uint8Array {
     const view = viewOf(bytes);

@@ -1,12 +1,12 @@
-// Tells which retry topics hold the messages that a group has popped from a topic and not acknowledged.
+// Names the retry topics that hold the messages that a group has popped from a topic and not acknowledged.
 
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 
 /**
- * Returns the names of the retry topics, beginning with the one that new retries go to. Unlike RocketMQ, the V2 topic
- * is also read without enableRetryTopicV2: the setting may have been on earlier, and a message whose properties have no
- * room for ORIGIN_GROUP always goes there.
+ * Returns the names of the retry topics, beginning with the one that new retries go to. Unlike in RocketMQ, the V2
+ * topic is read even if enableRetryTopicV2 is off: the setting may have been on earlier, and a message whose properties
+ * have no room for ORIGIN_GROUP always goes there.
  */
 export function retryTopicsToRead(config: BrokerConfig, topic: string, group: string): string[] {
   const v1 = popRetryTopicV1(topic, group);

@@ -88,15 +88,15 @@ export class RevivePut {
 
   /**
    * Ends the old pop after a change of the invisible time, by calling `end`. A crash must not keep that acknowledgement
-   * and lose the new check point. In the log, their order ensures this, so `end` runs at once. KvPut may have to sync
-   * first; it then returns a promise that resolves when both are durable.
+   * and lose the new check point. In the log, the order of the two records prevents that, so `end` runs immediately.
+   * KvPut may have to sync first; it then returns a promise that resolves when both are durable.
    */
   replace(_old: ReceiptHandle, end: () => void): Promise<void> | undefined {
     end();
     return undefined;
   }
 
-  /** Lets the group's offset move over the pop that was just recorded. `logEnd` is 0 for one that needs no record. */
+  /** Lets the group's offset move past the pop that was just recorded. `logEnd` is 0 for a pop that needs no record. */
   commit(queue: PopQueue, range: PoppedRange, logEnd: number = this.recordEnd): void {
     range.logEnd = logEnd;
     queue.advance();
@@ -144,7 +144,7 @@ export class RevivePut {
     return this.result.wroteOffset + this.result.wroteBytes;
   }
 
-  /** Tells why the last put was refused. */
+  /** Returns why the last put was refused. */
   get reason(): string {
     const { reason, status } = this.result;
     return reason === '' ? putStatusName(status) : reason;

@@ -1,5 +1,5 @@
 // A slave that acts as master can't store check points. If no other master takes them, its pops are kept here in
-// memory, and the group's offset moves over a message only when it is acknowledged. A message whose time is over is
+// memory, and the group's offset moves past a message only when it is acknowledged. A message whose time is over is
 // popped again from its own queue. So nothing is lost if the slave dies or the master returns: the group goes on at its
 // first unacknowledged message.
 //
@@ -121,8 +121,8 @@ export class UnstoredPops {
   }
 
   /**
-   * Returns the open pops of a queue. They are forgotten if its offset was reset, or its topic or group deleted, since
-   * they were made.
+   * Returns the open pops of a queue. They are forgotten if, after they were made, the queue's offset was reset or its
+   * topic or group was deleted.
    */
   #of(queue: PopQueue | undefined): OpenQueue | undefined {
     const open = queue && this.#open.get(queue);

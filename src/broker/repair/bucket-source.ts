@@ -1,4 +1,4 @@
-// Shows the log in a bucket as a source for repairs.
+// Offers the log in a bucket as a source for repairs.
 
 import type { BucketLog } from '../../bucket/index.ts';
 import type { LogSource } from '../../store/index.ts';

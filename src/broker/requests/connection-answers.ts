@@ -1,5 +1,5 @@
-// The answers to one connection's sends in one loop turn. They are encoded as successes at once, and sent together when
-// their messages are safe. If the wait fails, which is rare, they are decoded and rewritten with the real status.
+// The answers to one connection's sends in one loop turn. They are encoded as successes immediately, and sent together
+// when their messages are safe. If the wait fails, which is rare, they are decoded and rewritten with the real status.
 // Answers to a client in this process are kept as fields.
 
 import { viewOf } from '../../common/index.ts';
@@ -108,13 +108,13 @@ export class ConnectionAnswers implements AckTarget {
 }
 
 function rewriteSend(writer: AnswerWriter, old: HeaderView, status: PutMessageStatus, reason: string): void {
-  // If the message is stored, the response keeps its position.
+  // If the message was stored, the response keeps the fields that say where.
   const { MSG_REGION, TRACE_ON, ...place } = old.toObject();
   const fields = isStored(status) ? { MSG_REGION, TRACE_ON, ...place } : { MSG_REGION, TRACE_ON };
   writer.response(ackCode(status), old.opaque, reason, fields);
 }
 
-/** Answers a request that was taken over, at once. `body` must not change afterwards. */
+/** Immediately answers a request that its handler has taken over from the server. `body` must not change afterwards. */
 export function sendAnswer(
   channel: Channel,
   code: number,
@@ -132,7 +132,10 @@ export function sendAnswer(
   channel.send(writer.take().bytes, 1);
 }
 
-/** Whether a record is safe on this broker, but not on enough slaves. Consumers go on then, as with RocketMQ. */
+/**
+ * Whether a record is safe on this broker, but not on enough slaves. As in RocketMQ, requests of consumers still
+ * succeed in that case.
+ */
 export function lacksOnlyReplicas(status: PutMessageStatus): boolean {
   return status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE;
 }

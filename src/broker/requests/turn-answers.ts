@@ -1,6 +1,6 @@
 // Collects the answers of one loop turn. At the end of the turn they are handed to the store, grouped by connection,
 // and the store releases them when their messages are safe. If a write fails during the turn, its messages are refused
-// at once, because later messages will reuse their offsets.
+// immediately, because later messages will reuse their offsets.
 
 import { assert } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';

@@ -59,7 +59,7 @@ export class DelayDelivery {
       this.#seldom.warn('deleted', `${name} is dropped: it is a retry for ${topic}, which was deleted since`);
       return DROPPED;
     }
-    // The properties DELAY, REAL_TOPIC and REAL_QID stay, as in RocketMQ.
+    // The properties DELAY, REAL_TOPIC and REAL_QID are kept, as in RocketMQ.
     const copy = { ...copyOf(message), topic, queueId, preparedTransactionOffset: 0 };
     const request = toPutRequest(copy, this.#deps.storeHost);
     const result = new PutResult();
@@ -79,7 +79,7 @@ export class DelayDelivery {
     }
   }
 
-  /** Sets a message aside whose record is damaged or deleted. */
+  /** Sets aside a message whose record is damaged or deleted. */
   unreadable(level: number, offset: number): void {
     if (++this.setAside > MAX_LOGGED) return;
     this.#logger.error(`delay level ${level}: the message at ${offset} cannot be read and is set aside`);

@@ -43,7 +43,7 @@ export class DelayLevel {
   heldUntilMs: number | undefined;
   /** How often the store has refused the message at `offset`. */
   tries = 0;
-  /** The number of messages to read in the next run: many while the level is behind, one while it is on time. */
+  /** The number of messages to read in the next run: many while the level lags, one while it is on time. */
   readCount: number = RUN_MESSAGES;
   readonly result: GetResult = new GetResult();
   readonly #offsets: DelayOffsets;
@@ -77,8 +77,8 @@ export class DelayLevel {
   settle(keptEnd: number): void {
     const { runs } = this;
     while (runs[0]?.done && runs[0].end <= keptEnd) this.#offsets.set(this.level, runs.shift()!.next);
-    // On a slave that acts as master, any number of finished runs may pile up behind one that no master takes. They are
-    // merged into one.
+    // On a slave that acts as master, any number of finished runs may pile up after a run that no master accepts. They
+    // are merged into one.
     while (runs[0]?.done && runs[1]?.done && runs[2]?.done) runs.splice(1, 1);
   }
 

@@ -34,7 +34,7 @@ export class DelayOffsets extends ConfigManager {
     return this.#offsets.get(level) ?? 0;
   }
 
-  /** Returns the next offset of a level, as far as deliveries are synced. */
+  /** Returns the offset up to which a level's deliveries are synced. */
   safeOf(level: number): number {
     return this.#safe.get(level) ?? 0;
   }
@@ -79,8 +79,8 @@ export class DelayOffsets extends ConfigManager {
   }
 
   /**
-   * Moves each offset into the range of its queue. An offset can lie outside after a store was copied or its log was
-   * cut, and the level would then never deliver.
+   * Moves each offset into the range of its queue. An offset can be out of range after a store was copied or its log
+   * was cut, and the level would then never deliver.
    */
   correct(): void {
     const store = this.#store;
@@ -109,7 +109,7 @@ export class DelayOffsets extends ConfigManager {
     }
   }
 
-  /** Saves the offsets that have been synced since the last call, and remembers the present ones for the next. */
+  /** Saves the offsets that have been synced since the last call, and remembers the present ones for the next call. */
   save(): void {
     const { watermarks } = this.#store;
     this.#settlePending();

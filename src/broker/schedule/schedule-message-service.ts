@@ -7,8 +7,8 @@
 // before it are as durable as the flush mode promises.
 //
 // The due time is kept in the message's queue unit, computed when the message was stored. If `messageDelayLevel` is
-// changed, a waiting message keeps its due time, unless that is further away than the level's new delay. Then it is
-// delivered at once. Messages of a removed level stay where they are; each start logs them.
+// changed, a waiting message keeps its due time, unless that is further away than the level's new delay. In that case
+// it is delivered immediately. Messages of a removed level stay where they are; each start logs them.
 //
 // About a thousand deliveries of a level may wait for the disk (`scheduleAsyncDeliverMaxPendingLimit` with
 // `enableScheduleAsyncDeliver`). They are completed in order.
@@ -85,7 +85,7 @@ export class ScheduleMessageService implements RetentionFloor {
     return this.#delivery.setAside;
   }
 
-  /** Tells whether all due messages have been delivered. */
+  /** Returns whether all due messages have been delivered. */
   get isDone(): boolean {
     const now = this.#configDeps.clock.now();
     return this.#levels.every(({ busy, level, offset, pending, timer, wakeMs }) => {
@@ -154,7 +154,7 @@ export class ScheduleMessageService implements RetentionFloor {
     for (const level of this.#levels.splice(0)) level.runs = [];
   }
 
-  /** Goes on from the new end of the log, after records were cut that may have been read. */
+  /** Resumes from the new end of the log after a cut, which may have removed records that were already read. */
   logCut(): void {
     if (!this.#running) return this.offsets.correct();
     this.stop();
@@ -340,8 +340,8 @@ export class ScheduleMessageService implements RetentionFloor {
       const isRecord = readRecord(bytes, view, at, at + size, Verify.STRUCTURE, record) === RecordOutcome.RECORD;
       if (isRecord) {
         const dueMs = this.#dueTime(level, tag, record.storeTimestamp);
-        // A message that is due later than a whole delay from now is delivered at once. Either the clock was set back,
-        // or the level was shortened.
+        // If a message is due further in the future than the level's whole delay, it is delivered immediately. Either
+        // the clock was set back, or the level was shortened.
         if (dueMs > now && dueMs <= now + level.delayMs) {
           reached = offset;
           until = dueMs;

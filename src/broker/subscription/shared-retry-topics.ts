@@ -2,7 +2,7 @@
 // `pay` on topic `order_events`, those of group `pay_order` on topic `events`, and those of the pulls of group
 // `pay_order_events`.
 //
-// The names are kept, since clients build them, and since a Java broker reads no other retry topic by default. Instead
+// The names are kept, since clients build them, and since a Java broker reads no other retry topic by default. Instead,
 // each group reads only its own records, and skips the others. This is unlike RocketMQ, where each group gets them all.
 
 import { type Logger, raiseFinding } from '../../common/index.ts';
@@ -71,7 +71,7 @@ class OwnRetries implements TagFilter, RecordFilter {
   /**
    * Returns the group to which the current record belongs. The retry of a pop names its group in ORIGIN_GROUP. The
    * retry of a pull names none, but it has waited in a delay level, so its REAL_TOPIC is this retry topic. It belongs
-   * to the group whose name is all of the topic's name after the prefix. The result is undefined if the owner is
+   * to the group whose name is the topic's name without the prefix. The result is undefined if the owner is
    * unknown, as for the retry of a pop that an old Java broker has stored without ORIGIN_GROUP.
    */
   #owner(): string | undefined {

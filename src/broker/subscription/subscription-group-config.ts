@@ -1,5 +1,5 @@
-// The configuration of one consumer group says whether it may consume, and how failed messages come back. The name is
-// RocketMQ's. Like a TopicConfig it is never modified: an update puts a new object into the table.
+// The configuration of one consumer group says whether it may consume, and how failed messages come back. RocketMQ uses
+// the same name for it. Like a TopicConfig, it is never modified: an update puts a new object into the table.
 
 import type { JsonObject, PrettyBean } from '../../common/index.ts';
 import { readBoolean, readInt32, readInteger, readList, readObject, readStringMap, readText } from '../json-fields.ts';
@@ -120,7 +120,7 @@ function readRetryPolicy(json: JsonObject | undefined): GroupRetryPolicy | undef
   const customized = readObject(json, 'customizedRetryPolicy');
   const next = customized === undefined ? undefined : readList(customized, 'next');
   return {
-    // Java's JSON reader takes the name of a constant in any case.
+    // Java's JSON reader accepts the name of a constant in upper or lower case.
     type: readText(json, 'type')?.toUpperCase() ?? 'CUSTOMIZED',
     ...(exponential === undefined
       ? {}

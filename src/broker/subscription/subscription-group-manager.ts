@@ -128,7 +128,10 @@ export class SubscriptionGroupManager extends ConfigManager {
     if (ready.length > 0) this.persist();
   }
 
-  /** Suspends a group; saved at the end of the turn. Returns false if it doesn't exist or is already suspended. */
+  /**
+   * Suspends a group. The change is saved at the end of the turn. Returns false if it doesn't exist or is already
+   * suspended.
+   */
   disableConsume(group: string): boolean {
     const old = this.#table.get(group);
     if (old === undefined || !old.consumeEnable) return false;
@@ -142,7 +145,7 @@ export class SubscriptionGroupManager extends ConfigManager {
    * @throws GantryError IO or DISK_FULL.
    */
   delete(group: string): boolean {
-    // Topics can be forbidden to a group that doesn't exist.
+    // A group can have forbidden topics even if the group doesn't exist.
     const hadForbidden = this.#forbidden.delete(group);
     const existed = this.#table.delete(group);
     if (!existed && !hadForbidden) return false;
@@ -233,7 +236,7 @@ export class SubscriptionGroupManager extends ConfigManager {
 }
 
 /**
- * Returns the refusal of a request that has waited, if its group was deleted meanwhile. Such a request must not create
+ * Returns a refusal if a request's group was deleted while the request was waiting. Such a request must not create
  * the group again.
  */
 export function deletedGroup(

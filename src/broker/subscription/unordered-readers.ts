@@ -1,6 +1,6 @@
 // Warns of groups that read a FIFO topic without keeping its order. Whether messages are consumed in order is a setting
-// of the group, not of the topic. A group that its first consumer has created automatically is not orderly, so it gets
-// messages that belong in sequence at the same time. RocketMQ gives no warning.
+// of the group, not of the topic. A group that was created automatically for its first consumer is not orderly, so
+// messages that should be handled one after the other may reach it simultaneously. RocketMQ gives no warning.
 
 import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
 import { topicTypeOf } from '../../message/index.ts';
@@ -13,7 +13,7 @@ const ID = 'fifo-topic-read-without-order';
 const FINDING_MS = 300_000;
 /**
  * The finding is renewed this often. A push consumer must also have pulled without a lock for this long before it is
- * reported, which is more than the 20 s after which an orderly client renews its locks.
+ * reported. An orderly client renews its locks more often than that, every 20 s.
  */
 const RENEW_MS = 30_000;
 const MAX_READERS = 1000;

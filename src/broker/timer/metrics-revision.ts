@@ -1,4 +1,4 @@
-// Recounts from the timer log how many messages wait for each topic. RocketMQ calls this
+// Reads the timer log to recount the waiting messages of each topic. RocketMQ calls this
 // TimerMessageStore#checkAndReviseMetrics.
 
 import { errorText, javaStringHash } from '../../common/index.ts';

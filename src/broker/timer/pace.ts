@@ -15,7 +15,7 @@ export class Pace {
     this.#stepMs = 1000 / Math.max(1, perSecond);
   }
 
-  /** Tells how many messages may be handled at once. */
+  /** Returns how many messages may be handled without a pause. */
   get burst(): number {
     return Math.ceil(BURST_MS / this.#stepMs);
   }

@@ -37,7 +37,7 @@ export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8
   return bytes;
 }
 
-/** Returns the file config/timercheck with which a store that has no timer log goes on from the given progress. */
+/** Returns the content of config/timercheck that makes a store without a timer log resume from the given progress. */
 export function checkpointOfProgress(progress: Uint8Array): Uint8Array {
   const bytes = new Uint8Array(FILE_BYTES);
   const view = viewOf(bytes);
@@ -47,7 +47,7 @@ export function checkpointOfProgress(progress: Uint8Array): Uint8Array {
   return bytes;
 }
 
-/** @throws GantryError RESPONSE if the bytes are no checkpoint. */
+/** @throws GantryError RESPONSE if the bytes are not a valid checkpoint. */
 export function decodeProgress(bytes: Uint8Array): PeerProgress {
   const field = (at: number): number => {
     const value = at + 8 <= bytes.length ? peekI64(viewOf(bytes), at) : -1;

@@ -1,6 +1,6 @@
 // Keeps track of recalls. A client recalls a timed message to delete it before it is due. The recall is noted here in
-// memory, so that it takes effect at once. It is also stored as a "delete order": a message in the timer's topic that
-// names the recalled message and goes into the same slot. The order makes the recall survive a restart.
+// memory, so that it takes effect immediately. It is also stored as a "delete order": a message in the timer's topic
+// that names the recalled message and goes into the same slot. The delete order makes the recall survive a restart.
 
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TimerMagic, TimerUnit } from '../../store/index.ts';
@@ -73,7 +73,7 @@ export class RecallOrders {
   }
 }
 
-/** Tells whether a unit is a delete order, not a message. */
+/** Returns whether a unit is a delete order, not a message. */
 export function isOrder(magic: number): boolean {
   return (magic & TimerMagic.DELETE) !== 0 && (magic & TimerMagic.ROLL) === 0;
 }

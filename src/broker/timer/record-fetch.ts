@@ -1,4 +1,4 @@
-// Reads the messages that units of the timer log point to, many at once.
+// Reads the messages that units of the timer log point to, many in one read.
 
 import { errorText } from '../../common/index.ts';
 import { GetResult, type MessageStore } from '../../store/index.ts';

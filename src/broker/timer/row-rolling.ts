@@ -61,8 +61,8 @@ export class RowRolling {
 }
 
 /**
- * Yields the messages whose rows are due from `fromMs` on and whose records lie before `offset` in the log. Unreadable
- * ones are left out. One object is reused, so each message is valid only until the next is yielded.
+ * Yields the messages whose rows are due from `fromMs` on and whose records are stored before `offset` in the log.
+ * Unreadable ones are left out. One object is reused, so each message is valid only until the next is yielded.
  */
 export async function* messagesOfRows(
   state: TimerState,

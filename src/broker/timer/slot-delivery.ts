@@ -1,5 +1,5 @@
-// Delivers the messages of a slot whose time is over, oldest first. It leaves out those that are named by a delete
-// order in the same slot.
+// Delivers the messages of a slot whose time is over, oldest first. A message is left out if a delete order in the same
+// slot names it.
 
 import { errorText } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
@@ -145,7 +145,7 @@ export class SlotDelivery {
   }
 
   /**
-   * Tells whether the current message was already delivered from its row in RocksDB. After a loss of files, it can be
+   * Returns whether the current message was already delivered from its row in RocksDB. After a loss of files, it can be
    * both in a row and in the wheel.
    */
   #isRepeat(isRow: boolean): boolean {

@@ -28,8 +28,8 @@ export class Timeline {
   readonly #state: TimerState;
   readonly #wheel: TimerSlots;
   /**
-   * Rows before this time are delivered. A Java broker runs two separate timers, so in a store that it has left, this
-   * time can differ from the wheel's.
+   * Rows before this time are delivered. A Java broker runs two separate timers, so in a store that was last used by a
+   * Java broker, this time can differ from the wheel's.
    */
   #fromMs: number;
   /** Messages before this queue offset were already read before the last restart. */
@@ -75,7 +75,7 @@ export class Timeline {
     this.#inWheel.sort((a, b) => a - b);
   }
 
-  /** Tells whether new messages go here, and not into the wheel. */
+  /** Returns whether new messages go here, and not into the wheel. */
   get isChosen(): boolean {
     const { timerRocksDBEnable, timerRocksDBStopScan } = this.#state.store.config;
     return timerRocksDBEnable && !timerRocksDBStopScan;
@@ -137,7 +137,7 @@ export class Timeline {
     slot.recalled = (slot.recalled ?? new Set()).add(id);
     state.figures.deleted++;
     if (!isKnown && !state.follows) state.metrics.add(order.realTopic.name, -1);
-    // If the message was sent twice, the second copy lies in the wheel: in its own slot, or in an intermediate one.
+    // If the message was sent twice, the second copy is in the wheel: in its own slot, or in an intermediate one.
     return !this.#wheel.has(state.tick(dueMs)) && dueMs - state.writeMs < this.#wheel.windowMs;
   }
 
@@ -180,15 +180,15 @@ export class Timeline {
   }
 
   /**
-   * Takes over the progress of another broker of the group. If that broker is less far, the rows between the two times
-   * count as undelivered again.
+   * Takes over the progress of another broker of the group. If that broker has made less progress, the rows between the
+   * two times count as undelivered again.
    */
   adopt(readMs: number): void {
     if (readMs < this.#fromMs) this.slots.at(this.#state.tick(this.#fromMs - 1));
     this.#fromMs = readMs;
   }
 
-  /** Removes the rows of an interrupted slot that are delivered: those of records before `offset`. */
+  /** Removes the delivered rows of an interrupted slot, which are those whose records are before `offset`. */
   shorten(slotMs: number, offset: number): Promise<void> {
     return this.rows.timer.removeBefore(this.#fromMs, slotMs + this.#state.precisionMs, offset);
   }

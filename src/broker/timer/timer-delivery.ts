@@ -167,7 +167,7 @@ function drop({ properties }: TimerRecord, name: NameBytes): void {
   if (index >= 0) properties.remove(index);
 }
 
-/** Tells whether REAL_QID is a valid queue id: one to nine digits, without a sign. */
+/** Returns whether REAL_QID is a valid queue id: one to nine digits, without a sign. */
 function hasQueue({ properties }: TimerRecord): boolean {
   const index = properties.find(REAL_QID);
   if (index < 0) return false;

@@ -3,7 +3,7 @@
 // of a timer wheel, and stores each in its real topic when it is due.
 //
 //   timer-queue    timer's topic ─► message ─► unit in the timer log, linked to a slot of the wheel
-//                                   └ a message that is already late is delivered at once
+//                                   └ a message that is already late is delivered immediately
 //   slot-delivery  slot is over ─► its units, oldest first ─► real topic
 //                                                             └ or another round, if due beyond the wheel's range
 //   timer-saving   once a second, after changes: sync log ─► sync wheel ─► checkpoint, never ahead of what is synced
@@ -95,7 +95,7 @@ export class TimerMessageService implements RetentionFloor {
     this.metrics = new TimerMetrics(configDeps);
   }
 
-  /** Tells whether the timer is switched on and loaded. */
+  /** Returns whether the timer is switched on and loaded. */
   get enabled(): boolean {
     return this.#work !== undefined;
   }
@@ -109,7 +109,7 @@ export class TimerMessageService implements RetentionFloor {
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 
-  /** Tells whether a delivery waits for RocksDB. */
+  /** Returns whether a delivery waits for RocksDB. */
   get readsRows(): boolean {
     return this.#work?.state.timeline?.isReading === true;
   }
@@ -120,8 +120,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Divides the waiting messages by their due times. `timesMs` are the ascending ends of the intervals, and the result
-   * has the number of messages in each.
+   * Groups the waiting messages into intervals by their due times. `timesMs` are the ascending ends of the intervals,
+   * and the result has the number of messages in each.
    */
   dueBefore(timesMs: readonly number[]): number[] {
     if (this.#work === undefined) return [];
@@ -260,7 +260,8 @@ export class TimerMessageService implements RetentionFloor {
 
   async #queueOffsetOf(offset: number, size: number): Promise<number | undefined> {
     const { store } = this.#deps;
-    // A start must not depend on the bucket. Without the record, the checkpoint says where reading goes on.
+    // A start must not depend on the bucket. So a record before the start of the local log is not fetched, and reading
+    // resumes where the checkpoint says.
     const record = offset < store.watermarks.minimum ? undefined : await store.recordAt(offset);
     if (record === undefined || record.length !== size) return undefined;
     const [message] = decodeMessages(record);
@@ -281,8 +282,8 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Starts as the timer of a slave. It delivers nothing, and its progress moves only when `adopt` passes on the
-   * master's.
+   * Starts as the timer of a slave. It delivers nothing, and its progress moves only when `adopt` is called with the
+   * master's progress.
    */
   follow(): void {
     if (this.#work === undefined) return;
@@ -403,7 +404,7 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Recalls a message by the slot and key in its handle, effective at once. The caller stores the delete order that
+   * Recalls a message by the slot and key in its handle, with immediate effect. The caller stores the delete order that
    * makes it permanent. Returns false if the slot is being delivered or already done.
    */
   cancel(slotMs: number, key: string): boolean {
@@ -420,7 +421,7 @@ export class TimerMessageService implements RetentionFloor {
     await this.#retention?.prepare(file);
   }
 
-  /** Tells how many messages a removal would take that are still in the wheel or not read yet. */
+  /** Returns how many of the messages that a removal would delete are still in the wheel or not read yet. */
   needed(removal: Removal): number {
     return this.#retention?.needed(removal) ?? 0;
   }
@@ -465,7 +466,7 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Tells whether the next slot may be delivered. First the queue must be read up to where it ended when the slot's
+   * Returns whether the next slot may be delivered. First the queue must be read up to where it ended when the slot's
    * time was over, because it may still contain messages and delete orders for this slot.
    */
   #drained({ state, queue }: Work): boolean {

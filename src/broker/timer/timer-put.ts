@@ -12,7 +12,7 @@ const { TIMER_DELAY_SEC, TIMER_DELAY_MS, TIMER_DELIVER_MS, TIMER_DEL_UNIQKEY, TI
 const PRECISIONS = [1000, 500, 200];
 const MIN_PRECISION = 100;
 
-/** The parts of the broker that are needed for this. */
+/** The parts of the broker that are needed to redirect a message. */
 export interface TimerPutDependencies {
   readonly config: BrokerConfig;
   readonly clock: Clock;
@@ -87,8 +87,8 @@ export function deleteKey(config: BrokerConfig, topic: string, uniqKey: string):
 }
 
 /**
- * Refuses some messages, chosen at random, when a slot has more than the limit, and all from twice the limit on. The
- * formula is that of RocketMQ's isReject: between the two bounds, the refused share falls as the slot fills.
+ * Refuses some messages, chosen at random, when a slot has more than the limit, and all messages once it has twice the
+ * limit. The formula is that of RocketMQ's isReject: between the two bounds, the refused share falls as the slot fills.
  */
 function congested({ config, random }: TimerPutDependencies, pending: number): TimerRefusal | undefined {
   const limit = config.timerCongestNumEachSlot;

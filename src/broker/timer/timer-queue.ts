@@ -75,19 +75,19 @@ export class TimerQueue {
   }
 
   /**
-   * Tells whether reading is stuck at a message. Either its place in the wheel still holds undelivered messages from
+   * Returns whether reading is stuck at a message. Either its place in the wheel still holds undelivered messages from
    * the wheel's previous revolution, or the message could not be stored.
    */
   get blocked(): boolean {
     return this.#blocked;
   }
 
-  /** Tells whether messages are held back that are not in the wheel yet. */
+  /** Whether messages may be waiting in `#held`, and so are not in the wheel yet. */
   get isHolding(): boolean {
     return this.#held !== undefined;
   }
 
-  /** Reads the queue in `ms`, unless a read is in progress or planned. */
+  /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
   noted(ms: number = LOOK_MS): void {
     if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);
   }
@@ -181,7 +181,7 @@ export class TimerQueue {
   }
 
   /**
-   * Ends a read that has handled all messages before `offset`. If it is not `whole`, the next message must be tried
+   * Ends a read that has handled all messages before `offset`. If `whole` is false, the next message must be tried
    * again.
    */
   #taken(offset: number, whole: boolean): void {

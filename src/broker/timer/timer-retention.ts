@@ -58,7 +58,7 @@ export class TimerRetention {
     this.#last = count;
   }
 
-  /** Tells how many messages of a removal are still needed. */
+  /** Returns how many messages of a removal are still needed. */
   needed(removal: Removal): number {
     if (removal.soon !== undefined) return 0;
     let queued = 0;
@@ -107,7 +107,7 @@ export class TimerRetention {
     count.position = -1;
   }
 
-  /** Returns the start of the timer log file with the first units for CommitLog records from `offset` on. */
+  /** Returns the start of the first timer log file that may have units for CommitLog records at or after `offset`. */
   #fileBefore(offset: number): number {
     const { log } = this.#progress;
     const unit = new TimerUnit();

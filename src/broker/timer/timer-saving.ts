@@ -29,7 +29,7 @@ export class TimerSaving implements TimerProgress {
   #snapshotEnd: number;
   /** The checkpoint could not be written at startup and must be written first. */
   #checkpointWaits: boolean;
-  /** True until the wheel was first written in place. */
+  /** True until the wheel has been written in place for the first time. */
   #isFirst = true;
   #safe: Mark;
   #pending: Mark | undefined;
@@ -177,7 +177,7 @@ export class TimerSaving implements TimerProgress {
 
   /**
    * Saves a snapshot of the wheel, as RocketMQ's TimerFlushService does. The last save also writes the wheel itself,
-   * for a start without the setting.
+   * in case the next start has timerWheelSnapshotFlush off.
    */
   async #writeSnapshot(isLast: boolean): Promise<void> {
     const { wheel, log, clock } = this.#state;
@@ -192,8 +192,8 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Tells whether there are changes and the last snapshot is old enough. `Math.abs` keeps a clock that was set back
-   * from delaying it.
+   * Returns whether there are changes and the last snapshot is old enough. `Math.abs` keeps a clock that was set back
+   * from delaying the next snapshot.
    */
   get #isSnapshotDue(): boolean {
     const { log, clock, config } = this.#state;

@@ -30,7 +30,7 @@ export class TimerSlots {
     return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
   }
 
-  /** Tells whether the wheel has units in a slot. */
+  /** Returns whether the wheel has units in a slot. */
   has(slotMs: number): boolean {
     return this.#state.wheel.read(slotMs, this.#slot);
   }
@@ -52,7 +52,7 @@ export class TimerSlots {
     return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MAX_LATE_MS);
   }
 
-  /** Tells whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
+  /** Returns whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
   isOccupied(dueMs: number): boolean {
     const { wheel, readMs, writeMs } = this.#state;
     const slotMs = this.#slotOf(dueMs);

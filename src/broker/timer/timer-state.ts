@@ -101,7 +101,7 @@ export class TimerState {
     return this.wheel.precisionMs;
   }
 
-  /** Tells whether the messages that were in the queue at startup are still being read. */
+  /** Returns whether the messages that were in the queue at startup are still being read. */
   get catchingUp(): boolean {
     return this.queueOffset < this.catchUpTo;
   }
@@ -112,14 +112,17 @@ export class TimerState {
   }
 
   /**
-   * Tells whether reading the queue is switched off. `timerStopEnqueue` does that only while new messages go into the
+   * Returns whether reading the queue is switched off. `timerStopEnqueue` does that only while new messages go into the
    * wheel, not into RocksDB.
    */
   get takesNothing(): boolean {
     return this.config.timerStopEnqueue && this.timeline?.isChosen !== true;
   }
 
-  /** Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows count for the slot `readMs`. */
+  /**
+   * Returns the first slot in [fromMs, toMs) that has messages, or -1. Overdue rows are treated as part of the slot
+   * `readMs`.
+   */
   next(fromMs: number, toMs: number): number {
     const { timeline } = this;
     if (timeline === undefined) return this.wheel.next(fromMs, toMs);

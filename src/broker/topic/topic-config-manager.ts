@@ -23,7 +23,7 @@ import { readTopicConfig, topicFields } from './topic-json.ts';
 
 const ONE_QUEUE = { readQueueNums: 1, writeQueueNums: 1 };
 
-/** Called with topics that are new or changed, so that name servers learn of them at once. */
+/** Called with topics that are new or changed, so that name servers learn of them immediately. */
 export type TopicsChanged = (topics: readonly TopicConfig[]) => void;
 
 /**
@@ -84,8 +84,9 @@ export class TopicConfigManager extends ConfigManager {
 
   /**
    * Returns why the store's disk can't hold a new topic of this name, for example because it ignores case and another
-   * topic differs only in case. The result is undefined if it can, or if the topic exists. `beside` names the other
-   * topics that the same request creates. Unlike Gantry, RocketMQ accepts such names and mixes up their messages.
+   * topic differs only in case. The result is undefined if the disk can hold it, or if the topic exists. `beside` names
+   * the other topics that the same request creates. Unlike Gantry, RocketMQ accepts such names and mixes up their
+   * messages.
    */
   diskFault(topic: string, beside: readonly string[] = []): string | undefined {
     const { nameRules = ANY_NAME } = this.deps;
@@ -94,7 +95,9 @@ export class TopicConfigManager extends ConfigManager {
     return fault === undefined ? undefined : `The topic ${topic} cannot be created: ${fault}.`;
   }
 
-  /** Returns true while a power failure could still lose the topic. It must not accept messages until then. */
+  /**
+   * Returns true while a power failure could still lose the topic. The topic must not accept messages during that time.
+   */
   isUnsaved(topic: string): boolean {
     return this.#new.has(topic);
   }
@@ -186,7 +189,7 @@ export class TopicConfigManager extends ConfigManager {
     return created;
   }
 
-  /** Tells whether a topic belongs to this broker alone, not to the whole cluster. */
+  /** Returns whether a topic belongs to this broker alone, not to the whole cluster. */
   #belongsHere(topic: string): boolean {
     return isRetryTopic(topic) || topic.startsWith(names.DLQ_GROUP_TOPIC_PREFIX) || this.systemTopics.isSystem(topic);
   }
@@ -242,7 +245,7 @@ export class TopicConfigManager extends ConfigManager {
     return this.saved();
   }
 
-  /** Removes a topic from the table; on disk once `saved` resolves. Returns false if there was none. */
+  /** Removes a topic from the table. The change is on disk once `saved` resolves. Returns false if there was none. */
   delete(topic: string): boolean {
     if (!this.#table.delete(topic)) return false;
     this.deps.logger.info(`topic ${topic} is deleted`);
@@ -251,7 +254,7 @@ export class TopicConfigManager extends ConfigManager {
     return true;
   }
 
-  /** Marks topics as ordered that the name servers list as such. As in RocketMQ, the mark is never removed. */
+  /** Marks a topic as ordered if the name servers list it as ordered. As in RocketMQ, the mark is never removed. */
   updateOrderTopics(topics: Iterable<string>): void {
     for (const topic of topics) {
       const config = this.#table.get(topic);
@@ -292,7 +295,7 @@ export class TopicConfigManager extends ConfigManager {
   }
 
   /**
-   * The change takes effect at once, but sends to a new topic wait for the save. All changes of a turn are saved
+   * The change takes effect immediately, but sends to a new topic wait for the save. All changes of a turn are saved
    * together.
    */
   #put(topic: TopicConfig): void {

@@ -31,8 +31,8 @@ export function buildTopicSysFlag(unit: boolean, hasUnitSub: boolean): number {
 }
 
 /**
- * A topic may have at most this many queues. A limit is needed because some requests visit every queue, and clients do
- * so with every queue that a route lists. Unlike Gantry, RocketMQ has no limit.
+ * A topic may have at most this many queues. A limit is needed because some requests visit every queue, and clients
+ * visit every queue that a route lists. Unlike Gantry, RocketMQ has no limit.
  */
 export const MAX_QUEUES = 65_536;
 

@@ -21,8 +21,8 @@ import type { TopicConfigManager } from './topic-config-manager.ts';
 const HOUR_MS = 3_600_000;
 const LOOK_MS = 10_000;
 /**
- * A topic's limit is worked out again only after this fraction of its retention time has passed, because that may take
- * requests to the bucket.
+ * A topic's limit is worked out again only after this fraction of its retention time has passed, because working it out
+ * may require requests to the bucket.
  */
 const RENEWED_PART = 1 / 1000;
 
@@ -34,7 +34,10 @@ export interface TopicKeepingDependencies {
   readonly config: { readonly gantryBucket: string };
 }
 
-/** Returns why a broker can't keep a topic for this value of `gantry.keep`, or undefined if it can. */
+/**
+ * Returns why a broker can't keep a topic's messages as long as this value of `gantry.keep` asks, or undefined if it
+ * can.
+ */
 export function keepFault(
   { config, store }: Pick<TopicKeepingDependencies, 'config' | 'store'>,
   value: string | undefined,

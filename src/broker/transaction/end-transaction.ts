@@ -159,8 +159,8 @@ export class EndTransactionProcessor {
   }
 
   /**
-   * Tells whether the request names the same producer group as the half message, whose group is entry `index` of the
-   * table.
+   * Returns whether the request names the same producer group as the half message, whose property PGROUP is entry
+   * `index` of `table`.
    */
   #isGroup({ header }: Request, table: PropertyTable, index: number): boolean {
     const start = table.valueStart(index);

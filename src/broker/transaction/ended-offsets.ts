@@ -27,7 +27,7 @@ export class EndedOffsets {
     return this.#at(offset) !== 0;
   }
 
-  /** Tells whether the transaction has ended since startup. */
+  /** Returns whether the transaction has ended since startup. */
   endedHere(offset: number): boolean {
     return this.#at(offset) === HERE;
   }

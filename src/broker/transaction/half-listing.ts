@@ -1,6 +1,6 @@
 // Checks that the record at a physical offset really is a half message. A producer could send a message whose body
 // looks like the record of a half message for any topic, and then commit the offset of that body. Such a forgery has no
-// unit in the half topic's queue, so the queue is asked.
+// unit in the half topic's queue, so the record is looked up in that queue.
 
 import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, QueueUnits } from '../../store/index.ts';
@@ -18,8 +18,8 @@ const units = new QueueUnits();
 const ignore = (): void => {};
 
 /**
- * Tells whether a half message is listed. Returns undefined if the queue must be read from disk first; `ready` runs
- * after that.
+ * Returns whether the half message has a unit in its queue. Returns undefined if the queue must be read from disk
+ * first; `ready` runs after that.
  */
 export function isListed(store: MessageStore, half: Place, ready: () => void = ignore): boolean | undefined {
   if (!store.unitsOf(half.topic ?? TRANS_HALF_TOPIC, half.queueId, half.queueOffset, 1, units, ready)) return undefined;

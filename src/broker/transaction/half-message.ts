@@ -41,8 +41,8 @@ export function committed(half: StoredMessage, origin: HalfOrigin, maxDelayLevel
 }
 
 /**
- * Returns a copy of a half message for the end of its queue. Unlike in RocketMQ's renewHalfMessageInner, the flag is
- * kept.
+ * Returns a copy of a half message, to be stored at the end of its queue. Unlike in RocketMQ's renewHalfMessageInner,
+ * the flag is kept.
  */
 export function renewed(half: StoredMessage, properties: Record<string, string>): InternalMessage {
   const message = copyOf(half);
@@ -60,7 +60,7 @@ export function parked(half: StoredMessage): InternalMessage {
   return message;
 }
 
-/** Tells how often the producer was asked about a half message. */
+/** Returns how often the producer was asked about a half message. */
 export function checkTimesOf(half: StoredMessage): number {
   const text = half.properties.get(PropertyName.TRANSACTION_CHECK_TIMES) ?? '';
   return /^\d{1,9}$/.test(text) ? Number(text) : 0;

@@ -3,7 +3,7 @@
 //
 //   half queue   0 . . . . . position . . k . . . scanned . . . . . end      k: kept, was checked and is postponed
 //   op queue     0 . . . . . opPosition . . . . . opRead
-//   A record of the op queue is needed while it names a half message from `position` on.
+//   A record of the op queue is needed while it names a half message at or after `position`.
 //
 // The op queue contains the records of ended transactions (op-batches.ts). Each half message before `scanned` is in one
 // of four states: it has ended, it was given up ("parked"), a newer copy stands for it ("renewed"), or its check is
@@ -49,7 +49,7 @@ export class HalfQueue {
     this.opRead = opPosition;
   }
 
-  /** Tells where to continue after a restart. */
+  /** Returns where to continue after a restart. */
   get position(): number {
     for (const offset of this.kept.keys()) return Math.min(offset, this.scanned);
     return this.scanned;
@@ -77,12 +77,12 @@ export class HalfQueue {
     return at;
   }
 
-  /** Tells whether the transaction has ended since startup, through any of its copies. */
+  /** Returns whether the transaction has ended since startup, through any of its copies. */
   hasEnded(offset: number): boolean {
     return (this.#settled.size > 0 && this.#settled.has(offset)) || this.ended.endedHere(this.newest(offset));
   }
 
-  /** Tells whether a half message is still open. `offset` must be that of the newest copy. */
+  /** Returns whether a half message is still open. `offset` must be that of the newest copy. */
   isOpen(offset: number): boolean {
     return this.kept.has(offset) || (offset >= this.scanned && !this.ended.has(offset));
   }

@@ -58,7 +58,7 @@ export class OpBatches {
     this.#properties = Buffer.from(propertiesTextInJavaOrder(properties, 16));
   }
 
-  /** Tells whether there are ends that are not written yet. */
+  /** Returns whether there are ends that are not written yet. */
   get waiting(): boolean {
     for (const { offsets } of this.#queues.values()) if (offsets.length > 0) return true;
     return false;
@@ -104,7 +104,7 @@ export class OpBatches {
     this.ends.clear();
   }
 
-  /** Stops the timer. Ends that are added later are not written by themselves. */
+  /** Stops the timer. Ends that are added later are no longer written by the timer. */
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();

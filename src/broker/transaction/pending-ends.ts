@@ -66,7 +66,10 @@ export class PendingEnds {
     this.#end = logEnd;
   }
 
-  /** Works like `add`, but the commit waits for the log at once and alone, instead of with the others of this turn. */
+  /**
+   * Works like `add`, but the commit immediately starts its own wait for the log, instead of waiting together with the
+   * others of this turn.
+   */
   addAlone(queueId: number, queueOffset: number, topic: string, logEnd: number): void {
     const group = new Group((...settled) => this.#settled(...settled));
     group.places.push(queueId, queueOffset, this.#deps.transactions.ending(queueId, queueOffset));

@@ -1,6 +1,6 @@
-// Transactions whose half messages lie in RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC. The store's rows say which are open. Each
-// end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ calls
-// this TransactionalMessageRocksDBService.
+// Transactions whose half messages are stored in RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC. The store's rows say which are open.
+// Each end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ
+// calls this TransactionalMessageRocksDBService.
 
 import { errorText, SeldomWarning } from '../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../message/index.ts';
@@ -28,7 +28,7 @@ export class RowTransactions {
    * where the log ended after the commit or rollback was recorded.
    */
   readonly #ended = new Map<number, number>();
-  /** The store has refused the records of these ends. The next round stores them. */
+  /** The transactions whose end record the store has refused. The next round stores those records again. */
   readonly #unnoted = new Set<number>();
   readonly #seldom: SeldomWarning;
   /** The end of the log when this broker became master. Ends before it are known only through the rows. */
@@ -59,7 +59,7 @@ export class RowTransactions {
     this.position = 0;
   }
 
-  /** Tells whether a round has something to do, now or later. */
+  /** Returns whether a round has something to do, now or later. */
   get hasWork(): boolean {
     return this.position < this.#deps.store.maxOffsetInQueue(ROCKSDB_TRANS_HALF_TOPIC, 0, false);
   }
@@ -79,7 +79,7 @@ export class RowTransactions {
     return { count: open.length, halves };
   }
 
-  /** Tells whether `hasEnded` can be trusted for a half message. It can't while the rows are built from the log. */
+  /** Returns whether `hasEnded` can be trusted for a half message. It can't while the rows are built from the log. */
   async knows(offset: number): Promise<boolean> {
     const { follower } = this.#rows;
     if (offset >= this.#since) return true;

@@ -81,7 +81,7 @@ export class SlowEnds {
   }
 
   /**
-   * Tells whether the message may have been stored by a commit that we don't remember. That commit could have come
+   * Returns whether the message may have been stored by a commit that we don't remember. That commit could have come
    * before a restart or failover, or could have named an earlier copy of the half message.
    */
   #isDoubtful(half: StoredMessage): boolean {
@@ -89,7 +89,7 @@ export class SlowEnds {
     return half.physicalOffset < masterSince || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
   }
 
-  /** Tells whether the index contains a message that an earlier commit of this transaction has stored. */
+  /** Returns whether the index contains a message that was stored by an earlier commit of this transaction. */
   async #isInIndex(half: StoredMessage): Promise<boolean> {
     const { store } = this.#context;
     const topic = half.properties.get(PropertyName.REAL_TOPIC);

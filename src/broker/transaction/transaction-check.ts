@@ -9,7 +9,8 @@
 // - otherwise: store a copy with a higher count at the end of the queue, then ask a connected producer of the group
 //
 // If no producer of the group is connected, or the message asked for more time, it stays where it is ("kept"). The
-// saved position can't pass a kept message. So once the scan is far ahead of it, it is copied to the end of the queue.
+// saved position can't pass a kept message. So once the scan is far ahead of such a message, the message is copied to
+// the end of the queue.
 //
 // Rounds come every transactionCheckInterval. Between them, early rounds ask about the half messages that have just
 // reached transactionTimeOut. An early round skips messages that were asked about before, and the next regular round
@@ -38,7 +39,7 @@ const RUN_BYTES = 1024 * 1024;
 const RUN_PASSED = 4096;
 /** A kept half message is copied to the end of the queue when the scan is this many messages ahead. */
 const KEPT_SPAN = 10_000;
-/** Producers with more unsent bytes on their connection are not asked. */
+/** A producer is not asked if its connection has more unsent bytes than this. */
 const MAX_UNSENT_BYTES = 4 * 1024 * 1024;
 const HOUR_MS = 3_600_000;
 
@@ -97,7 +98,10 @@ export class TransactionCheck {
     this.#nextFirstCheckMs = Infinity;
   }
 
-  /** Ends that round. Returns when the first half message that was too young is due, in ms since 1970, or Infinity. */
+  /**
+   * Ends the round. If half messages were too young to be checked, returns the time at which the first of them is due,
+   * in ms since 1970. Otherwise returns Infinity.
+   */
   end(): number {
     if (!this.#isEarly) this.#askedEarly.clear();
     return this.#nextFirstCheckMs;
@@ -188,7 +192,7 @@ export class TransactionCheck {
     }
   }
 
-  /** Returns false if the rest is too young. */
+  /** Returns false if the remaining half messages are too young. */
   #scanRun(queue: HalfQueue, halves: readonly StoredMessage[], end: number): boolean {
     for (const half of halves) {
       const offset = half.queueOffset;
@@ -342,7 +346,8 @@ export class TransactionCheck {
   }
 
   /**
-   * Returns undefined if the store will never take this message, which must not hold up the half messages behind it.
+   * Returns undefined if the store will never take this message. Such a message must not hold up the half messages
+   * after it.
    * @throws NotNow after any other refusal.
    */
   #put(message: InternalMessage, half: StoredMessage): PutResult | undefined {

@@ -1,6 +1,6 @@
 // How many half messages of each topic are open (config/transactionMetrics), for monitoring. The numbers are running
-// counts that no start checks against the log, so a crash may leave them slightly wrong. If the file is unreadable,
-// they restart at 0. RocketMQ calls this TransactionMetrics and TransactionMetricsFlushService.
+// counts, and are not checked against the log at a start, so a crash may leave them slightly wrong. If the file is
+// unreadable, they restart at 0. RocketMQ calls this TransactionMetrics and TransactionMetricsFlushService.
 
 import { errorText, type JsonObject, type PrettyDocument, type Timer, toJson } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';

@@ -37,7 +37,7 @@ const SAVE_LOOK_MS = 500;
 /** A round waits at most this many event-loop turns for its records to be dispatched. */
 const MAX_TURNS = 1000;
 /**
- * Early rounds lie at least this far apart, so that a stream of half messages does not cause a round for each message.
+ * Early rounds are at least this far apart, so that a stream of half messages does not cause a round for each message.
  */
 const MIN_EARLY_GAP_MS = 1000;
 
@@ -118,7 +118,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     return this.#check.counts;
   }
 
-  /** Tells whether a round has something to do, now or later. */
+  /** Returns whether a round has something to do, now or later. */
   get open(): boolean {
     const { store } = this.#deps;
     for (const queue of this.#queues.values()) {
@@ -166,7 +166,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.metrics.stop();
   }
 
-  /** Drops the working state after `stop`. Ends that were not written are asked about again by the next master. */
+  /**
+   * Drops the working state after `stop`. If the end of a transaction was not written, the next master asks its
+   * producer again.
+   */
   forget(): void {
     this.#queues.clear();
     this.#pending = undefined;
@@ -174,8 +177,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   /**
-   * Goes on from the new end of the log, after records were cut that may have been read. The offsets must be lowered
-   * first.
+   * Resumes from the new end of the log after a cut, which may have removed records that were already read. The
+   * consumer offsets must be lowered first.
    */
   logCut(logEnd: number): void {
     const queueIds = [...this.#queues.keys()];
@@ -187,8 +190,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   /**
-   * Commits the exact positions, if everything is on disk. It is called after the store has closed: its last sync may
-   * have failed.
+   * Commits the exact positions, if everything is on disk. It is called after the store has closed, because only then
+   * is it known whether the store's last sync succeeded.
    */
   async close(): Promise<void> {
     if (this.#log.isSafe) this.#commit(this.#positions());

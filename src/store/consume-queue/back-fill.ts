@@ -3,7 +3,7 @@
 // was added later is complete only when all older messages have expired.
 //
 // Rows in RocksDB hold the store time, which units in files lack, so it must be read from the log. To read the log only
-// once, the copy moves a window over it. For each window, every queue copies the units whose records lie in it.
+// once, the copy moves a window over it. For each window, every queue copies the units whose records are inside it.
 
 import { type Clock, errorText, GantryError, type Logger, peekI64, SeldomWarning, viewOf } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
@@ -213,7 +213,7 @@ export class BackFill {
     if (known !== undefined && from < known.end) return known;
     const count = Math.min(queue.maxOffset - from, MAX_READ_UNITS, Math.ceil(ALL_READ_UNITS / this.#behind.size));
     const bytes = new Uint8Array(count * CQ_UNIT_BYTES);
-    // This takes two reads if the units lie partly on disk and partly in the tail.
+    // This takes two reads if the units are partly on disk and partly in the tail.
     for (let got = 0; got < count; ) {
       got += Math.max(
         1,

@@ -1,6 +1,6 @@
 // Batch queues are the queues of topics whose records may hold many messages each (attribute queue.type = BatchCQ). A
-// unit tells where a record lies and which queue offsets its messages have. See docs/formats/consume-queue.md. RocketMQ
-// calls this BatchConsumeQueue.
+// unit says where a record is stored and which queue offsets its messages have. See docs/formats/consume-queue.md.
+// RocketMQ calls this BatchConsumeQueue.
 //
 //   <root>/batchconsumequeue/<topic>/<queueId>/<20 digits>
 //   unit, 46 bytes:  physicalOffset i64 | size i32 | tagsCode i64 | store time i64 | base i64 | count i16 |
@@ -26,7 +26,7 @@ export class BatchQueue {
   readonly stream: Stream;
   /** The first queue offset that can be read. */
   minOffset = 0;
-  /** The queue offset behind the last dispatched message. */
+  /** The queue offset after the last dispatched message. */
   maxOffset = 0;
   /** The queue offset that the next stored message gets. */
   nextOffset = 0;
@@ -48,7 +48,7 @@ export class BatchQueue {
     return this.stream.start / BATCH_UNIT_BYTES;
   }
 
-  /** Returns the index behind the last unit. */
+  /** Returns the index after the last unit. */
   get endUnit(): number {
     return this.stream.end / BATCH_UNIT_BYTES;
   }
@@ -68,7 +68,7 @@ export class BatchUnit {
   readonly bytes: Uint8Array = new Uint8Array(BATCH_UNIT_BYTES);
   readonly #view = viewOf(this.bytes);
 
-  /** Reads the fields from `bytes`. Returns false if these are no valid unit. */
+  /** Reads the fields from `bytes`. Returns false if they are not a valid unit. */
   parse(): boolean {
     const view = this.#view;
     this.physicalOffset = peekI64(view, 0);
@@ -129,8 +129,9 @@ export class BatchQueueStore {
   }
 
   /**
-   * Stores the unit of a record whose messages have the queue offsets [base, base + count). Unlike Gantry, RocketMQ's
-   * putBatchMessagePositionInfo checks the physical offset only and appends whatever the base is.
+   * Stores the unit of a record whose messages have the queue offsets [base, base + count). Gantry refuses a base that
+   * is too low. RocketMQ's putBatchMessagePositionInfo checks only the physical offset, and appends the unit regardless
+   * of its base.
    */
   put(
     queue: BatchQueue,
@@ -245,8 +246,8 @@ export class BatchQueueStore {
   }
 
   /**
-   * Finds the end of a queue: it ends at the first invalid unit. What lies behind is cut. After an unclean stop the
-   * last three files are checked, otherwise the last one.
+   * Finds the end of a queue: it ends at the first invalid unit. Everything from there on is cut. After an unclean stop
+   * the last three files are checked, otherwise the last one.
    */
   recoverEnd(queue: BatchQueue, clean: boolean): void {
     const { stream } = queue;
@@ -346,7 +347,7 @@ export class BatchQueueStore {
  * Finds the first index in [first, end) for which `isBefore` is false, by binary search. `isBefore` returns undefined
  * for a damaged unit. So that one damaged unit doesn't mislead the search, each step also asks both neighbours, and the
  * majority decides; if only one neighbour can answer, the unit itself decides. The result may be the damaged unit or
- * the one behind it.
+ * the one after it.
  */
 export function vote(first: number, end: number, isBefore: (index: number) => boolean | undefined): number {
   let low = first;

@@ -5,7 +5,7 @@
 /** A topic can be configured with at most this many queues. */
 const MAX_QUEUES = 65_536;
 
-/** Tells whether a topic can be configured to have a queue with this id. */
+/** Returns whether a topic can be configured to have a queue with this id. */
 export function isPossibleQueueId(queueId: number): boolean {
   return queueId >= 0 && queueId < MAX_QUEUES;
 }

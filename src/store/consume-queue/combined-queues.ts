@@ -1,7 +1,7 @@
-// Keeps plain ConsumeQueues in files and in RocksDB at once. RocketMQ calls this CombineConsumeQueueStore.
+// Keeps plain ConsumeQueues in files and in RocksDB simultaneously. RocketMQ calls this CombineConsumeQueueStore.
 //
 // Callers see the queues of the leading side. Each queue has a copy on the other side, which is called the following
-// side. A copy that is up to date gets each new unit at once. One that lacks units is brought up to date by
+// side. A copy that is up to date gets each new unit immediately. One that lacks units is brought up to date by
 // back-fill.ts.
 
 import type { Done } from '../../io/index.ts';
@@ -192,7 +192,7 @@ export class CombinedQueues implements QueueStore {
   }
 
   /**
-   * Applies a cut to both sides. A copy that ends before `queueOffset` is left alone, and one that begins behind it is
+   * Applies a cut to both sides. A copy that ends before `queueOffset` is left alone, and one that begins after it is
    * emptied.
    */
   #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {

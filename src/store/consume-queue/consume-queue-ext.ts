@@ -6,8 +6,8 @@
 //   address  = Long.MIN_VALUE + position in the queue's ext stream, at most -2147483649: no hash of a tag is that low
 //   a unit never crosses files: if it and four more bytes don't fit, an i16 of -1 ends the file
 //
-// The ext stream of a queue ends behind the unit that the queue's last address names. If an ext unit is lost, the queue
-// is cut there and built again from the log. Until then a tag filter lets its message pass, as in RocketMQ.
+// The ext stream of a queue ends after the ext unit that the queue's last address points to. If an ext unit is lost,
+// the queue is cut there and built again from the log. Until then a tag filter lets its message pass, as in RocketMQ.
 //
 // Filter bits (src/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message itself.
 
@@ -32,7 +32,7 @@ const STEP_UNITS = 3200;
 const NEWEST_UNITS = 64;
 const WALK_BYTES = 256 * 1024;
 /**
- * This many bytes behind the end of a stream are checked for stale data. After a torn write, old bytes may follow a
+ * This many bytes past the end of a stream are checked for stale data. After a torn write, old bytes may follow a
  * sector of zeros.
  */
 const LOOK_BEHIND_BYTES = 4096;
@@ -63,7 +63,7 @@ export function extPosition(view: DataView, at: number): number {
 }
 
 export class ConsumeQueueExt {
-  /** After FOUND, this holds the low 32 bits of the tagsCode. Tag filters use no more. */
+  /** After FOUND, this holds the low 32 bits of the tagsCode. Tag filters use only those bits. */
   tag = 0;
   /** After FOUND from `readBits`, these hold the store time, and the filter bits at `bits[0, bitBytes)`. */
   storeTimestamp = 0;
@@ -237,9 +237,9 @@ export class ConsumeQueueExt {
   // --- Start and retention
 
   /**
-   * Finds the end of a queue's ext stream, and checks that it has what the queue's units refer to. Only records at or
-   * above `logMinimum` count. If an ext unit is missing, the queue is cut at the unit that refers to it, and must be
-   * built again from the log. Returns whether that happened.
+   * Finds the end of a queue's ext stream, and checks that it has what the queue's units refer to. Units of records
+   * below `logMinimum` are ignored. If an ext unit is missing, the queue is cut at the unit that refers to it, and must
+   * be built again from the log. Returns whether that happened.
    */
   recover(queues: QueueStore, queue: ConsumeQueue, logMinimum: number): boolean {
     const last = this.#lastAddress(queues, queue);
@@ -298,7 +298,7 @@ export class ConsumeQueueExt {
     // Nearly always one of the newest units has an address.
     let step = new Uint8Array(NEWEST_UNITS * CQ_UNIT_BYTES);
     let view = viewOf(step);
-    // Without ext files, only the newest units tell whether there should be any.
+    // Without ext files, only the newest units are checked to see whether there should be any.
     const lowest = queue.ext === undefined ? Math.max(first, queue.maxOffset - STEP_UNITS) : first;
     let furthest = -1;
     for (let end = queue.maxOffset; end > lowest && (furthest < 0 || queue.maxOffset - end < NEWEST_UNITS); ) {
@@ -351,7 +351,7 @@ export class ConsumeQueueExt {
     return size < EXT_UNIT_BYTES ? -1 : position + size;
   }
 
-  /** Ends the ext stream at `end`. Bytes behind it are old and are cut. */
+  /** Ends the ext stream at `end`. Bytes after it are old and are cut. */
   #endAt(stream: Stream, end: number): void {
     const behind = new Uint8Array(LOOK_BEHIND_BYTES);
     this.#streams.readSync(stream, end, behind.length, behind);
@@ -361,8 +361,8 @@ export class ConsumeQueueExt {
   }
 
   /**
-   * Returns the first queue offset whose record is in the log, but whose ext unit lies before the first file or not
-   * below `sound`, or -1 if there is none.
+   * Returns the first queue offset whose record is in the log, but whose ext unit is before the first file or at or
+   * after `sound`, or -1 if there is none.
    */
   #firstLost(
     queues: QueueStore,

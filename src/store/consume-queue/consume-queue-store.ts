@@ -187,7 +187,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
 
   /**
    * Syncs open files that are full or have at least `leastPages` unsynced pages of 4 KiB. RocketMQ does this in
-   * MappedFile#isAbleToFlush. Units that wait in memory stay there. With more queues in use than files stay open,
+   * MappedFile#isAbleToFlush. Units that wait in memory stay there. If more queues are in use than files can stay open,
    * the closed files wait for `flush`: opening them would cost more than all other work for their messages.
    */
   syncPages(leastPages: number, done: (error: GantryError | undefined) => void): void {
@@ -268,7 +268,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
 
   /**
    * Returns whether the oldest file of a queue holds only units that cannot be read any more. The last file always
-   * stays: it tells where the queue ends.
+   * stays: it shows where the queue ends.
    */
   hasExpired(queue: ConsumeQueue): boolean {
     return queue.files.length > 1 && queue.files[0]!.end <= queue.minOffset * CQ_UNIT_BYTES;
@@ -312,7 +312,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
 
   /**
    * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are cut even
-   * if no unit is known to lie there.
+   * if no unit is known to be stored there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
     this.ext?.beforeCut(this, queue, queueOffset, true);

@@ -1,5 +1,5 @@
-// This is one ConsumeQueue. For a topic and queueId, it tells where in the CommitLog each message lies: one unit of 20
-// bytes for each queue offset. The file format is described in docs/formats/consume-queue.md.
+// This is one ConsumeQueue. For a topic and queueId, it says where in the CommitLog each message is stored: one unit of
+// 20 bytes for each queue offset. The file format is described in docs/formats/consume-queue.md.
 //
 //   minOffset            synced      written                        maxOffset        nextOffset
 //   |---- files ---------|-----------|===== tail in memory =========|   (stored messages that are not dispatched yet)
@@ -8,7 +8,7 @@
 // An idle queue has no open file, no mapping and no timer. Its QueueStore decides when the tail is written, and
 // tail-blocks.ts holds its memory.
 //
-// Invariants: synced <= written <= maxOffset <= nextOffset; tailStart <= written; unit N lies at byte N * 20 (I2).
+// Invariants: synced <= written <= maxOffset <= nextOffset; tailStart <= written; unit N is at byte N * 20 (I2).
 
 import { assert, type Logger, writeI64 } from '../../common/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
@@ -19,9 +19,9 @@ import { CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from './unit.ts';
 /** What `ConsumeQueue.put` did with a unit. */
 export const UnitPut = {
   APPENDED: 0,
-  /** The queue has this unit already. It was skipped. */
+  /** The queue already has this unit. It was skipped. */
   REPEATED: 1,
-  /** Units were missing before this one. Fillers took their places, and the unit got its own. */
+  /** Units were missing before this one. Fillers took their places, and the unit was stored at its own queue offset. */
   AFTER_GAP: 2,
   /** Another unit has this queue offset. Nothing changed. */
   CONFLICT: 3,
@@ -43,7 +43,7 @@ export class ConsumeQueue {
   // costs a miss.
   /** The queue offset that the next put gets. */
   nextOffset = 0;
-  /** The queue offset behind the last dispatched unit. */
+  /** The queue offset after the last dispatched unit. */
   maxOffset = 0;
   /** Units below this queue offset are in the files. */
   written = 0;
@@ -174,7 +174,7 @@ export class ConsumeQueue {
     return at;
   }
 
-  /** Calls `visit` for the units [queueOffset, end) of the tail. Each lies in `view` at `at`. */
+  /** Calls `visit` for the units [queueOffset, end) of the tail. Each is in `view` at `at`. */
   visitTail(
     queueOffset: number,
     end: number,

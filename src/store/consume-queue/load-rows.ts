@@ -53,7 +53,10 @@ export function loadRows(database: Database, store: QueueStore, logMinimum: numb
   return corrected;
 }
 
-/** Returns the first unit whose record is in the log. In the binary search, a missing row counts like the next one. */
+/**
+ * Returns the first unit whose record is in the log. In the binary search, a missing row is treated like the next row
+ * that exists.
+ */
 function findFirst(database: Database, max: BoundRow, min: BoundRow | undefined, logMinimum: number): Place {
   let first = { queueOffset: max.queueOffset + 1, physicalOffset: -1 };
   let [low, high] = [min?.queueOffset ?? 0, first.queueOffset];
@@ -80,7 +83,7 @@ interface Unit extends Place {
   physicalEnd: number;
 }
 
-/** Returns the first unit from `from` on that is no filler; with `reverse`, the last one. */
+/** Returns the first unit from `from` on that is not a filler; with `reverse`, the last one. */
 function seekUnit(database: Database, max: BoundRow, from: number, reverse: boolean): Unit | undefined {
   let unit: Unit | undefined;
   const range = { ...unitRange(max.topic, max.queueId, from, max.queueOffset + 1), reverse };

@@ -10,7 +10,7 @@ import { BOUND_FAMILY, queueDatabasePath, UNIT_FAMILY } from './queue-rows.ts';
 
 const WRITE_BUFFER_BYTES = 64 * 1024 * 1024;
 
-/** The keys are the names in RocksDB's Java binding. As there, any other name means no compression. */
+/** The keys are the names in RocksDB's Java binding. As in Java, any other name means no compression. */
 const COMPRESSIONS = new Map<string, Compression>([
   ['z', 'zlib'],
   ...(['snappy', 'bzip2', 'lz4', 'lz4hc', 'zstd'] as const).map((name) => [name, name] as const),
@@ -68,7 +68,7 @@ export function openQueueDatabase(
   });
 }
 
-/** Removes the database durably. Topic folders stay; RocketMQ removes them, too. */
+/** Removes the database durably. Topic folders are kept, whereas RocketMQ removes them with the database. */
 export function removeQueueDatabase(fs: FileSystem, path: string): void {
   const names = fs.list(path).filter((name) => fs.stat(`${path}/${name}`)?.isDirectory === false);
   // The file CURRENT is removed first. Without it, the remaining files no longer count as a database.

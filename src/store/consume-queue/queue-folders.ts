@@ -13,7 +13,7 @@ export interface QueueFoldersOptions {
   /** The number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
   setting: string;
-  /** The length of one unit. A file whose length is no multiple of it is damaged, whatever the setting says. */
+  /** The length of one unit. A file whose length is not a multiple of it is damaged, whatever the setting says. */
   unitBytes?: number;
   cache: ReadCache;
   /** At most this many files are kept open, and fewer if the process may not open many. */
@@ -67,8 +67,8 @@ export class QueueFolders {
   }
 
   /**
-   * Returns whether any queue file has the length of the setting. Then a file of another length is damaged; otherwise
-   * the setting is wrong.
+   * Returns whether any queue file has the length that the setting gives. If so, a file of another length is damaged;
+   * otherwise the setting is wrong.
    */
   #someFileFits(): boolean {
     const { fs, root, fileSize } = this.#options;
@@ -103,10 +103,10 @@ export class QueueFolders {
       handle.close();
       throw error;
     }
-    // The caller writes to it at once, so it stays open.
+    // The caller writes to it immediately, so it stays open.
     file.adopt(handle);
     this.opened(file);
-    // An array that grows by `push` takes room for 17 elements.
+    // An array that grows by `push` takes room for 17 elements, so the first file gets an array literal.
     if (last === undefined) queue.files = [file];
     else queue.files.push(file);
     return file;
@@ -127,7 +127,7 @@ export class QueueFolders {
   }
 
   /**
-   * Removes the folder of a topic. If that fails, the next start recognizes the old files because their records lie
+   * Removes the folder of a topic. If that fails, the next start recognizes the old files because their records are
    * before the offset at which the topic was deleted.
    */
   removeTopic(topic: string): void {

@@ -29,17 +29,17 @@ export function isOneLightName(bytes: Uint8Array, start: number, end: number): b
 }
 
 export class QueueKinds {
-  /** Whether a topic can have no queues, because the disk has no name for its folder. */
+  /** Whether a topic cannot have any queues, because the disk has no name for its folder. */
   readonly isBlocked: (topic: string) => boolean;
   /** The plain queues. */
   readonly queues: QueueStore;
-  /** The side of the plain queues that lies in files, if they have one. */
+  /** The side of the plain queues that is stored in files, if they have one. */
   readonly files: ConsumeQueueStore | undefined;
   readonly batch: BatchQueueStore;
   readonly ext: ConsumeQueueExt | undefined;
   readonly #isBatchTopic: (topic: string) => boolean | undefined;
 
-  /** `isBatchTopic` tells what a topic's config says. It is undefined for a topic without a config. */
+  /** `isBatchTopic` returns what a topic's config says, or undefined for a topic without a config. */
   constructor(
     queues: QueueStore,
     batch: BatchQueueStore,
@@ -57,7 +57,7 @@ export class QueueKinds {
     this.#isBatchTopic = isBatchTopic;
   }
 
-  /** Returns whether a topic has batch queues, or undefined if nothing tells yet. */
+  /** Returns whether a topic has batch queues, or undefined if that is not known yet. */
   isBatch(topic: string): boolean | undefined {
     if (isLightQueue(topic)) return false;
     const isBatch = this.#isBatchTopic(topic);
@@ -129,7 +129,7 @@ export class QueueKinds {
   }
 
   /**
-   * Makes everything durable that was put before the call. Extended units come first, because the plain units refer to
+   * Makes durable everything that was put before the call. Extended units come first, because the plain units refer to
    * them.
    */
   flush(done: (error: GantryError | undefined) => void): void {
@@ -150,7 +150,7 @@ export class QueueKinds {
     this.queues.syncPages(leastPages, done);
   }
 
-  /** Works as QueueStore.toFlush. Batch queues and extended units are few, and don't count. */
+  /** Works as QueueStore.toFlush. Batch queues and extended units are few, and are not included. */
   get toFlush(): number {
     return this.queues.toFlush;
   }

@@ -1,9 +1,9 @@
-// Derives from the settings where plain ConsumeQueues lie: in files, in RocksDB or in both.
+// Derives from the settings where plain ConsumeQueues are stored: in files, in RocksDB or in both.
 
 import { GantryError } from '../../common/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
-/** A side is where a copy of the queues lies: in files or in RocksDB. RocketMQ calls this StoreType. */
+/** A side is where a copy of the queues is stored: in files or in RocksDB. RocketMQ calls this StoreType. */
 export type QueueSide = 'default' | 'defaultRocksDB';
 export const FILES = 'default';
 export const ROCKSDB = 'defaultRocksDB';
@@ -16,7 +16,9 @@ export interface QueueLayout {
   /** This side gives out the queue offsets. */
   leader: QueueSide;
   reader: QueueSide;
-  /** This side gives out the offsets of light queues. If it is not `leader`, no other side has them. */
+  /**
+   * This side gives out the offsets of light queues. If it is not `leader`, light queues are stored on this side only.
+   */
   lightLeader: QueueSide;
 }
 

@@ -14,7 +14,7 @@ export const BOUND_FAMILY = 'offset';
 /** The value of a unit's row is the unit of a queue file, and then the store time. */
 export const ROW_UNIT_BYTES: number = CQ_UNIT_BYTES + 8;
 const BOUND_BYTES = 16;
-/** The number of bytes of a bound's key beside the topic. */
+/** The number of bytes of a bound's key, not counting the topic. */
 const BOUND_KEY_BYTES = 14;
 const TOPIC_AT = 5;
 const CHECKPOINT_TOPIC = 'CHECKPOINT_TOPIC';
@@ -86,7 +86,9 @@ export function boundValue(physicalOffset: number, queueOffset: number): Buffer 
   return value;
 }
 
-/** Reads a row of the family `offset`. Returns undefined for the checkpoint, and for what is no bound. */
+/**
+ * Reads a row of the family `offset`. Returns undefined for the checkpoint, and for any other row that is not a bound.
+ */
 export function parseBoundRow(key: Buffer, value: Buffer): BoundRow | undefined {
   const length = key.length - BOUND_KEY_BYTES;
   if (length <= 0 || value.length !== BOUND_BYTES || key.readInt32BE(0) !== length) return undefined;

@@ -1,4 +1,4 @@
-// The interface through which the store uses its plain ConsumeQueues, wherever their units lie: in files
+// The interface through which the store uses its plain ConsumeQueues, wherever their units are stored: in files
 // (consume-queue-store.ts), in RocksDB (rocksdb-queues.ts), or in both (combined-queues.ts). A queue itself knows its
 // minimum, maximum and next offset, and holds its newest units. RocketMQ calls this ConsumeQueueStoreInterface.
 
@@ -58,8 +58,8 @@ export interface QueueStore {
    */
   sweep(): boolean;
   /**
-   * Returns a promise if so many units wait that no more should be put before it is settled. It rejects if they cannot
-   * be written.
+   * Returns a promise if too many units wait to be written. No more should be put until it has settled. It rejects if
+   * they cannot be written.
    */
   backlog?(): Promise<void> | undefined;
   /** Syncs the open files that have at least `leastPages` unsynced pages (flushConsumeQueueLeastPages). */
@@ -93,24 +93,25 @@ export interface QueueStore {
   // --- Cutting and removing
 
   /**
-   * Removes the units from `queueOffset` on. With `force`, the disk is cleared even if no unit is known to lie there.
+   * Removes the units from `queueOffset` on. With `force`, the disk is cleared even if no unit is known to be stored
+   * there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force?: boolean): void;
   /** Removes the units from `queueOffset` on from memory. They stay on disk until they are overwritten or cut. */
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void;
-  /** Returns whether `dropTail` left old units on disk that are still behind the queue's end. */
+  /** Returns whether `dropTail` left old units on disk that are still past the queue's end. */
   hasOldUnits(queue: ConsumeQueue): boolean;
   /**
    * Lowers the checkpoint that RocksDB keeps in a row, so that it doesn't cover records from this physical offset on.
    */
   doubtFrom?(physicalOffset: number): void;
-  /** Makes earlier cuts and removals durable. Without this method, a cut is durable at once. */
+  /** Makes earlier cuts and removals durable. A store that lacks this method makes each cut durable immediately. */
   syncCuts?(): Promise<void>;
   /** Removes all units of a queue, which then begins at 0 again. */
   clear(queue: ConsumeQueue): void;
   /** Returns whether `removeExpired` has work to do below the queue's minimum. */
   hasExpired(queue: ConsumeQueue): boolean;
-  /** Does one step of that work. Returns the number of files that went. @throws GantryError IO. */
+  /** Does one step of that work. Returns the number of files that were removed. @throws GantryError IO. */
   removeExpired(queue: ConsumeQueue): Promise<number>;
   removeQueue(queue: ConsumeQueue): void;
   /** Removes all queues of a topic. */

@@ -69,7 +69,7 @@ export abstract class QueueTable {
     if (known !== undefined) return known;
     const own = copyBytes(bytes, start, end);
     const queue = this.find(Buffer.from(own).toString('utf8'), 0);
-    // Bytes that are not valid UTF-8 are no topic's name.
+    // Bytes that are not valid UTF-8 can't be the name of a topic.
     if (queue === undefined || !Buffer.from(queue.topic, 'utf8').equals(own)) return undefined;
     this.#names.add(queue, own);
     return queue;
@@ -115,7 +115,7 @@ export abstract class QueueTable {
   }
 
   /**
-   * If the tails are over their budget, frees that of a queue whose units are all synced. Its readers then use the
+   * If the tails are over their budget, frees the tail of a queue whose units are all synced. Its readers then use the
    * disk.
    */
   protected trimSynced(queue: ConsumeQueue): void {

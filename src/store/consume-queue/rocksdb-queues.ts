@@ -254,7 +254,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   // --- Cutting and removing
 
-  /** Unlike RocketMQ, which lowers only the `max` row, this also deletes the units behind it. */
+  /** Unlike RocketMQ, which lowers only the `max` row, this also deletes the units from `queueOffset` on. */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
     if (queueOffset === 0) return this.clear(queue);
     const first = Math.min(queueOffset, queue.firstKept);

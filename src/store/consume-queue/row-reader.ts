@@ -1,4 +1,4 @@
-// Reads those units of queues from RocksDB that have left their tails. Pulls go through a cache of blocks of units.
+// Reads units from RocksDB once they are no longer in their queue's tail. Pulls go through a cache of blocks of units.
 // A missing row reads as zeros, like a damaged unit in a file.
 
 import { GantryError, guarded, type Logger } from '../../common/index.ts';

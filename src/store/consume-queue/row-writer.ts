@@ -1,4 +1,4 @@
-// Brings the units of queues from their tails into RocksDB, one batch at a time and outside the event loop.
+// Writes the units in the queues' tails to RocksDB, one batch at a time and outside the event loop.
 //
 // Units are held back until each queue has a run of consecutive ones, because neighbouring keys are cheap to insert,
 // and share one `max` row. There is no WAL. So a crash loses the newest batches, and the start dispatches their records

@@ -1,4 +1,4 @@
-// Tells the store times of records, for a reader that goes through the log from its start to its end.
+// Looks up the store times of records, for a reader that goes through the log from its start to its end.
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import { SysFlag } from '../../message/index.ts';
@@ -9,8 +9,8 @@ const WINDOW_BYTES = 16 * 1024 * 1024;
 /** These bytes of a record include its store time. */
 export const STORE_TIME_HEAD_BYTES = 76;
 /**
- * Records within this distance of the log's end were just written, and are read at once. If the reader waited for them,
- * it would never catch up with a busy queue.
+ * Records within this distance of the log's end were just written, and are read immediately. If the reader waited for
+ * the window to reach them, it would never catch up with a busy queue.
  */
 const RECENT_BYTES = 2 * WINDOW_BYTES;
 

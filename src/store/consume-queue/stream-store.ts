@@ -48,7 +48,7 @@ export class Stream {
   readonly queueId: number;
   readonly folder: string;
   files: SegmentFile[] = [];
-  /** The position behind the last byte. */
+  /** The position after the last byte. */
   end = 0;
   /** Bytes below this position are in the files. */
   written = 0;
@@ -77,7 +77,8 @@ export class Stream {
   }
 
   /**
-   * Makes room for `length` bytes at the end. Returns the place in `tail` to which the caller must write them at once.
+   * Makes room for `length` bytes at the end. Returns the place in `tail` to which the caller must write them
+   * immediately.
    */
   extend(length: number): number {
     let at = this.end - this.tailStart;
@@ -192,8 +193,8 @@ export class StreamStore {
   }
 
   /**
-   * Copies bytes that lie in one file or in memory to `target`. Returns false if they must be fetched first. `ready`
-   * works as in ReadCache.copy.
+   * Copies bytes that are all in one file or in memory to `target`. Returns false if they must be fetched first.
+   * `ready` works as in ReadCache.copy.
    */
   read(stream: Stream, position: number, length: number, target: Uint8Array, ready: Ready): boolean {
     if (this.#copyTail(stream, position, length, target)) return true;

@@ -4,8 +4,8 @@
 //   slab   | block 0 | block 1 | ...            a queue's tail    first ─► block ─► block ─► last
 //            8 units                                                eight units each, from `tailStart` on
 //
-// A block's number is slab * 2048 + its place in the slab. Slabs are created when needed. One empty slab is kept,
-// further ones are freed.
+// A block's number is slab * 2048 + its place in the slab. Slabs are created when needed. One empty slab is kept, and
+// any others are freed.
 
 import { CQ_UNIT_BYTES } from './unit.ts';
 
@@ -51,7 +51,7 @@ export class TailBlocks {
     this.#keepsTimes = keepsTimes;
   }
 
-  /** Takes a free block and chains it behind `last`, or begins a new chain. */
+  /** Takes a free block and chains it after `last`, or begins a new chain. */
   take(last: number): number {
     let slab = this.#current === NO_SLAB ? null : this.#slabs[this.#current]!;
     if (slab === null || slab.used === SLAB_BLOCKS) slab = this.#choose();
@@ -86,7 +86,7 @@ export class TailBlocks {
     return this.#slabs[block >> SLAB_SHIFT]!.next[block & SLAB_MASK]!;
   }
 
-  /** Ends a chain with this block. The caller must free the blocks behind it. */
+  /** Ends a chain with this block. The caller must free the blocks that came after it. */
   endAt(block: number): void {
     this.#slabs[block >> SLAB_SHIFT]!.next[block & SLAB_MASK] = NO_BLOCK;
   }

@@ -27,7 +27,7 @@ export function unitSize(view: DataView, at: number): number {
   return view.getInt32(at + 8);
 }
 
-/** Returns the low 32 bits of the tagsCode. Tag filters use no more. */
+/** Returns the low 32 bits of the tagsCode. Tag filters use only those bits. */
 export function unitTag(view: DataView, at: number): number {
   return view.getInt32(at + 16);
 }

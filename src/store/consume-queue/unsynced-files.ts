@@ -2,8 +2,8 @@
 // makes them durable, and then the folders of new files.
 //
 // After a failed sync, the system considers the pages of the file clean, and the next sync would succeed without
-// writing them. So every byte of the file is written again at once, while the system still has it in memory. Until that
-// succeeds, no sync of the file counts.
+// writing them. So every byte of the file is written again immediately, while the system still has it in memory. Until
+// that succeeds, no sync of the file can be trusted.
 
 import type { Clock, GantryError } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
@@ -39,7 +39,7 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
     this.#files.set(file, queue);
   }
 
-  /** Forgets a file that is removed, or whose content does not count any more. */
+  /** Forgets a file that is removed, or whose content no longer matters. */
   forget(file: SegmentFile): void {
     this.#files.delete(file);
     this.#suspect.delete(file);
@@ -51,7 +51,7 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
 
   /**
    * Syncs files and the folders of new files, `lanes` at the same time, so that they share writes to the file system's
-   * journal. The next call tries again what fails.
+   * journal. Whatever fails is tried again by the next call.
    */
   sync(files: ReadonlyArray<[SegmentFile, Q]>, lanes: number, done: Done): void {
     const { dirty } = this.#options.folders;
@@ -109,7 +109,8 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
   }
 
   /**
-   * A missing folder is no error: its topic was deleted during the flush, and the next flush syncs the parent folder.
+   * A missing folder is not an error: its topic was deleted during the flush, and the next flush syncs the parent
+   * folder.
    */
   #syncFolder(folder: string, ended: Done): void {
     const { fs, folders } = this.#options;

@@ -27,7 +27,9 @@ export interface DispatchTopic {
 }
 
 export class DispatchTopics {
-  /** Counts the calls of `forgetTopics`. A light queue compares it to tell whether its `deletedBelow` is outdated. */
+  /**
+   * Counts the calls of `forgetTopics`. If a light queue has seen a different value, its `deletedBelow` is outdated.
+   */
   changes = 0;
   readonly #queues: QueueStore;
   readonly #deletedBelow: (topic: string) => number;

@@ -20,7 +20,7 @@ import { RecordProperties } from './record-properties.ts';
 
 /** The part of the index that dispatch uses. Hashes are absolute values of Java's hash of `topic#key`. */
 export interface KeyIndex {
-  /** Returns false if the index has the message's keys already. */
+  /** Returns false if the index already has the message's keys. */
   beginMessage(physicalOffset: number): boolean;
   putKey(hash: number, physicalOffset: number, storeTimestamp: number): void;
 }
@@ -101,12 +101,12 @@ export class LogDispatcher {
     this.lastPhysicalOffset = Math.min(this.lastPhysicalOffset, offset);
   }
 
-  /** Below this offset queues and index have everything. */
+  /** Everything below this offset is in both the queues and the index. */
   get doneOffset(): number {
     return Math.min(this.dispatched, this.indexed);
   }
 
-  /** Tells whether every whole record below `confirmed` is dispatched, as far as the disk can be read. */
+  /** Returns whether every whole record below `confirmed` is dispatched, as far as the disk can be read. */
   hasReached(confirmed: number): boolean {
     return this.dispatched >= confirmed || this.#waitsFor > confirmed || this.#window.hasFailed;
   }
@@ -158,7 +158,7 @@ export class LogDispatcher {
     if (toIndex && this.#deps.index !== undefined) this.#index(bytes, record, topic);
   }
 
-  /** Notes, during recovery, a record that queues and index have already. */
+  /** Notes, during recovery, a record that is already in the queues and the index. */
   skipRecord(record: RecordView): void {
     this.lastStoreTimestamp = record.storeTimestamp;
     this.lastPhysicalOffset = record.physicalOffset;
@@ -207,7 +207,7 @@ export class LogDispatcher {
     }
   }
 
-  /** After a failure of the index, indexes the records that the queues have got meanwhile. */
+  /** After a failure of the index, indexes the records that have gone into the queues meanwhile. */
   #catchUpIndex(log: CommitLog): void {
     if (this.#deps.clock.monotonic() < this.#indexRetryAt) return;
     this.#indexRetryAt = 0;

@@ -69,7 +69,7 @@ export class LogWindow {
       const records: Records = { start, used: this.#soundBytes(bytes, start, start + room), bytes, view };
       if (records.used === 0) {
         const [found, next] = recordStarts(bytes, start);
-        // A record that is longer than the window is read again. Its size counts only if its head is sound.
+        // A record that is longer than the window is read again. Its size is trusted only if its head is sound.
         const size = found !== undefined && found === start + headBytesAt(view, 0) ? this.#reader.wantedBytes : 0;
         if (size > bytes.length && size <= most) return this.#read(log, start, size);
         const searched = start + bytes.length - (bytes.length === most ? 0 : RECORD_HEAD_BYTES);

@@ -20,21 +20,21 @@ const MAX_INNER_NUM = 32_767;
 export interface FurtherPlace {
   name: string;
   queueId: number;
-  /** The queue offset. The field's name is public, and so stays. */
+  /** The queue offset. The field keeps this name because it is part of the public API. */
   ordinal: number;
 }
 
-/** Tells whether records of a topic may also go to light queues. RocketMQ calls this isNeedHandleMultiDispatch. */
+/** Returns whether records of a topic may also go to light queues. RocketMQ calls this isNeedHandleMultiDispatch. */
 export function mayGoFurther(topic: string): boolean {
   return !isRetryTopic(topic) && !topic.startsWith(SYSTEM_TOPIC_PREFIX) && topic !== SCHEDULE_TOPIC;
 }
 
-/** Tells whether a put to a topic may name light queues. RocketMQ calls this MixAll#topicAllowsLMQ. */
+/** Returns whether a put to a topic may name light queues. RocketMQ calls this MixAll#topicAllowsLMQ. */
 export function mayNameLightQueues(topic: string): boolean {
   return mayGoFurther(topic) && !isDeadLetterTopic(topic);
 }
 
-/** Splits a value of INNER_MULTI_DISPATCH as Java does: empty names at the end don't count. */
+/** Splits a value of INNER_MULTI_DISPATCH as Java does: empty names at the end are dropped. */
 export function dispatchNames(value: string): string[] {
   const names = value.split(DISPATCH_SEPARATOR);
   while (names.length > 0 && names.at(-1) === '') names.pop();
@@ -83,7 +83,7 @@ export function innerRange(
   return { base: queueOffset, count: 1, fault: `INNER_BASE is ${base}, INNER_NUM is ${count}` };
 }
 
-/** Returns the value of INNER_NUM, or -1 if it is no valid number of messages. */
+/** Returns the value of INNER_NUM, or -1 if it is not a valid number of messages. */
 export function innerCount(value: string): number {
   const count = /^\d{1,5}$/.test(value) ? Number(value) : -1;
   return count >= 1 && count <= MAX_INNER_NUM ? count : -1;

@@ -29,7 +29,7 @@ import type { RecordProperties } from './record-properties.ts';
 
 /**
  * Called in log order for each dispatched record of a watched queue. It must not throw. `maxOffset` is the
- * queue's new end. The record's properties lie at `bytes[propertiesStart, propertiesEnd)` until the call returns.
+ * queue's new end. The record's properties are at `bytes[propertiesStart, propertiesEnd)` until the call returns.
  */
 export type ArrivalListener = (
   topic: string,
@@ -97,7 +97,10 @@ export class QueueDispatch {
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
-  /** Puts a record into its own queue, and into the light queues that it names. Its properties must be scanned. */
+  /**
+   * Puts a record into its own queue, and into the light queues that it names. Its properties must already have been
+   * scanned.
+   */
   add(bytes: Uint8Array, record: RecordView, topic: DispatchTopic): void {
     if (topic.isBatch !== false || this.#properties.hasInner) this.#putSpecially(bytes, record, topic);
     else if (record.physicalOffset >= topic.deletedBelow) {
@@ -166,8 +169,8 @@ export class QueueDispatch {
   }
 
   /**
-   * Tells whether a queue offset lies further ahead than the log has room for. No CRC covers the queue offset, and
-   * filling the gap up to a damaged one could take all memory, at every start.
+   * Returns whether a queue offset leaves a gap of more messages than could fit into that part of the log. No CRC
+   * covers the queue offset, and filling the gap up to a damaged one could take all memory, at every start.
    */
   #isImpossible(queue: ConsumeQueue, offset: number, physicalOffset: number): boolean {
     const maxMissing = queue.isFresh ? MAX_UNITS : (physicalOffset - queue.maxPhysicalEnd) / MIN_RECORD_BYTES;

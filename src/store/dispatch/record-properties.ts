@@ -23,8 +23,8 @@ const MULTI_DISPATCH_LENGTH = 'INNER_MULTI_DISPATCH'.length;
 const MULTI_QUEUE_OFFSET_LENGTH = 'INNER_MULTI_QUEUE_OFFSET'.length;
 
 /**
- * Holds the ranges in which the values lie. A missing or empty property has an empty range. As in RocketMQ, the last of
- * several equal names counts.
+ * Holds the ranges in which the values are found. A missing or empty property has an empty range. As in RocketMQ, if a
+ * name occurs several times, the last one wins.
  */
 export class RecordProperties {
   tagsStart = 0;

@@ -1,8 +1,8 @@
 // With popConsumerKVServiceEnable, a pop stores a row for each message in kvStore, and an acknowledgement deletes it.
 //
-// A receipt handle doesn't tell where its pop was stored. So after the setting has changed, an acknowledgement goes to
-// every place that may have it. This is unlike RocketMQ, which follows only the current setting, and so delivers the
-// messages of earlier pops again.
+// A receipt handle doesn't say where its pop was stored. So after the setting has changed, an acknowledgement goes to
+// every place that may hold its pop. This is unlike RocketMQ, which follows only the current setting, and so delivers
+// the messages of earlier pops again.
 
 import { errorText } from '../../../common/index.ts';
 import {
@@ -96,8 +96,8 @@ export class KvPut extends RevivePut {
     const { clock, logger, store } = this.#deps;
     this.#loggedMs = clock.now();
     try {
-      // A power cut may have taken a message from the log. Its row must not redeliver the new message that gets the
-      // same offset.
+      // A power cut may have removed a message from the log. That message's row must not redeliver the new message that
+      // gets the same offset.
       this.rows.survey((row) => this.isMaster && row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
     } catch (error) {
       this.rows.latestMs = Number.POSITIVE_INFINITY;
@@ -140,7 +140,7 @@ export class KvPut extends RevivePut {
     return syncBoth().then(end).then(syncBoth);
   }
 
-  /** Syncs all records so far, also those of this loop turn. */
+  /** Syncs all records so far, including those of this loop turn. */
   async syncLog(): Promise<void> {
     const { store } = this.#deps;
     await new Promise<void>((resolve, reject) =>
@@ -175,8 +175,8 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * Returns the revive queue for the check point that replaces a row in an export. It follows from the message's
-   * offset, so that a later acknowledgement can find the same queue.
+   * Returns the revive queue for the check point that replaces a row in an export. The queue is computed from the
+   * message's offset, so that a later acknowledgement can find the same queue.
    */
   exportQueueOf(offset: number): number {
     return offset % this.#deps.config.reviveQueueNum;
@@ -202,9 +202,9 @@ export class KvPut extends RevivePut {
   }
 
   /**
-   * Notes the result of storing an acknowledgement in the log, and returns whether the request has succeeded. It also
-   * succeeds if the timer refuses the deadline as too far away: the log can't hold such a pop, so deleting its row was
-   * enough.
+   * Notes the result of storing an acknowledgement in the log, and returns whether the request has succeeded. The
+   * request succeeds even if the timer refuses the deadline as too far away: the log can't hold such a pop, so deleting
+   * its row was enough.
    */
   #noted(isStored: boolean): boolean {
     if (isStored) this.#recordEnd = this.recordEnd;

@@ -13,7 +13,7 @@ import type { FoundRow } from './pop-rows.ts';
 
 /** The pause between two rounds. This and the next two values are RocketMQ's. */
 const ROUND_MS = 500;
-/** A row is revived only when its deadline is this long past. */
+/** A row is revived only once this many ms have passed since its deadline. */
 const GRACE_MS = 50;
 /** The seconds to wait after the first, second and each further failed try. */
 const BACK_OFF_S = [10, 30, 60, 120, 180, 240, 300, 360, 420, 480, 540, 600, 1200, 1800, 3600, 7200];
@@ -28,7 +28,9 @@ export class KvRevive {
   /** These rows are deleted once the log is synced up to `end`. */
   #moved: Array<{ key: Buffer; end: number }> = [];
   #timer: Timer | undefined;
-  /** The end of the current round or export. The next one waits for it, so that they never run at the same time. */
+  /**
+   * Settles when the current round or export ends. The next one waits for it, so that they never run at the same time.
+   */
   #work: Promise<unknown> = Promise.resolve();
 
   constructor(state: ReviveState, retries: RetryPut, put: KvPut) {
@@ -52,7 +54,7 @@ export class KvRevive {
     await this.#work;
   }
 
-  /** Replaces the rows of all pops so far by check points in the log. @throws if some rows stay. */
+  /** Replaces the rows of all pops so far by check points in the log. @throws if some rows could not be replaced. */
   async export(): Promise<void> {
     const put = this.#put;
     const { clock, logger } = this.#state.deps;
@@ -162,7 +164,7 @@ export class KvRevive {
     if (end === GONE) return giveUp('gone', 'they are gone');
     if (end === NEVER && row.attemptTimes >= deps.config.popReviveMaxAttemptTimes)
       return giveUp('dropped', 'no try has succeeded');
-    // A retry topic that can't be made must not hold up the rows of others.
+    // A retry topic that can't be created must not hold up the rows that go to other retry topics.
     const lacksTopic = end === LATER && !this.#retries.isReady(this.#retries.retryTopicOf(ck), ck.group);
     if (end === NEVER || lacksTopic) return this.#backOff(row);
     if (end > 0) {
@@ -172,7 +174,7 @@ export class KvRevive {
     return end === DONE ? GONE : end;
   }
 
-  /** After a start, a message that was popped before may be in the log, and not readable yet. */
+  /** After a start, a message that was popped before may be in the log but not readable yet. */
   #awaitsDispatch({ offset, queueId, topicId }: PopRow): boolean {
     const { store } = this.#state.deps;
     return (

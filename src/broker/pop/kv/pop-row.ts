@@ -20,8 +20,8 @@ export interface PopRow {
 }
 
 /**
- * Returns the smallest key with this deadline. A negative deadline counts as 0, because its key would sort last, so the
- * row would never be due.
+ * Returns the smallest key with this deadline. A negative deadline counts as 0, because its key would otherwise sort
+ * last and the row would never be due.
  */
 export function timeKey(dueMs: number): Buffer {
   const key = Buffer.allocUnsafe(8);
@@ -51,7 +51,7 @@ export function dueOf(row: PopRow): number {
   return row.popTime + row.invisibleTime;
 }
 
-/** Returns undefined if the bytes are no row. */
+/** Returns undefined if the bytes are not a valid row. */
 export function decodeRow(value: Buffer): PopRow | undefined {
   try {
     const row = JSON.parse(value.toString()) as PopRow;

@@ -98,8 +98,8 @@ export class PopRows {
   }
 
   /**
-   * Returns the first rows that are due in [fromMs, toMs). Those in a damaged block are passed over, and the log names
-   * them.
+   * Returns the first rows that are due in [fromMs, toMs). Rows in a damaged block are skipped, and the range of their
+   * deadlines is logged.
    */
   async findDue(fromMs: number, toMs: number, maxRows: number): Promise<FoundRow[]> {
     const found: FoundRow[] = [];
@@ -117,7 +117,7 @@ export class PopRows {
     return found;
   }
 
-  /** Adds the first rows of a range to `found`, after all earlier changes. */
+  /** Waits until all earlier changes are written, then adds the first rows of a range to `found`. */
   async find(range: KeyRange, maxRows: number, found: FoundRow[] = []): Promise<FoundRow[]> {
     await this.written();
     await this.#database.scan(
@@ -128,7 +128,7 @@ export class PopRows {
     return found;
   }
 
-  /** Visits every row, after all earlier changes. The bytes are valid only during the call. */
+  /** Waits until all earlier changes are written, then visits every row. The bytes are valid only during the call. */
   async scanAll(visit: (key: Uint8Array, value: Uint8Array) => void): Promise<void> {
     await this.written();
     await this.#database.scan(this.#family, {}, (key, value) => {
@@ -191,8 +191,8 @@ export class PopRows {
   }
 
   /**
-   * Keeps the changes of a failed write and tries them again. Their pops get an error, but the next pop begins after
-   * their messages. So until a restart, only these rows can bring those messages back.
+   * Keeps the changes of a failed write and tries them again. The pops that made these changes get an error, but the
+   * next pop still begins after their messages. So until a restart, only these rows can bring those messages back.
    */
   #failed(changes: Changes, failure: string): void {
     this.#failure = failure;

@@ -21,7 +21,7 @@ export class EarlierCopies {
   readonly #startMs: number;
   readonly #maxCopies: number;
   #kept = 0;
-  /** Tells for each retry topic and queue when the newest copy of a message was stored. */
+  /** Records, for each retry topic and queue, when the newest copy of a message was stored. */
   #queues = new Map<string, Promise<Map<string, number>>>();
 
   constructor(deps: ReviveDependencies, maxCopies: number = MAX_COPIES) {
@@ -31,8 +31,8 @@ export class EarlierCopies {
   }
 
   /**
-   * Tells whether a copy whose `reconsumeTimes` is `tries` was stored between `reviveMs` (the acknowledgement deadline)
-   * and startup.
+   * Returns whether a copy whose `reconsumeTimes` is `tries` was stored between `reviveMs` (the acknowledgement
+   * deadline) and startup.
    * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {

@@ -31,7 +31,7 @@ export class MessageAt {
     if (result.count !== 1) return undefined;
     const [message] = decodeMessages(bytes);
     if (message === undefined) return undefined;
-    // A message in a light queue (LMQ) stores the queue offset in its own topic, not the one in the light queue.
+    // The record of a message holds its offset in its own topic's queue, not its offset in a light queue (LMQ).
     const found = isLightQueue(topic) ? next - 1 : message.queueOffset;
     return found === offset ? message : undefined;
   }

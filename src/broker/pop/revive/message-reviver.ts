@@ -26,7 +26,10 @@ export class MessageReviver {
     this.#at = new MessageAt(state.deps.store);
   }
 
-  /** Returns why a check point is no longer valid, or undefined. `physicalOffset` is its place, if it is in the log. */
+  /**
+   * Returns why a check point is no longer valid, or undefined. `physicalOffset` is the position of the check point, if
+   * it is stored in the log.
+   */
   whyDropped(ck: PopCheckPoint, physicalOffset: number = Number.POSITIVE_INFINITY): string | undefined {
     const { config, offsets, store, topics } = this.#state.deps;
     if (this.#isForeign(ck)) return undefined;
@@ -55,8 +58,8 @@ export class MessageReviver {
     if (message === undefined) return GONE;
     const topic = this.#put.retryTopicOf(ck, message);
     if (!isDone && !this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
-    // If a topic is deleted and created again, its offsets restart at 0. A message stored after the pop is a different
-    // one.
+    // If a topic is deleted and created again, its offsets restart at 0. So a message that was stored after the pop is
+    // not the one that was popped.
     if (deps.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {
       this.#state.counts.done++;
@@ -68,8 +71,8 @@ export class MessageReviver {
   }
 
   /**
-   * Tells whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client has
-   * created. So for a pop from before this start, an offset of the group is taken as proof too.
+   * Returns whether the group exists. With configManagerVersion=v2, a Java broker doesn't save a group that a client
+   * has created. So for a pop from before this start, an offset of the group is taken as proof too.
    */
   #hasGroup({ group, popTime, queueId, topic }: PopCheckPoint): boolean {
     const { config, groups, offsets } = this.#state.deps;
@@ -78,8 +81,8 @@ export class MessageReviver {
   }
 
   /**
-   * Tells whether the popped messages lie on another broker. Without enableSlaveActingMaster, no other broker sends
-   * check points here. So a different broker name can only be an earlier name of this broker.
+   * Returns whether the popped messages are stored on another broker. Without enableSlaveActingMaster, no other broker
+   * sends check points here. So a different broker name can only be an earlier name of this broker.
    */
   #isForeign(ck: PopCheckPoint): boolean {
     const { config } = this.#state.deps;

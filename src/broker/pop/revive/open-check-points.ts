@@ -37,7 +37,7 @@ export interface OpenEntry {
 
 /** One queue has at most this many entries, which is about ten seconds of heavy traffic. */
 const MAX_OPEN = 100_000;
-/** At most this many acknowledged offsets wait for one check point. It is more than a check point can have. */
+/** At most this many acknowledged offsets wait for one check point. No check point has that many messages. */
 const MAX_EARLY = 256;
 
 export class OpenCheckPoints {
@@ -89,8 +89,8 @@ export class OpenCheckPoints {
   }
 
   /**
-   * Marks messages as acknowledged. Without a check point they wait for it. `dueMs` is the time when the record was
-   * due.
+   * Marks messages as acknowledged. If their check point has not been read yet, the acknowledgements wait for it.
+   * `dueMs` is the time when the record was due.
    */
   ack(key: string, messages: readonly number[], offset: number, dueMs: number): void {
     const entry = this.#entries.get(key);
@@ -128,7 +128,7 @@ export class OpenCheckPoints {
     this.#entries.delete(entry.key);
   }
 
-  /** Tells whether the table has become half empty. */
+  /** Returns whether the table has become half empty. */
   get hasRoom(): boolean {
     return this.#entries.size < this.#maxOpen / 2;
   }

@@ -1,6 +1,7 @@
-// Makes messages available again that were popped but not acknowledged in time ("revive"). Each pop stores a check
-// point, and each acknowledgement a record. The timer delivers both into the revive topic when the pop's time is up.
-// Every `reviveInterval` ms, each queue of that topic is read from the offset of the group CID_RMQ_SYS_REVIVE_GROUP.
+// Revives messages: if they were popped but not acknowledged in time, it makes them available again. Each pop stores a
+// check point, and each acknowledgement stores a record too. The timer delivers both into the revive topic when the
+// pop's time is up. Every `reviveInterval` ms, each queue of that topic is read from the offset of the group
+// CID_RMQ_SYS_REVIVE_GROUP.
 //
 //   pop ─► check point ─┐                                    ┌─ acknowledged: nothing to do
 //   ack ─► ack record ──┴► timer ─► revive topic ─► round ───┼─ not acknowledged: copy it into the retry topic
@@ -11,7 +12,7 @@
 // consumerOffset.json may come twice.
 //
 // RocketMQ's PopReviveService has one thread for each queue. Its position moves only with check points, and it reads
-// all later records again every second. There, a record that can't be parsed or read stops all that follow.
+// all later records again every second. In RocketMQ, a record that can't be parsed or read stops all that follow.
 
 import { errorText, type Timer } from '../../../common/index.ts';
 import { reviveTopic } from '../../../message/index.ts';
@@ -89,7 +90,7 @@ export class PopReviveService implements RetentionFloor {
     return count;
   }
 
-  /** Goes on from the new end of the log, after records were cut that may have been read. */
+  /** Resumes from the new end of the log after a cut, which may have removed records that were already read. */
   logCut(): void {
     const { deps, running, topic } = this.#state;
     for (let queueId = 0, count = this.#queueCount; queueId < count; queueId++) {
@@ -120,8 +121,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * Commits the last positions, if everything is on disk. It is called after the store has closed, since its last sync
-   * may have failed.
+   * Commits the last positions, if everything is on disk. It is called after the store has closed, because only then is
+   * it known whether the store's last sync succeeded.
    */
   close(): void {
     this.#commitPending();
@@ -136,7 +137,7 @@ export class PopReviveService implements RetentionFloor {
     this.#queues = [];
   }
 
-  /** Counts the records that retention wants to remove, but unfinished pops still need. */
+  /** Counts the records that retention wants to remove but that unfinished pops still need. */
   needed(removal: Removal): number {
     let count = 0;
     for (const { topic, queueId, from, to } of removal.moves) {
@@ -147,8 +148,8 @@ export class PopReviveService implements RetentionFloor {
   }
 
   /**
-   * Reports, for the runtime information, the progress of each queue with work to do, and how many ms the oldest
-   * expired pop is late.
+   * Reports, for the runtime information, the progress of each queue with work to do, and by how many ms its oldest
+   * expired pop is overdue.
    */
   *progress(): Generator<{ queueId: number; position: number; behind: number; behindMs: number }> {
     const now = this.#state.deps.clock.now();

@@ -12,7 +12,10 @@ const TIMEOUT_MS = 3000;
 /** The pull carries its own subscription. */
 const WITH_SUBSCRIPTION = 4;
 
-/** Returns undefined if the message no longer exists. @throws GantryError if its broker can't tell that now. */
+/**
+ * Returns undefined if the message no longer exists. @throws GantryError if the message's broker can't answer at the
+ * moment.
+ */
 export async function remoteMessage(
   reach: NameServers,
   { brokerName = '', topic, queueId }: PopCheckPoint,

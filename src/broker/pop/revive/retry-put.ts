@@ -1,6 +1,6 @@
-// Stores a message that was not acknowledged in the retry topic of its topic and group, with the number of deliveries
-// increased by one. RocketMQ calls this reviveRetry and rePutCK. Unlike there, a message with a delay level is not
-// delayed again.
+// Copies an unacknowledged message to the retry topic of its topic and group, with the number of deliveries
+// increased by one. RocketMQ calls this reviveRetry and rePutCK. Unlike in RocketMQ, a message with a delay level is
+// not delayed again.
 
 import { errorText } from '../../../common/index.ts';
 import {
@@ -101,14 +101,14 @@ export class RetryPut {
     return this.#fits(text) ? text : undefined;
   }
 
-  /** Tells whether the properties fit into a record. */
+  /** Returns whether the properties fit into a record. */
   #fits(text: string): boolean {
     const { enabledAppendPropCRC } = this.#state.deps.store.config;
     const maxBytes = MAX_PROPERTIES_BYTES - (enabledAppendPropCRC ? CRC_PROPERTY_BYTES : 0);
     return 3 * text.length <= maxBytes || Buffer.byteLength(text) <= maxBytes;
   }
 
-  /** Tells whether this copy was already stored before the last restart. @throws GantryError IO. */
+  /** Returns whether this copy was already stored before the last restart. @throws GantryError IO. */
   async isDone(ck: PopCheckPoint, message: StoredMessage): Promise<boolean> {
     const { earlier, deps } = this.#state;
     const topic = this.retryTopicOf(ck, message);
@@ -136,8 +136,8 @@ export class RetryPut {
 
   /**
    * Stores the check point again for some of its messages, so that the queue can continue without it. Returns where it
-   * ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try then comes after the next of
-   * RocketMQ's intervals.
+   * ends in the log, or LATER or NEVER. `failed` is true if reviving failed; the next try is then delayed by the next
+   * entry of INTERVALS_S.
    */
   putAgain(ck: PopCheckPoint, messages: readonly number[], reviveQueueId: number, failed: boolean): number {
     const now = this.#state.deps.clock.now();
@@ -145,8 +145,8 @@ export class RetryPut {
     const startOffset = messages.reduce((a, b) => Math.min(a, b), Number.MAX_SAFE_INTEGER);
     const maxMs = (this.#state.deps.config.timerMaxDelaySec - 1) * 1000;
     const waitMs = Math.min(INTERVALS_S[Math.min(times, INTERVALS_S.length - 1)]! * 1000, maxMs);
-    // The interval counts from now. This is unlike RocketMQ, which adds it to the old time, and tries several times in
-    // a row if that is long past.
+    // The interval starts now. This is unlike RocketMQ, which adds it to the old time, and tries several times in
+    // a row if that time is long past.
     const invisibleTimeMs = failed ? Math.max(ck.invisibleTimeMs, now - ck.popTime) + waitMs : ck.invisibleTimeMs;
     const again: PopCheckPoint = {
       ...ck,
@@ -168,7 +168,7 @@ export class RetryPut {
     return isLater ? LATER : NEVER;
   }
 
-  /** Tells whether all of RocketMQ's tries are used up, so that the rest must be dropped. */
+  /** Returns whether all of RocketMQ's tries are used up, so that the remaining messages must be dropped. */
   isExhausted(ck: PopCheckPoint): boolean {
     return this.#state.deps.config.skipWhenCKRePutReachMaxTimes && rePutTimesOf(ck) >= INTERVALS_S.length;
   }
@@ -193,14 +193,14 @@ export class RetryPut {
     }
   }
 
-  /** Tells whether the retry topic exists, is on disk and has the required number of queues. */
+  /** Returns whether the retry topic exists, is on disk and has the required number of queues. */
   isReady(topic: string, group: string): boolean {
     return !this.#state.deps.topics.isUnsaved(topic) && this.#missing(topic, group) === 0;
   }
 
   /**
    * Creates the retry topic or corrects its number of queues, and gives the group offsets in it. Returns false if that
-   * fails now.
+   * is not possible at the moment.
    */
   async makeReady(topic: string, group: string): Promise<boolean> {
     const { offsets, topics } = this.#state.deps;

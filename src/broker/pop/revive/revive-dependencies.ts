@@ -1,5 +1,5 @@
-// The parts of the broker that reviving needs, and the counters of what it did. Reviving makes messages available again
-// that were popped but not acknowledged in time.
+// The parts of the broker that reviving needs, and the counters of what it did. If a message was popped but not
+// acknowledged in time, reviving makes it available again.
 
 import type { Clock, Logger } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';

@@ -1,6 +1,7 @@
-// Tells up to which time all acknowledgements are known. Only then is it certain which popped messages must come back.
-// Acknowledgements go through the timer and are due when the pop's time is up. So all acknowledgements for a time are
-// known once the timer has delivered every record that was both due and stored by that time.
+// Finds the time up to which all acknowledgements are known. Only for pops that expired by that time is it certain
+// which messages must come back. Acknowledgements go through the timer and are due when the pop's time is up. So all
+// acknowledgements for a time are known once the timer has delivered every record that was both due and stored by that
+// time.
 //
 //   at the time t, mark the end of the timer's queue ─► the timer has read up to the mark
 //                                                       └─► it has delivered its slots up to t ─► `storedMs` = t
@@ -19,7 +20,7 @@ export interface FrontierDependencies {
 
 export class ReviveFrontier {
   readonly #deps: FrontierDependencies;
-  /** Everything due by this time (ms since 1970) and stored before it is in the revive topic. */
+  /** If a record was both due and stored by this time (ms since 1970), it is in the revive topic. */
   storedMs = 0;
   #mark: { readonly timeMs: number; readonly timerEnd: number; neededMs: number } | undefined;
 
@@ -32,7 +33,7 @@ export class ReviveFrontier {
     this.#mark = undefined;
   }
 
-  /** Checks how far the timer is, and sets a new mark if none is pending. */
+  /** Checks how far the timer has progressed, and sets a new mark if none is pending. */
   look(): void {
     const { clock, timer } = this.#deps;
     const { position } = timer;

@@ -57,7 +57,7 @@ export class ReviveQueue {
   readonly #state: ReviveState;
   readonly #put: RetryPut;
   readonly #reviver: MessageReviver;
-  /** All acknowledgements that were due by this time, in ms since 1970, are read. */
+  /** All acknowledgements that were due by this time, in ms since 1970, have been read. */
   #knownMs = 0;
   /** When the queue has been read up to `end`, `#knownMs` becomes `timeMs`. */
   #target: { readonly timeMs: number; readonly end: number } | undefined;
@@ -97,7 +97,7 @@ export class ReviveQueue {
     return oldest;
   }
 
-  /** Tells whether there is nothing to do until a new record arrives. */
+  /** Returns whether there is nothing to do until a new record arrives. */
   get isIdle(): boolean {
     return this.open.size === 0 && this.open.resumeAt === undefined && this.scanned >= this.end;
   }
@@ -251,7 +251,7 @@ export class ReviveQueue {
 
   /**
    * Drops an acknowledgement whose check point didn't come in time: the pop was already finished, or never existed.
-   * Returns false if it may still come.
+   * Returns false if the check point may still come.
    */
   #forgetUnmatched(entry: OpenEntry): boolean {
     if (entry.earlyMs > this.#knownMs) return false;
@@ -283,14 +283,14 @@ export class ReviveQueue {
   #drop(point: OpenPoint, reason: string): void {
     this.#state.counts.dropped++;
     this.#state.logLoss(`${nameOf(point.ck, point.pending)} come back no more: ${reason}`);
-    // If the topic was deleted and created again, these messages no longer count as delivered.
+    // If the topic was deleted and created again, its count of messages in flight doesn't include these.
     if (point.physicalOffset >= this.#state.deps.store.deletedBelow(point.ck.topic))
       this.#landed(point.ck, point.pending.length);
     point.pending.length = 0;
   }
 
   /**
-   * Stops counting messages as in flight when they are given up. RocketMQ goes on counting them, until
+   * Stops counting messages as in flight when they are given up on. RocketMQ goes on counting them, until
    * popInflightMessageThreshold blocks their queue.
    */
   #landed(ck: PopCheckPoint, count: number): void {

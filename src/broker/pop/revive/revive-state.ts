@@ -1,5 +1,5 @@
-// What all parts of reviving share: the running state, counters and warnings. Reviving makes messages available again
-// that were popped but not acknowledged in time.
+// What all parts of reviving share: the running state, counters and warnings. If a message was popped but not
+// acknowledged in time, reviving makes it available again.
 
 import { SeldomWarning } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
@@ -30,7 +30,7 @@ export class ReviveState {
     this.deps.queues.landed(ck.topic, ck.group, ck.queueId, ck.popTime, 1);
   }
 
-  /** Logs something that is given up. */
+  /** Logs that messages or records have been given up on. */
   logLoss(text: string): void {
     if (++this.#logged <= MAX_LOGGED) this.deps.logger.warn(`revive: ${text}`);
     else if (this.#logged === MAX_LOGGED + 1) this.deps.logger.warn('revive: more of this is counted but not logged');
