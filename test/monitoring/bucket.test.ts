@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { brokerSnapshot, diagnose } from '../../src/broker/index.ts';
+import { clearFinding, raiseFinding } from '../../src/common/index.ts';
 import { bucketMetrics } from '../../src/metrics/families/bucket.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { Gantry } from './gantry.ts';
@@ -15,7 +16,7 @@ test('a full bucket shows in doctor and metrics with its cause, until it has roo
   const look = async () => {
     const snapshot = await brokerSnapshot(context);
     const metrics = new Map(bucketMetrics(snapshot.bucket).map(({ name, points }) => [name, points[0]!]));
-    return { behind: diagnose(snapshot).find(({ id }) => id === 'backup-behind'), metrics };
+    return { findings: diagnose(snapshot).filter(({ id }) => /^(backup|cold-tier)-/.test(id)), metrics };
   };
   await upload();
 
@@ -24,15 +25,21 @@ test('a full bucket shows in doctor and metrics with its cause, until it has roo
   await assert.rejects(upload(), { fault: 'full' });
   await server.advance('1m');
   const { wrote } = context.store.watermarks;
+  raiseFinding(context.logger, { id: 'cold-tier-failing', severity: 'warning', text: '', advice: '' });
   const full = await look();
-  assert.match(full.behind!.text, /^The backup in file:\/\/\/bucket is \d+ B and 1 min.* behind: cannot write/);
+  assert.deepEqual(
+    full.findings.map(({ id }) => id),
+    ['backup-failing'],
+  );
+  assert.match(full.findings[0]!.text, /^The backup to file:\/\/\/bucket fails: cannot write.* It is \d+ B and 1 min/);
+  clearFinding(context.logger, 'cold-tier-failing');
   assert.deepEqual(full.metrics.get('gantry_bucket_state'), [{ state: 'failing' }, 1]);
   assert.deepEqual(full.metrics.get('gantry_bucket_behind'), [{}, wrote]);
 
   fault.clear();
   await upload();
   const mended = await look();
-  assert.deepEqual([mended.behind, mended.metrics.get('gantry_bucket_log')], [undefined, [{}, wrote]]);
+  assert.deepEqual([mended.findings, mended.metrics.get('gantry_bucket_log')], [[], [{}, wrote]]);
   Object.assign(server.disk!, { reportedBytes: 1000e9, reportedUsedFraction: 0.25 });
   assert.match(
     await new Gantry(server.namesrvAddress).run('capacity --rate 1MiB'),

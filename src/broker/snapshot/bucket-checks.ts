@@ -26,3 +26,17 @@ export function* backupBehind({ bucket }: BrokerSnapshot): Iterable<Finding> {
     }`,
   };
 }
+
+/**
+ * A bucket that the uploader can't write to also makes the backup late and the cold tier fail. So while the uploader's
+ * finding stands, those two are left out, and it tells how far the backup is behind.
+ */
+export function withOneBucketFinding(findings: readonly Finding[]): Finding[] {
+  const cause = findings.find(({ id }) => id === 'backup-failing' || id === 'backup-refused');
+  const { ms, bytes } = findings.find(({ id }) => id === 'backup-behind')?.figures ?? {};
+  const lag = ms === undefined ? '' : ` It is ${bytesText(Number(bytes))} and ${durationText(Number(ms))} behind.`;
+  return findings.flatMap((finding) => {
+    if (finding === cause) return { ...finding, text: finding.text + lag };
+    return cause !== undefined && (finding.id === 'backup-behind' || finding.id === 'cold-tier-failing') ? [] : finding;
+  });
+}

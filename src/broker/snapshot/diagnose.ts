@@ -1,6 +1,6 @@
 // Says what is wrong with a broker, from its snapshot alone.
 
-import { backupBehind } from './bucket-checks.ts';
+import { backupBehind, withOneBucketFinding } from './bucket-checks.ts';
 import { noMaster, notRegistered, openToAll, replicas, wrongAddress } from './cluster-checks.ts';
 import {
   consumersBehind,
@@ -62,7 +62,8 @@ const RANK = { error: 0, warning: 1, note: 2 };
 /** The worst finding comes first. */
 export function diagnose(broker: BrokerSnapshot, groups: readonly GroupSnapshot[] = []): Finding[] {
   const checks = broker.replication.role === 'SLAVE' ? CHECKS : MASTER_CHECKS;
-  return checks.flatMap((check) => [...check(broker, groups)]).sort((a, b) => RANK[a.severity] - RANK[b.severity]);
+  const findings = checks.flatMap((check) => [...check(broker, groups)]);
+  return withOneBucketFinding(findings).sort((a, b) => RANK[a.severity] - RANK[b.severity]);
 }
 
 function loggedFindings(broker: BrokerSnapshot): Finding[] {
