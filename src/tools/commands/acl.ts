@@ -26,7 +26,7 @@ interface SetOptions {
 
 const ACTIONS: readonly Action[] = ['Pub', 'Sub', 'Create', 'Update', 'Delete', 'Get', 'List'];
 const RESOURCE_FORMS = 'Topic:NAME, Group:NAME or Cluster:NAME';
-const DEFAULT_OPTION = ['--default', 'a default entry, which counts only where no other matches'] as const;
+const DEFAULT_OPTION = ['--default', 'a default entry, which applies only where no other matches'] as const;
 
 const COLUMNS: ReadonlyArray<Column<EntryRow>> = [
   { title: 'USER', text: (row) => row.username },

@@ -21,7 +21,8 @@ export function addConfig(program: Command): void {
     'set <key> <value>',
     'Change a setting of running masters, or of the broker at -b host:port.',
     {
-      notes: 'The broker changes that one line of its file. It says so if the change counts only from the next start.',
+      notes:
+        'The broker changes that one line of its file. It says so if the change takes effect only at the next start.',
       examples: ['gantry config set fileReservedTime 168'],
     },
   ).action(onCluster(set));

@@ -48,7 +48,7 @@ export function addGroups(program: Command): void {
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
   clusterCommand(groups, 'mode <group> <topic>', 'Choose whether push consumers of a group pull or pop a topic.', {
-    notes: 'It counts for clients that let the broker assign their queues (clientRebalance=false).',
+    notes: 'It applies to clients that let the broker assign their queues (clientRebalance=false).',
     examples: ['gantry groups mode billing orders pop'],
   })
     .addArgument(new Argument('<mode>', 'how they read').choices(['pull', 'pop']))

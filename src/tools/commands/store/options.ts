@@ -16,7 +16,7 @@ export function withStoreOptions(of: Command): Command {
     .option('-c, --configFile <file>', "the broker's configuration (default: what the store's files tell)")
     .option(
       '--storePathCommitLog <directory>',
-      'where the log lies; several with commas (default: what the store tells)',
+      'the folders of the log, separated by commas (default: those that the store names)',
     )
     .option('--readOnlyCommitLogStorePaths <directory>', 'further folders of the log, which get no new files')
     .option('--json', 'print JSON');
