@@ -48,7 +48,7 @@ const REFRESH_MS = 60_000;
 const MIN_REFRESH_MS = 1000;
 /** A failed read stays in `gantry doctor` for this long. */
 const READ_FINDING_MS = 60_000;
-/** These bytes of a record include its times and its sender, which tell two logs apart. */
+/** These bytes of a record include its timestamps and its sender, which is enough to distinguish two logs. */
 const COMPARED_BYTES = 64;
 
 export interface ColdTierDependencies {
@@ -59,12 +59,12 @@ export interface ColdTierDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Returns the reader of the log in the bucket, or undefined if that has no manifest. */
+  /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
   log(): Promise<BucketLog | undefined>;
   isMaster(): boolean;
-  /** Tells whether a manifest is of this broker's group, by its names. */
+  /** Returns whether a manifest has this broker's cluster name and broker name. */
   isOfGroup(manifest: Manifest): boolean;
-  /** Returns how long the bucket keeps a topic, or undefined if the topic does not say. */
+  /** Returns how long the bucket keeps a topic, or undefined if the topic has no retention time of its own. */
   keepMs(topic: string): number | undefined;
 }
 
@@ -78,7 +78,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly #seldom: SeldomWarning;
   /**
    * This is `unknown` until the bucket has answered. Until then the bucket may hold any message, and so readers wait.
-   * It is `none` if the bucket is empty or holds another store's log, and this store has no old messages in a bucket.
+   * It is `none` if the bucket is empty or holds another store's log, provided that this store has no old messages in
+   * any bucket.
    */
   #catalog: Catalog | 'unknown' | 'none' = 'unknown';
   #refreshing: Promise<void> | undefined;
@@ -140,14 +141,16 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const { uploader, isMaster } = this.#deps;
     const { from, to } = catalog.log;
     if (!isMaster()) return { from, to };
-    // A master that is not the backup's writer can't know that the bucket has the same files, so it claims none.
+    // A master that is not the backup's writer can't know that the bucket has the same files, so it reports an empty
+    // range.
     const manifest = uploader.isWriter ? uploader.manifest : undefined;
     return { from, to: manifest === undefined ? from : (forkIn(catalog, manifest) ?? to) };
   }
 
   needed({ start, end }: { start: number; end: number }): number {
     const range = this.logRange;
-    // Files below `range.from` are not held back. A slave may have files older than the backup, which never get there.
+    // Files below `range.from` are not held back. A slave may have files that are older than the backup and will never
+    // be uploaded.
     return range !== undefined && end <= range.to ? 0 : end - start;
   }
 
@@ -206,8 +209,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   /**
-   * Tells whether the log begins behind the catalog's end, as on a new slave, or after a full disk has forced files
-   * out.
+   * Returns whether the local log begins past the catalog's end. That can happen on a new slave, or after a full disk
+   * has forced files out.
    */
   #isBehind(catalog: Catalog): boolean {
     return catalog.log.to < this.#deps.store.watermarks.minimum;
@@ -259,7 +262,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     };
   }
 
-  /** Returns the reader of the log, with a newer manifest if its own ends before `end`. */
+  /** Returns the reader of the log. If the reader's manifest ends before `end`, a newer one is looked for first. */
   async #logUpTo(end: number): Promise<BucketLog> {
     const log = await this.#deps.log();
     if (log === undefined) throw new GantryError('BUCKET', `${this.#deps.bucket.url} has no manifest any more`);
@@ -269,7 +272,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   async #readLog(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
     const log = await this.#logUpTo(to);
-    // `log.read` would throw REMOVED, on which the store's readers skip the messages or ask again at once. They must
+    // `log.read` would throw REMOVED, which makes the store's readers skip the messages or retry immediately. They must
     // wait for a newer catalog instead, so the error gets another code.
     if (!log.has(from, to))
       throw new GantryError('BUCKET', `${log.bucket.url} no longer has the log from ${from} to ${to}`);
@@ -315,7 +318,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   /**
-   * Tells whether the bucket has this store's log. If both have a common physical offset, the bytes there are compared.
+   * Returns whether the bucket has this store's log. If the two logs overlap, some of their bytes are compared.
    */
   async #isOurs(log: BucketLog): Promise<boolean> {
     const { store, uploader, isOfGroup } = this.#deps;

@@ -1,6 +1,7 @@
 // What Gantry asks of a RocksDB database. Keys are ordered as unsigned bytes. Failures are GantryError: DISK_FULL,
 // STORE_DAMAGED for bad bytes, STORE_LOCKED, STORE_CLOSED, and IO for all else. Each names the database's folder. A
-// read is sure to see a write only once the write has resolved. A failed write also fails those that wait behind it.
+// read is sure to see a write only once the write has resolved. A failed write also fails the writes that are queued
+// after it.
 
 import type { Logger } from '../common/index.ts';
 import type { WriteBatch } from './write-batch.ts';
@@ -22,8 +23,8 @@ export interface DatabaseOptions {
   readOnly?: boolean;
   /**
    * Set this for rows that nothing can rebuild. A damaged part of the write-ahead log (WAL) is then skipped and
-   * reported to this logger, and a copy of the WAL is kept. Without it, all changes from the damage on are dropped in
-   * silence.
+   * reported to this logger, and a copy of the WAL is kept. Without it, all changes from the damage on are silently
+   * dropped.
    */
   damageLogger?: Logger;
 }
@@ -60,15 +61,15 @@ export interface Database {
   scan(family: Family, range: KeyRange, visit: RowVisitor): Promise<void>;
   scanSync(family: Family, range: KeyRange, visit: RowVisitor): void;
   /**
-   * Applies a batch whole or not at all, outside the event loop, in the order of the calls. The batch may be reused at
-   * once.
+   * Applies a batch whole or not at all, outside the event loop, in the order of the calls. The batch may be reused
+   * immediately.
    */
   write(batch: WriteBatch, durability: Durability): Promise<void>;
   /** Works like `write`, but blocks. It first waits for earlier writes, so that the order is kept. */
   writeSync(batch: WriteBatch, durability: Durability): void;
-  /** Makes durable what earlier calls wrote with the WAL. */
+  /** Makes all earlier writes that used the WAL durable. */
   syncWal(): Promise<void>;
-  /** Makes durable what earlier calls wrote. After a crash, all families are at the same batch. */
+  /** Makes all earlier writes durable. After a crash, all families are at the same batch. */
   flush(): Promise<void>;
   flushSync(): void;
   /** Gives the space of deleted rows back. */

@@ -28,7 +28,7 @@ export class Cursor {
     }
   }
 
-  /** Reads bytes that have their length in front. */
+  /** Reads bytes that are prefixed with their length. */
   sized(): Buffer {
     return this.take(this.varint());
   }
@@ -63,8 +63,8 @@ const HEAD = 7;
 const Fragment = { WHOLE: 1, FIRST: 2, MIDDLE: 3, LAST: 4 } as const;
 
 /**
- * Returns the records of RocksDB's write-ahead log or manifest. Unlike RocketMQ, it throws at a damaged record, because
- * skipping one in the database of users could bring a deleted user back.
+ * Returns the records of RocksDB's write-ahead log or manifest. RocketMQ skips a damaged record, but this throws,
+ * because skipping one in the database of users could bring a deleted user back.
  */
 export function readRecords(file: Buffer): Buffer[] {
   const records: Buffer[] = [];

@@ -10,7 +10,7 @@ export interface RowIterator {
   /** Moves to the next row; at the first call, to the first row. */
   step(): Promise<void>;
   stepSync(): void;
-  /** Shows the current row. Returns false at the end, or if the visitor does. */
+  /** Passes the current row to `visit`. Returns false at the end of the range, or if `visit` returns false. */
   show(visit: RowVisitor): boolean;
   close(): void;
 }

@@ -1,5 +1,5 @@
 // This is what a key-value database is to Gantry, without an implementation. The real one is in src/rocksdb, and the
-// disk in memory brings its own (src/io/memory-database).
+// disk in memory has its own (src/io/memory-database).
 
 export type * from './database.ts';
 export { Cursor, checksum, readRecords, recordFile, sized, varint } from './encoding.ts';

@@ -1,4 +1,5 @@
-// Changes to a database, kept in RocksDB's own form of a batch. So the library takes any number of rows in one call.
+// Changes to a database, kept in RocksDB's own batch format, so that the library can take any number of rows in one
+// call.
 //
 //   u64 sequence, u32 count (little endian), then for each change:
 //   tag, [varint family], varint length + key, [the same for a value]
@@ -42,7 +43,7 @@ export class WriteBatch {
 
   /** Deletes the keys in [from, to). */
   deleteRange(family: Family, from: Uint8Array, to: Uint8Array): this {
-    // RocksDB takes no more writes after a range that ends before it begins.
+    // Skip an empty or reversed range: after a reversed one, RocksDB would refuse all later writes.
     if (Buffer.compare(from, to) >= 0) return this;
     this.#begin(family, BatchTag.DELETE_RANGE, BatchTag.FAMILY_DELETE_RANGE, from.length + to.length);
     this.#slice(from);
@@ -86,7 +87,7 @@ export class WriteBatch {
   }
 }
 
-/** Returns one batch with the changes of all, in their order. */
+/** Returns one batch with the changes of all `batches`, in order. */
 export function joinBatches(batches: readonly Buffer[]): Buffer {
   if (batches.length === 1) return batches[0]!;
   const joined = Buffer.concat([Buffer.alloc(HEADER_BYTES), ...batches.map((batch) => batch.subarray(HEADER_BYTES))]);

@@ -20,7 +20,7 @@ class CachedReader {
     .load(null)
     .func('intptr_t preadv2(int fd, uintptr_t vector, int count, int64_t position, int flags)') as Preadv2;
   readonly #vector = new Uint32Array(new ArrayBuffer(16));
-  /** The memory of an array stays in its place once its address has been asked for. */
+  /** An array's memory no longer moves once its address has been taken, so the address can be cached. */
   readonly #addresses = new WeakMap<ArrayBufferView, number>();
   readonly #vectorAddress = this.#addressOf(this.#vector);
 

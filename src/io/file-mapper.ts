@@ -5,8 +5,8 @@ import type { GantryError } from '../common/index.ts';
 import type { FileHandle } from './file-system.ts';
 
 /**
- * Shows a range of a file as memory. What is written to `bytes` is in the file at once, and durable after a sync of the
- * file.
+ * A range of a file, mapped into memory. What is written to `bytes` is in the file immediately, and durable after a
+ * sync of the file.
  */
 export interface Mapping {
   readonly bytes: Uint8Array;
@@ -17,7 +17,7 @@ export interface Mapping {
 }
 
 export interface MapOptions {
-  /** Makes the pages ready to be written, not only to be read; they count as changed from then on. */
+  /** Makes the pages ready to be written, not only to be read; the system treats them as dirty from then on. */
   writable: boolean;
   /** Keeps the pages in memory (mlock). */
   lock: boolean;

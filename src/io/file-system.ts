@@ -1,8 +1,8 @@
-// The store reaches the disk only through these two interfaces. So tests can use a disk in memory that loses, tears,
-// reorders, fails, fills up or delays (memory-file-system.ts).
+// The store reaches the disk only through these two interfaces. So tests can use a disk in memory that can lose, tear,
+// reorder or delay writes, fail, and fill up (memory-file-system.ts).
 //
 // The store assumes this of a real disk:
-//   - bytes written are readable at once by every handle of the file, and safe only after `sync` has succeeded;
+//   - bytes written are immediately readable by every handle of the file, and safe only after `sync` has succeeded;
 //   - a file's name and a rename are safe only after `syncDirectory` of its folder;
 //   - `truncate` to a larger length gives zeros and uses no blocks (sparse).
 // Failures are GantryError: DISK_FULL when there is no space, IO for all else; both name the path.
@@ -24,7 +24,7 @@ export interface FileHandle {
   read(target: Uint8Array, targetStart: number, length: number, position: number, done: DoneBytes): void;
   /**
    * Reads only what the system has in memory, so it never waits for a disk. Returns the number of bytes, which is 0 if
-   * the first one is not in memory, if this system can't read so, or if anything fails.
+   * the first one is not in memory, if this system has no such reads, or if anything fails.
    */
   readCached?(target: Uint8Array, targetStart: number, length: number, position: number): number;
   /** Writes all bytes or throws. */
@@ -62,11 +62,11 @@ export interface FileStat {
   /** Identifies a file for as long as it exists. A copy has a different id. */
   id: number;
   /**
-   * The time at which the file was made, if the system tells. A new file may get the `id` of a removed one, and
-   * this time tells the two apart.
+   * The time at which the file was made, if the system reports it. A new file may get the `id` of a removed one, and
+   * this time distinguishes the two.
    */
   bornMs?: number;
-  /** Identifies the partition, if the system tells. */
+  /** Identifies the partition, if the system reports it. */
   device?: number;
 }
 
@@ -77,7 +77,7 @@ export interface FileSystem {
   open(path: string, mode: OpenMode): FileHandle;
   /** Returns undefined if there is nothing at that path. */
   stat(path: string): FileStat | undefined;
-  /** Returns the names in a folder, unsorted. A folder that does not exist has none. */
+  /** Returns the names in a folder, unsorted. The list is empty if the folder does not exist. */
   list(path: string): string[];
   makeDirectory(path: string): void;
   /** Removes one file; nothing happens if it is not there. */
@@ -100,17 +100,19 @@ export interface FileSystem {
   createSized(path: string, length: number, done: Done): void;
   /** Returns an id of the machine's current boot, or undefined if the system has none. */
   bootId(): string | undefined;
-  /** Tells how many files and sockets this process may have open. It is Infinity if the system does not tell. */
+  /** Returns how many files and sockets this process may have open. It is Infinity if the limit is unknown. */
   openLimit(): number;
-  /** Opens a lane for the syncs that senders wait for. It logs one line if it gets no thread of its own. */
+  /**
+   * Opens a lane for the syncs that senders wait for. If the lane can't get a thread of its own, one line is logged.
+   */
   openSyncLane(logger: Logger): SyncLane;
-  /** Returns the used fraction of the partition, from 0 to 1, or -1 if the system does not tell. */
+  /** Returns the used fraction of the partition, from 0 to 1, or -1 if it is unknown. */
   usedFraction(path: string): number;
-  /** Returns the bytes of the whole partition, or -1 if the system does not tell. */
+  /** Returns the bytes of the whole partition, or -1 if the size is unknown. */
   partitionBytes(path: string): number;
   /**
-   * Tells which names the disk can hold in a folder, which need not exist yet. With `mayWrite`, a file is made and
-   * removed again to find out. A disk without this method holds every name.
+   * Returns the rules for which names the disk can hold in a folder. The folder need not exist yet. With `mayWrite`, a
+   * file is made and removed again to find out. A disk without this method accepts any name.
    */
   nameRules?(folder: string, mayWrite: boolean): NameRules;
   /** Maps files into memory. It is absent where that is not supported. Each access returns a new mapper. */

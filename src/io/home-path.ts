@@ -1,4 +1,4 @@
-// A path that begins with ~ lies in the home folder.
+// A path that begins with ~ is relative to the home folder.
 
 import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -7,8 +7,8 @@ import { resolve } from 'node:path';
 const HOME = /^~(?=$|[/\\])/;
 
 /**
- * Replaces a leading ~ with the home folder. Java takes ~ for the name of an ordinary folder, and may have put a store
- * there. So a path that exists as it is written stays unchanged, with a warning.
+ * Replaces a leading ~ with the home folder. Java treats ~ as the name of an ordinary folder, and may have put a store
+ * there. So if the literal path exists, it stays unchanged, with a warning.
  */
 export function withHomeFolder(path: string, warn: (text: string) => void): string {
   if (!HOME.test(path)) return path;

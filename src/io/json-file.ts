@@ -42,7 +42,7 @@ export function loadSaved(fs: FileSystem, logger: Logger, path: string, take: Ta
   return found;
 }
 
-/** Works like `loadSaved`, without a change on disk. */
+/** Works like `loadSaved`, but changes nothing on disk. */
 export function findSaved(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Loaded {
   const main = read(fs, logger, path, take);
   if (typeof main === 'object') return { source: 'file', ...main };
@@ -113,7 +113,7 @@ function decodeText(bytes: Uint8Array): string {
   if (bad >= 0 && !isValid(bytes, encoding)) {
     throw new GantryError('CONFIG_FILE', `line ${lineAt(text, bad)}: it is no ${encoding.toUpperCase()} text`);
   }
-  // A power cut may leave zeros behind what was written.
+  // A power cut may leave zeros after the written text.
   return text.replace(/\0+$/, '');
 }
 

@@ -40,11 +40,11 @@ export interface InjectedFault {
 
 /** Holds back the completions of operations. */
 export interface Hold {
-  /** So many completions wait now. */
+  /** The number of completions that are waiting now. */
   readonly waiting: number;
   /** Lets the oldest `count` complete (default all); later ones are still held. */
   release(count?: number): void;
-  /** Lets all complete and holds no more. */
+  /** Releases all completions, and stops holding new ones. */
   end(): void;
 }
 

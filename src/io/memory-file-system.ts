@@ -23,11 +23,11 @@ export interface MemoryFileSystemOptions {
   schedule?: (task: () => void) => void;
   /** Gives modification times and the default schedule. The default is the real clock. */
   clock?: Clock;
-  /** Decides what a failed sync kept; without it, nothing is kept. */
+  /** Decides which data reaches the disk when a sync fails. Without it, none does. */
   random?: Random;
   /** These folders exist, durably, from the start. */
   directories?: readonly string[];
-  /** Lets the disk treat names as those of macOS or Windows do. By default it holds every name. */
+  /** Makes the disk treat names as a macOS or Windows disk does. By default it accepts any name. */
   names?: NameRules;
 }
 
@@ -39,7 +39,7 @@ export class MemoryFileSystem implements FileSystem {
   syncLies = false;
   /** If true, a write interrupted by a kill or power cut may be partly applied. Otherwise it is lost completely. */
   tearsInterrupted = false;
-  /** Called before each operation that is attempted, for tests that count. */
+  /** Called before each operation that is attempted, for tests that count operations. */
   onOperation: ((operation: Operation, path: string) => void) | undefined;
   /** Maps files of this disk. */
   readonly mapper: FileMapper = {
@@ -284,12 +284,12 @@ export class MemoryFileSystem implements FileSystem {
     this.#capacityPages = this.#tree.usedPages + Math.floor(bytes / PAGE);
   }
 
-  /** Sets when a file was written last. */
+  /** Sets a file's modification time. */
   setModified(path: string, modifiedMs: number): void {
     this.#tree.find(path)!.modifiedMs = modifiedMs;
   }
 
-  /** Ends a full disk. */
+  /** Removes the limit that `fillAfter` has set. */
   freeSpace(): void {
     this.#capacityPages = undefined;
   }
@@ -299,7 +299,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#operationsLeft = operations;
   }
 
-  /** Tells whether the count of `powerOffAfter` has run out. */
+  /** Returns whether the count of `powerOffAfter` has run out. */
   get isDown(): boolean {
     return this.#down;
   }
@@ -368,7 +368,7 @@ export class MemoryFileSystem implements FileSystem {
     this.#descriptors[number] = undefined;
   }
 
-  /** Returns the file that has this descriptor now. The number of a closed one may have been reused. */
+  /** Returns the file that has this descriptor now. The descriptor of a closed file may have been reused. */
   #holder(number: number, action: string, path: string): FileNode {
     const holder = this.#descriptors[number];
     if (holder === undefined) throw ioError(action, path, 'EBADF');
@@ -495,7 +495,10 @@ export class MemoryFileSystem implements FileSystem {
     }
   }
 
-  /** Attempts an operation that completes later: a fault, and what `work` throws then, are reported to `done`. */
+  /**
+   * Attempts an operation that completes later: an injected fault, or an error that `work` throws, is reported to
+   * `done`.
+   */
   #attemptLater(operation: Operation, path: string, done: Done, work: () => void, leave?: Leave): void {
     let fault: Struck | undefined;
     try {

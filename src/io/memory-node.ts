@@ -1,13 +1,13 @@
 // These are the parts of the in-memory disk (memory-file-system.ts): sparse byte arrays, and files and directories that
 // track their unsynced changes.
 //
-// A file is held twice: `seen` is what programs read, `durable` is what a power cut leaves for certain. Between the two
-// lies `unsynced`, the list of writes and length changes since the last sync, in order.
+// A file is held twice: `seen` is what programs read, `durable` is what a power cut leaves for certain. The difference
+// between the two is `unsynced`, the list of writes and length changes since the last sync, in order.
 
 import { assert, type Random } from '../common/index.ts';
 
 const PAGE = 4096;
-/** A disk writes a sector whole, except for the one that it was writing when the power went. */
+/** A disk writes a sector whole, except for the one that it was writing when the power failed. */
 export const SECTOR = 512;
 
 /** Holds bytes in pages of 4 KiB. A page that was never written takes no memory and reads as zeros. */
@@ -74,12 +74,12 @@ export class SparseBytes {
     return true;
   }
 
-  /** Tells whether the page at a position is allocated. */
+  /** Returns whether the page at a position is allocated. */
   hasPage(position: number): boolean {
     return this.#pages.has(Math.floor(position / PAGE));
   }
 
-  /** Tells how many bytes of a write at `position` fit when only `freePages` more pages may be taken. */
+  /** Returns how many bytes of a write at `position` fit when only `freePages` more pages may be taken. */
   fitting(length: number, position: number, freePages: number): number {
     let free = freePages;
     for (let number = Math.floor(position / PAGE); number * PAGE < position + length; number++) {
@@ -202,7 +202,7 @@ export class MemoryMapping {
     node.mappings.add(this);
   }
 
-  /** Puts what the program has changed into the file. */
+  /** Copies the program's changes from the mapping into the file. */
   absorb(): void {
     const { bytes, position } = this;
     const last = this.#last;
@@ -271,7 +271,7 @@ function keepSome(target: SparseBytes, changes: readonly Change[], random: Rando
       else if (choice === 1) tear(target, write, random, unit);
     }
   }
-  // The length of a grown file may be on the disk without the bytes: then they read as zeros.
+  // The length of a grown file may reach the disk without the new bytes, which then read as zeros.
   if (style !== 1 && length > target.length && random.int(4) === 0) target.truncate(length);
 }
 

@@ -33,8 +33,8 @@ export class MemoryTree {
   }
 
   /**
-   * Returns the name that a folder has for `name`. A disk that ignores case keeps the spelling with which a file was
-   * made.
+   * Returns the spelling under which a folder stores `name`. A disk that ignores case keeps the spelling with which a
+   * file was made.
    */
   #spelling(directory: DirectoryNode, name: string): string {
     if (!this.rules.ignoresCase || directory.seen.has(name)) return name;
@@ -42,7 +42,7 @@ export class MemoryTree {
     return [...directory.seen.keys()].find((other) => foldName(this.rules, other) === folded) ?? name;
   }
 
-  /** Returns the folder that a path lies in, and its name there. @throws GantryError IO. */
+  /** Returns the parent folder of a path, and the entry's name in that folder. @throws GantryError IO. */
   place(path: string, action: string): { directory: DirectoryNode; name: string } {
     const names = split(path);
     const name = names.pop();
@@ -82,7 +82,7 @@ export class MemoryTree {
     }
   }
 
-  /** Takes a name away, and those below it one by one. */
+  /** Removes a name. For a folder, the names below it are removed first, one by one. */
   remove(path: string): void {
     const node = this.find(path);
     if (node instanceof DirectoryNode) this.#empty(node);

@@ -1,5 +1,5 @@
-// Describes which names a disk can hold and tell apart. The usual disks of macOS and Windows take `orders` and `Orders`
-// for one name, and Windows forbids some characters and the names of its devices.
+// Describes which names a disk can hold and tell apart. The usual disks of macOS and Windows treat `orders` and
+// `Orders` as the same name, and Windows forbids some characters and the names of its devices.
 
 export interface NameRules {
   /** Names that differ only in case, or in how an accented letter is encoded, name the same file. */
@@ -24,7 +24,7 @@ export function foldName({ ignoresCase }: NameRules, name: string): string {
   return ignoresCase ? name.normalize('NFD').toUpperCase().toLowerCase() : name;
 }
 
-/** Tells why the disk cannot hold a name. Returns undefined if it can. */
+/** Returns why the disk cannot hold a name, or undefined if it can. */
 export function whyForbidden({ isWindows }: NameRules, name: string): string | undefined {
   if (!isWindows) return undefined;
   const character = WINDOWS_CHARACTERS.exec(name)?.[0];
@@ -33,7 +33,7 @@ export function whyForbidden({ isWindows }: NameRules, name: string): string | u
   return /[. ]$/.test(name) ? "the store's disk allows no dot or space at the end of a folder's name" : undefined;
 }
 
-/** Tells why a folder cannot get this name beside the folders named `others`. Returns undefined if it can. */
+/** Returns why a folder cannot have this name next to the folders named `others`, or undefined if it can. */
 export function nameFault(rules: NameRules, name: string, others: Iterable<string>): string | undefined {
   const forbidden = whyForbidden(rules, name);
   if (forbidden !== undefined || !rules.ignoresCase) return forbidden;

@@ -47,7 +47,8 @@ class NodeFileHandle implements FileHandle {
   }
 
   readCached(target: Uint8Array, targetStart: number, length: number, position: number): number {
-    // A miss makes the system fetch the bytes in the background, and it must fetch no more than those.
+    // A miss makes the system fetch the bytes in the background, so read-ahead is turned off to keep it from fetching
+    // more.
     this.readNoMore();
     return readCached(this.fd, target, targetStart, length, position);
   }

@@ -6,7 +6,7 @@ import { dirname } from 'node:path';
 import type { NameRules } from './name-rules.ts';
 
 const PROBE = 'gantry-probe';
-/** What a disk answers to a name that it cannot hold. */
+/** The error codes that a disk returns for a name that it cannot hold. */
 const BAD_NAME = ['EINVAL', 'ENOENT', 'EILSEQ'];
 
 /** `FileSystem.nameRules` describes this. */
@@ -33,7 +33,7 @@ function ignoresCase(folder: string, mayWrite: boolean): boolean {
     }
     if (mayWrite) return withFile(`${folder}/${PROBE}`, () => fs.existsSync(`${folder}/${PROBE.toUpperCase()}`));
   } catch {
-    // The folder cannot be read or written. The start says so when it needs the folder.
+    // The folder cannot be read or written. That is reported later, when the starting store needs the folder.
   }
   return dirname(folder) !== folder && ignoresCase(dirname(folder), false);
 }

@@ -1,5 +1,5 @@
-// Runs syncs in their own thread. In libuv's shared pool they would wait behind reads of old messages, and so would
-// every sender under SYNC_FLUSH (docs/design/store.md).
+// Runs syncs in their own thread. In libuv's shared pool they would have to wait for reads of old messages, and so
+// would every sender under SYNC_FLUSH (docs/design/store.md).
 //
 //   loop: descriptor, request number ─► Atomics.notify ─► thread: fdatasync ─► message ─► loop: done
 //
@@ -49,7 +49,7 @@ export class NodeSyncLane implements SyncLane {
       resourceLimits: RESOURCE_LIMITS,
     });
     this.#worker = worker;
-    // It keeps the process alive only while a sync is under way.
+    // The thread keeps the process alive only while a sync is under way.
     worker.unref();
     let cause: unknown;
     worker.on('online', () => {
@@ -67,7 +67,7 @@ export class NodeSyncLane implements SyncLane {
     });
   }
 
-  /** Tells whether syncs go through the thread now. */
+  /** Returns whether syncs go through the thread now. */
   get hasThread(): boolean {
     return this.#online;
   }
@@ -126,8 +126,8 @@ export class NodeSyncLane implements SyncLane {
   }
 
   /**
-   * Answers the sync that the thread had when it died. The sync is repeated only if it had not begun, because after a
-   * failed sync the system reports success for the next one, although the data is lost.
+   * Completes the sync that the thread was handling when it died. The sync is repeated only if it had not begun,
+   * because after a failed sync the system reports success for the next one, although the data is lost.
    */
   #settle({ file, done }: Waiting, cause: string): void {
     const state = Atomics.load(this.#words, LaneWord.STATE);

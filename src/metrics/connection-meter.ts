@@ -12,8 +12,9 @@ import {
 } from '../remoting/index.ts';
 import { ONEWAY, type RequestTimes } from './request-times.ts';
 
-// Most answers are a success without a remark, and their JSON header always has the same form. So it is not parsed. The
-// code is at a fixed distance from its start, and the opaque and the flag at fixed distances from its end:
+// Most answers are a success without a remark, and their JSON header always has the same form. So such a header is not
+// parsed. The code is at a fixed distance from the header's start, and the opaque and the flag at fixed distances from
+// its end:
 //
 //   {"code":0,...,"flag":1,"language":"JAVA","opaque":17,"serializeTypeCurrentRPC":"JSON","version":N}
 //           ^ CODE_AT    └─── FLAG_BEFORE_COLON ────┘   └──────────────── TAIL_BYTES ────────────────┘
@@ -120,7 +121,10 @@ export class ConnectionMeter implements ChannelMeter {
     return other;
   }
 
-  /** Frees the slot of an opaque. Returns false if the request is there already, because it is handled again. */
+  /**
+   * Frees the slot of an opaque. Returns false if the slot already holds this request, which happens when a request is
+   * handled a second time.
+   */
   #makeRoom(opaque: number): boolean {
     const size = this.#slots.length;
     const slot = opaque & (size - 1);

@@ -10,7 +10,7 @@ const ROLES = { ended: 0, 'pre-candidate': 1, candidate: 1, follower: 2, leader:
 const BOUNDS_US = [...[0, 1, 2, 3, 4, 5, 6].flatMap((power) => [1, 3, 5].map((n) => n * 10 ** power)), 1e7];
 const US = 'microseconds';
 const APPEND = { dledger_operation: 'append' };
-/** The label is the name of the request code, which gets the prefix CONTROLLER_ if it lacks it. */
+/** The label is the name of the request code, with the prefix CONTROLLER_ added where it is missing. */
 const REQUEST_TYPES = new Map<number, string>(
   Object.entries(RequestCode).map(([name, code]) => [code, name.replace(/^(CONTROLLER_)?/, 'CONTROLLER_')]),
 );

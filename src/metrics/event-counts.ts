@@ -9,7 +9,7 @@ const SIZE_BOUNDS = [1024, 4096, 524_288, 1_048_576, 2_097_152, 4_194_304];
 const FINISH_BOUNDS_S = [5, 60, 600, 3600, 43_200, 86_400];
 const DELAY_BOUNDS_S = [60, 600, 3600, 43_200, 86_400, 259_200];
 const SCAN_BOUNDS_MS = [1, 10, 100, 1000, 2000, 3000];
-/** Clients choose some of the names, so longer ones are not counted. No real topic or group is this long. */
+/** Clients choose some of the names, so names longer than this are not counted. No real topic or group is this long. */
 const MAX_KEY_LENGTH = 1024;
 
 type OfPop = Parameters<BrokerEvents['revived']>[0];

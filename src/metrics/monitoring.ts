@@ -39,7 +39,8 @@ export class Monitoring {
   }
 
   /**
-   * Opens the ports. Only a failure of the health port stops the start, because a container is killed without it.
+   * Opens the ports. Only a failure to open the health port aborts the start, because a container without that port is
+   * killed.
    * @throws GantryError PORT_TAKEN
    */
   async listen(host: string): Promise<void> {
@@ -87,7 +88,10 @@ export class Monitoring {
         : undefined;
   }
 
-  /** Publishes the metrics of a server that is ready. With wrong settings it runs without them, as RocketMQ does. */
+  /**
+   * Publishes the metrics of a server that is ready. If the metrics settings are wrong, the server runs without
+   * metrics, as in RocketMQ.
+   */
   async watch(source: MetricSource, whyNotReady: () => string | undefined = () => undefined): Promise<void> {
     this.#whyNotReady = whyNotReady;
     const type = this.#config.metricsExporterType;
@@ -152,7 +156,8 @@ export class Monitoring {
   async #answer({ method, url = '' }: IncomingMessage, withMetrics: boolean): Promise<Answer> {
     if (method !== 'GET' && method !== 'HEAD') return [405, 'use GET\n'];
     const [path, query] = url.split('?');
-    // A rolling restart asks for more than clients do: the next replica may stop only when this one has caught up.
+    // With `?caughtUp`, readiness is stricter. A rolling restart needs that: the next replica may stop only when this
+    // one has caught up.
     const why = this.#whyNotReady() ?? (query === 'caughtUp' ? this.#whyBehind() : undefined);
     if (path === '/healthz') return [200, 'alive\n'];
     if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];

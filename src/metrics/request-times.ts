@@ -7,7 +7,7 @@ const RPC_BOUNDS_MS = [1, 3, 5, 7, 10, 100, 1000, 2000, 3000];
 const CREATE_BOUNDS_MS = [10, 100, 1000, 3000, 5000];
 /** Clients can send any request code. Once there are this many series, unknown codes get no new one. */
 const MAX_SERIES = 500;
-/** This stands in place of a response code for a request that gets no answer. */
+/** This is used in place of a response code for a request that gets no answer. */
 export const ONEWAY = 0xffff;
 
 const REQUEST_NAMES = namesOf(RequestCode);

@@ -12,7 +12,7 @@ export function subscriptions(groups: readonly GroupSnapshot[]): Array<{ group: 
     .flatMap(({ group, topics }) => topics.filter(({ isRetry }) => !isRetry).map(({ topic }) => ({ group, topic })));
 }
 
-/** Makes the counters that are missing. A topic gets those of the message type that it declares. */
+/** Makes the counters that are missing. A topic gets the counters for the message type that it declares. */
 export function startCounters(events: EventCounts, { topics }: BrokerContext, groups: readonly GroupSnapshot[]): void {
   for (const { topicName, attributes } of topics.all()) {
     if (topicName.startsWith('%') || topics.systemTopics.isSystem(topicName)) continue;

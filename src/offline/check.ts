@@ -99,7 +99,7 @@ function derivedFaults(store: StoreDirectory, logEnd: number): Fault[] {
   return faults;
 }
 
-/** Returns the first fault of each place. */
+/** Keeps only the first fault at each place. */
 function distinct(faults: readonly Fault[]): Fault[] {
   const seen = new Set<string>();
   return faults.filter(({ file, byte, row }) => seen.size < seen.add(`${row ?? byte} ${file}`).size);

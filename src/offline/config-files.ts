@@ -21,7 +21,7 @@ const hasNumbers =
   (entry) =>
     isObject(entry) && fields.every((field) => isWhole(entry[field] ?? 0));
 
-/** Names the table of each file, and says what a valid entry is. A broker fills a `renewed` file again by itself. */
+/** Names the table of each file, and says what a valid entry is. A broker regenerates a `renewed` file by itself. */
 const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renewed?: true }>> = {
   'topics.json': { table: 'topicConfigTable', isEntry: hasNumbers('readQueueNums', 'writeQueueNums', 'perm') },
   'subscriptionGroup.json': { table: 'subscriptionGroupTable', isEntry: hasNumbers('retryQueueNums', 'retryMaxTimes') },
@@ -81,7 +81,7 @@ export function readConfigFile(fs: FileSystem, path: string): ConfigFile {
 }
 
 function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
-  // A table may be left out. But other fields in its place mean that this is another file.
+  // A table may be left out. But if the file has other fields instead, it is the wrong kind of file.
   const table =
     json[name] ?? (Object.keys(json).every((key) => key === 'dataVersion' || key === name) ? {} : undefined);
   if (!isObject(table)) throw new GantryError('CONFIG_FILE', `it has no table ${name}`);
@@ -90,14 +90,14 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
   }
 }
 
-/** Returns the entries of a file's table that are objects. */
+/** Returns the entries of a file's table, leaving out any that is not an object. */
 export function entriesOf(json: JsonObject | undefined, name: string): Map<string, JsonObject> {
   const table = json?.[name];
   const entries = isObject(table) ? Object.entries(table) : [];
   return new Map(entries.filter((entry): entry is [string, JsonObject] => isObject(entry[1])));
 }
 
-/** Returns the text of a file with another table. Its other fields stay. */
+/** Returns the text of a file with its table `name` replaced by `table`. The file's other fields are kept. */
 export function withTable(json: JsonObject | undefined, name: string, table: ReadonlyMap<string, unknown>): string {
   const dataVersion = { counter: 0, stateVersion: 0, timestamp: 0 };
   return prettyJson({ dataVersion, ...json, [name]: table } as PrettyValue);

@@ -1,4 +1,4 @@
-// Reads the saved progress of consumer groups, and finds out what the log can tell of it.
+// Reads the saved progress of consumer groups, and reconstructs as much of it as possible from the log.
 
 import { GantryError } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
@@ -18,7 +18,10 @@ export interface GroupOffset {
 export interface OffsetWishes {
   /** Names readers that the store does not know of, as `topic@group`. */
   readers?: readonly string[] | undefined;
-  /** A group whose offset is unknown goes on with the messages stored since then. The default is the oldest one. */
+  /**
+   * A group whose offset is unknown resumes at the first message stored at or after this time. By default it resumes at
+   * the oldest message.
+   */
   since?: number | undefined;
 }
 
@@ -49,7 +52,8 @@ export function queuesByTopic(store: StoreDirectory): Map<string, Map<number, Qu
 }
 
 /**
- * Returns the saved offsets, each lowered to the end of its queue. Beyond that, a group would miss the next messages.
+ * Returns the saved offsets, each capped at the end of its queue. With a higher offset, a group would miss the next
+ * messages.
  */
 export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[]; beyond: GroupOffset[] } {
   const queues = queuesByTopic(store);
@@ -64,7 +68,10 @@ export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[];
   return { offsets, beyond };
 }
 
-/** Returns the text of the offsets file. Of two offsets for the same queue and group, the later one counts. */
+/**
+ * Returns the text of the offsets file. If `offsets` has two entries for the same queue and group, the later entry
+ * wins.
+ */
 export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset[]): string {
   const table = new Map<string, Map<number, number>>();
   for (const { topic, group, queueId, offset } of offsets) {
@@ -75,8 +82,8 @@ export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset
 }
 
 /**
- * Saved offsets stay. The offsets of pop consumers are taken from their check points in the log. For other consumers
- * the log has only retries, which show that a group reads a topic, but not how far.
+ * Saved offsets are kept. Missing offsets of pop consumers are taken from their check points in the log. For other
+ * consumers the log has only retries, which show that a group reads a topic, but not how far.
  */
 export function rebuiltOffsets(store: StoreDirectory, wishes: OffsetWishes, progress?: Progress): GroupOffset[] {
   const queues = queuesByTopic(store);

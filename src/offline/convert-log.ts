@@ -22,7 +22,8 @@ import { LogCursor, refuseDamage } from './verify/index.ts';
 const BUFFER_BYTES = 1024 * 1024;
 
 /**
- * The new log begins behind the old one. So an old offset id finds no message instead of a wrong one.
+ * The new log begins past the end of the old one. So a message id that contains an old offset finds nothing, rather
+ * than the wrong message.
  * Returns the number of records. @throws GantryError STORE_DAMAGED, MESSAGE, IO, DISK_FULL
  */
 export function copyLog(store: StoreDirectory, folder: string, hasEntries: boolean, progress?: Progress): number {
@@ -36,7 +37,9 @@ export function copyLog(store: StoreDirectory, folder: string, hasEntries: boole
   return writer.records;
 }
 
-/** Reads both logs again. Only a record's place may differ, and the CRC that covers it. @throws GantryError */
+/**
+ * Reads both logs again. Only a record's physical offset, and the CRC that covers it, may differ. @throws GantryError
+ */
 export function compareLogs(
   store: StoreDirectory,
   copy: StoreDirectory,
@@ -79,7 +82,7 @@ class LogWriter {
   readonly #headBytes: number;
   #file: FileHandle | undefined;
   #base: number;
-  /** The number of bytes of the present file that are written, and those after them that wait in the buffer. */
+  /** How many bytes of the current file are written, and how many more are waiting in the buffer. */
   #written = 0;
   #buffered = 0;
   #buffer = new Uint8Array(BUFFER_BYTES);
@@ -121,7 +124,7 @@ class LogWriter {
     this.records++;
   }
 
-  /** Makes the present file durable. */
+  /** Makes the current file durable. */
   finish(): void {
     const file = this.#write();
     file.truncateSync(this.#fileBytes);

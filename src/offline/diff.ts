@@ -1,6 +1,6 @@
-// Compares the logs of two stores. Messages are paired by topic, queue and queue offset, wherever they lie. Both logs
-// are read side by side in the order of time. Until a message has found its partner, only its queue offset and physical
-// offset are kept.
+// Compares the logs of two stores. Messages are paired by topic, queue and queue offset, wherever they are in the log.
+// Both logs are read side by side in the order of time. Until a message has found its partner, only its queue offset
+// and physical offset are kept.
 
 import { Fifo } from '../common/index.ts';
 import { CRC_PROPERTY_NAME, isCounted, type StoredMessage, toMessage } from '../message/index.ts';
@@ -31,12 +31,15 @@ export type DiffCounts = Record<Difference['kind'] | 'equal', number>;
 
 export interface DiffOptions extends FinderOptions {
   topic?: string | undefined;
-  /** Set this to compare replicas. Internal topics, places in the log, store times and store hosts then count too. */
+  /**
+   * Set this to compare replicas. Internal topics, places in the log, store times and store hosts are then compared
+   * too.
+   */
   strict?: boolean | undefined;
   onDifference(difference: Difference): void;
 }
 
-/** The messages of one queue that only one side has shown so far. */
+/** The messages of one queue that have been seen on only one side so far. */
 interface Waiting {
   readonly topic: string;
   readonly queueId: number;

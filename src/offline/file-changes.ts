@@ -25,7 +25,10 @@ export function changeFile(fs: FileSystem, path: string, change: (file: FileHand
   if (isNew) fs.syncDirectory(dirname(path));
 }
 
-/** Without `from` it writes zeros. Equal blocks are not written, so sparse files stay sparse. */
+/**
+ * Without `from` it writes zeros. Blocks that already have the right content are not written, so sparse files stay
+ * sparse.
+ */
 export function copyRange(fs: FileSystem, from: Place | undefined, to: Place, length: number): void {
   changeFile(fs, to.path, (file) => {
     if (file.size() < to.byte + length) file.truncateSync(to.byte + length);

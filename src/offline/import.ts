@@ -119,7 +119,7 @@ class Encoder {
     checkLimit('body', body.length, maxMessageSize);
     checkLimit('property text', block, MAX_PROPERTIES_BYTES);
     checkLimit('record', size, mappedFileSizeCommitLog - BLANK_BYTES);
-    // Searches by time need store times that never fall, neither here nor when a broker goes on.
+    // Searches by time need store times that never decrease, either during the import or when a broker appends later.
     this.#time = Math.max(this.#time, Math.min(this.#now, message.storeTimestamp));
     const bytes = Buffer.allocUnsafe(size);
     writeRecord(
@@ -176,7 +176,7 @@ function checkLimit(what: string, bytes: number, limit: number): void {
 class LogWriter {
   readonly #store: StoreDirectory;
   readonly #journal: Journal;
-  /** The bytes of [#written, #end) wait in memory. They lie in one file. */
+  /** The bytes of [#written, #end) wait in memory. They all belong to one file. */
   #waiting: Uint8Array[] = [];
   #written: number;
   #end: number;

@@ -30,9 +30,9 @@ export interface Inspection {
   readonly isClean: boolean;
   readonly isDLedger: boolean;
   readonly hasRocksDbQueues: boolean;
-  /** Where queues lie. Those of the first kind are shown. */
+  /** Where the queues are stored. `queues` shows those of the first kind listed. */
   readonly queueKinds: readonly QueueKind[];
-  /** Where topics, groups and offsets lie. */
+  /** Where topics, groups and offsets are stored. */
   readonly tableLayout: TableLayout;
   /** What to install if some queues or tables could not be read. */
   readonly lacksLibrary: string | undefined;
@@ -44,19 +44,22 @@ export interface Inspection {
     lastTime: number | undefined;
   };
   /**
-   * Each is a physical offset, or undefined if the files don't tell. Files below `expired` are older than
+   * Each is a physical offset, or undefined if the files don't record it. Files below `expired` are older than
    * fileReservedTime.
    */
   readonly watermarks: Record<'minimum' | 'expired' | 'wrote', number> &
     Record<'flushed' | 'dispatched' | 'indexed', number | undefined>;
   readonly checkpoint: Readonly<Record<string, number>> | undefined;
-  /** `bytes` are the lengths of the files. They use less of the disk while they are not full. */
+  /** `bytes` are the lengths of the files. A file that is not full uses less disk space than its length. */
   readonly parts: ReadonlyArray<{ name: string; files: number; bytes: number }>;
   readonly queues: readonly QueueSummary[];
   readonly groups: ReadonlyArray<{ group: string; topic: string; lag: number }>;
   /** Timers before this time are delivered. */
   readonly timerReadTime: number | undefined;
-  /** Which fraction of the log's partition is in use. Of several that get new files, the emptiest counts. */
+  /**
+   * Which fraction of the log's partition is in use. If new files go to several partitions, this is the value for the
+   * emptiest one.
+   */
   readonly diskUsed: number | undefined;
   /** Undefined for a log in one folder. */
   readonly folders: readonly FolderUsage[] | undefined;

@@ -200,7 +200,7 @@ function rollBack({ writableFs: fs, root, log }: StoreDirectory, folder: string)
   for (const entry of entries) if ('path' in entry) [entry.path, entry.op === 'move' ? entry.to : ''].forEach(resolve);
   for (const entry of entries.reverse()) {
     if ('path' in entry) undoStep(fs, entry, resolve);
-    // The journal gets shorter with each step, so an interrupted undo goes on where it was.
+    // The journal gets shorter with each step, so an interrupted undo resumes where it stopped.
     if (entry.op !== 'begin') changeFile(fs, `${folder}/journal.jsonl`, (file) => file.truncateSync(entry.at));
   }
   fs.removeTree(folder);
@@ -208,7 +208,7 @@ function rollBack({ writableFs: fs, root, log }: StoreDirectory, folder: string)
 }
 
 /**
- * Returns what stands in a journal for a folder of the log. If the log has several folders, each is identified by a
+ * Returns the name that a journal uses for a folder of the log. If the log has several folders, each is identified by a
  * checksum of its path.
  */
 function nameInJournal(list: FolderList, folder: string): string {
@@ -220,7 +220,7 @@ function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resol
   const path = resolve(entry.path);
   if (entry.op === 'move') {
     if (fs.stat(resolve(entry.to)) === undefined) return;
-    // What is there now is an empty folder, or the rest of an interrupted move between two disks.
+    // What is there now is an empty folder, or a leftover from an interrupted move between two disks.
     fs.removeTree(path);
     moveDurably(fs, resolve(entry.to), path);
   } else if (entry.op === 'create') {
@@ -260,7 +260,7 @@ function readEntries(fs: FileSystem, folder: string): Array<Entry & { at: number
     .split('\n')
     .slice(0, -1);
   if (lines.at(-1)?.includes('\0')) lines.pop();
-  // Undoing removes the folder, and the old files in it would be lost.
+  // Refuse an empty journal that has old files: undoing removes the folder, and those files would be lost.
   if (lines.length === 0 && fs.list(`${folder}/old`).length > 0)
     throw new GantryError('STORE_DAMAGED', `${path} is missing or empty`);
   let end = 0;

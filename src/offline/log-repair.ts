@@ -16,7 +16,7 @@ export interface Step {
   run(journal: Journal): unknown;
 }
 
-/** Returns why the log can't be repaired, or undefined if it can, or is sound. */
+/** Returns why the log can't be repaired, or undefined if it is repairable or sound. */
 export function logObstacle(
   store: StoreDirectory,
   { faults, damage }: StoreReport,
@@ -40,8 +40,8 @@ export function logObstacle(
 }
 
 /**
- * Tells whether a damaged record belongs to a batch queue. A replacement is a single message, so in place of a batch it
- * would leave a gap in the queue's offsets, at which Java's readers can get stuck.
+ * Returns whether a damaged record belongs to a batch queue. A replacement is a single message, so in place of a batch
+ * it would leave a gap in the queue's offsets, at which Java's readers can get stuck.
  */
 function hitsBatchQueue(store: StoreDirectory, damage: readonly Damage[]): boolean {
   if (![...store.topics.keys()].some((topic) => store.isBatchTopic(topic))) return false;
@@ -76,7 +76,7 @@ export function setAsideStep(path: string): Step {
   return { text: `move ${path} into the journal`, run: (journal) => journal.setAside(path) };
 }
 
-/** Plans the steps after which the files up to the log's end have no gaps, and each has the right name and length. */
+/** Plans the steps that leave no file missing up to the log's end, and give each file the right name and length. */
 function fileSteps(store: StoreDirectory, end: number): Step[] {
   const { log, writableFs: fs } = store;
   const { fileBytes } = log;
@@ -107,7 +107,10 @@ function fileSteps(store: StoreDirectory, end: number): Step[] {
   return steps;
 }
 
-/** Takes files out of the note of the log's folders. Otherwise a folder that loses its last file would seem missing. */
+/**
+ * Removes the `removed` files from the saved note that lists the log's folders. Otherwise a folder that loses its last
+ * file would seem missing.
+ */
 function noteSteps({ fs, root }: StoreDirectory, removed: readonly string[]): Step[] {
   const note = readFolderNote(fs, root);
   const noted = Object.entries(note?.files ?? {});
@@ -123,7 +126,7 @@ function renameStep(log: LogFiles, files: LogFiles['files']): Step {
   return {
     text: `rename ${files.map(({ path, base }) => `${path} to ${log.pathOf(base)}`).join(', ')}`,
     run(journal) {
-      // Two files may have each other's names.
+      // Rename in two steps, because two files may have each other's names.
       for (const { path } of files) journal.move(path, `${path}.moving`);
       for (const { path, base } of files) journal.move(`${path}.moving`, log.pathOf(base));
     },

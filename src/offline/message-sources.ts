@@ -36,7 +36,7 @@ export function* exportedMessages(
 }
 
 export function storeSource(store: StoreDirectory, wanted: Selection, options: FinderOptions): MessageSource {
-  // A running broker goes on writing between the two passes.
+  // A running broker keeps writing between the two passes, so the second pass must stop where the first one ended.
   let last: number | undefined;
   return {
     topics: store.topics,

@@ -1,5 +1,5 @@
-// Moves the queues of a stopped store between files and RocksDB. Topics, groups and offsets move too, as far as
-// storeType decides their place.
+// Moves the queues of a stopped store between files and RocksDB. Topics, groups and offsets move too, if storeType
+// decides where they are stored.
 //
 // The new queues are built from the log, since files lack the store times that rows need. They are compared with the
 // old ones, and only then swapped for them. All of it goes through the journal.
@@ -41,7 +41,7 @@ export interface Migration {
   readonly journal?: string;
 }
 
-/** The caller holds the store's lock if it writes. @throws GantryError; the store is as before then. */
+/** The caller holds the store's lock if it writes. @throws GantryError; the store is then unchanged. */
 export async function migrateStore(given: StoreDirectory, options: MigrateOptions): Promise<Migration> {
   const store = withoutHalfMove(given, options.write);
   const plan = planOf(store, options.to);
@@ -63,7 +63,7 @@ export async function migrateStore(given: StoreDirectory, options: MigrateOption
   return { ...plan, ...totalsOf(store.reread()), notes, journal };
 }
 
-/** Takes back what an interrupted move has done. */
+/** Undoes an interrupted move. */
 function withoutHalfMove(store: StoreDirectory, write: boolean): StoreDirectory {
   if (unfinishedJournal(store) === undefined) return store;
   const { command = COMMAND, paths } = undoLast(store, false);
@@ -150,8 +150,8 @@ function wholeBelow(store: StoreDirectory): number {
 }
 
 /**
- * Every unit of the old queues must be in the new ones, at its offset. The new ones may be longer, if the old ones were
- * behind the log.
+ * Every unit of the old queues must be in the new ones, at its offset. The new ones may be longer, if the old ones
+ * lagged behind the log.
  */
 async function compare(store: StoreDirectory, staging: string, progress?: Progress): Promise<void> {
   const { log, marks, given } = store;
@@ -184,7 +184,8 @@ function compareQueue(old: QueueFiles, copy: QueueFiles | undefined, from: numbe
   for (const { ordinal: queueOffset, field } of differences(old, copy, from, to)) {
     if (field === 'record' || old.topic !== SCHEDULE_TOPIC)
       refuse(`${name} offset ${queueOffset} has another ${field} than the log gives it`);
-    // With the broker's own levels, a difference means that they were changed after the message came.
+    // If the broker's own delay levels were given, a difference only means that the levels were changed after the
+    // message was stored. If they were not given, ask the user for them.
     if (levels === undefined) {
       const advice = "name the broker's configuration file with -c, or its levels with --messageDelayLevel";
       throw new GantryError('CONFIG_VALUE', `delayed messages were stored with other delay levels; ${advice}`);

@@ -45,8 +45,8 @@ async function reading(store: StoreDirectory, path: string, read: (database: Dat
 }
 
 /**
- * Refuses a log that has transactions of transRocksDBEnable. The record that ends such a transaction names its half
- * message by the physical offset, which a conversion changes.
+ * Refuses a log that has transactions that were stored with transRocksDBEnable. The record that ends such a transaction
+ * names its half message by the physical offset, which a conversion changes.
  * @throws GantryError
  */
 export function requireNoRowTransactions({ queues, log, root }: StoreDirectory): void {
@@ -59,8 +59,8 @@ export function requireNoRowTransactions({ queues, log, root }: StoreDirectory):
 }
 
 /**
- * Copies the timer's rows for a log whose records have moved. `walk` tells the old and new offset of each record.
- * The rows of the index are left to Gantry's next start.
+ * Copies the timer's rows for a log whose records have moved. `walk` reports the old and new offset of each record. The
+ * index rows are not copied; Gantry's next start builds them.
  */
 export async function copyTimerRows(
   store: StoreDirectory,

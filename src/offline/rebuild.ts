@@ -20,7 +20,7 @@ export interface RebuildOptions extends OffsetWishes {
   progress?: Progress | undefined;
 }
 
-/** Returns the files and folders of a part, below the store. */
+/** Returns the files and folders of a part, relative to the store's directory. */
 function pathsOf(store: StoreDirectory, part: Part): string[] {
   if (part === 'queues')
     return [
@@ -65,7 +65,7 @@ export function requireLogFiles(store: StoreDirectory): void {
   if (log.files.length === 0) throw new GantryError('STORE_DAMAGED', `${log.folder} has no log files`);
 }
 
-/** Builds the parts in the folder `target`, and only reads the store. Returns what there is to say about them. */
+/** Builds the parts in the folder `target`, and only reads the store. Returns notes for the user. */
 export async function buildInto(store: StoreDirectory, target: string, options: RebuildOptions): Promise<string[]> {
   const { writableFs: fs, clock, log } = store;
   const { parts, progress, move } = options;
@@ -95,8 +95,8 @@ export async function buildInto(store: StoreDirectory, target: string, options: 
       hasTopic,
       isBatchTopic: (topic) => store.isBatchTopic(topic),
     });
-    // A topic without messages needs a folder of its own, too. Otherwise it would still seem to share that of the other
-    // topic.
+    // A topic without messages needs a folder of its own, too. Otherwise two topics that have shared a folder would
+    // still seem to share it.
     for (const { kind, owner, topic } of queues ? store.sharedFolders : []) {
       for (const name of [owner, topic])
         makeDirectoryDurably(withTopicFolders(fs, target, true), `${target}/${kind}/${name}`);

@@ -1,5 +1,6 @@
 // Turns the faults of a store into steps that leave it ready for any broker. Planning changes nothing, so the steps'
-// texts are the dry run. The order is: config files, the log, what is derived from the log, what refers to that.
+// texts are the dry run. The order is: config files, the log, the derived files, and last the checkpoint and offsets
+// that refer to them.
 
 import { countOf, viewOf, writeI64 } from '../common/index.ts';
 import { readWhole } from '../io/index.ts';
@@ -120,7 +121,7 @@ function planConfig(store: StoreDirectory, { steps, advice }: RepairPlan): void 
   }
 }
 
-/** Returns whether a JSON file is that of a table which lies in RocksDB. */
+/** Returns whether a JSON file belongs to a table that is now stored in RocksDB. */
 function isOldCopy({ root, tables }: StoreDirectory, path: string): boolean {
   return tables.layout !== 'json' && TABLE_NAMES.some((name) => tablePaths(root, 'json', name).includes(path));
 }
@@ -140,7 +141,7 @@ function planDatabases(store: StoreDirectory, { steps, advice }: RepairPlan): vo
   });
 }
 
-/** Nothing that is saved may point behind the log's end: new records will be written there. */
+/** Nothing that is saved may point past the log's end: new records will be written there. */
 function marksStep(store: StoreDirectory, end: number): Step {
   const { fs, root, marks } = store;
   return {

@@ -1,5 +1,5 @@
-// Chooses the parts of the log that can hold the wanted messages, with the help of queues and index. What these don't
-// cover yet, or where they look damaged, the log itself is read.
+// Chooses the parts of the log that can hold the wanted messages, with the help of queues and index. Where the queues
+// and index have not caught up yet, or look damaged, the log itself is scanned.
 
 import { MIN_RECORD_BYTES } from '../message/index.ts';
 import { isLightQueue } from '../store/index.ts';
@@ -51,7 +51,8 @@ export class SearchPlan {
   }
 
   /**
-   * Returns where the last `count` records of the queues before an offset begin, or undefined if no queues are used.
+   * Returns a physical offset from which the queues' last `count` records before `before` can be read, or undefined if
+   * no queues are used.
    */
   startOfLast(count: number, before: number): number | undefined {
     if (this.#queues.length === 0) return undefined;
@@ -107,7 +108,8 @@ export class SearchPlan {
       const places = keyCandidates(fs, file, sizes, topic, key);
       if (places === undefined || unitCount === 0 || beginPhyOffset < done) continue;
       yield [done, beginPhyOffset + MIN_RECORD_BYTES];
-      // A record's keys may lie in two files, so the first and the last record of each are always read.
+      // A record's keys may be split over two index files, so the first and the last record of each file are always
+      // read.
       for (const place of places) if (place < endPhyOffset && place > beginPhyOffset) yield [place, place + 1];
       done = endPhyOffset;
     }

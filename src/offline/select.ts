@@ -22,7 +22,7 @@ export interface Selection {
   until?: number;
   tag?: string;
   key?: string;
-  /** The id that the producer made, or the one with the broker's address and the physical offset. */
+  /** Either the id that the producer made, or the id made of the broker's address and the physical offset. */
   id?: string;
   /** Without a value, the property only has to exist. */
   property?: ReadonlyArray<{ name: string; value: string | undefined }>;
@@ -33,7 +33,7 @@ export interface Selection {
 
 export interface FinderOptions {
   onFault: (fault: Fault) => void;
-  /** Without it, messages stay as they are stored: compressed, and a batch as one. */
+  /** Without it, messages stay as they are stored: still compressed, and with each batch as a single message. */
   decompress?: ((body: Uint8Array, sysFlag: number) => Uint8Array) | undefined;
   /** Called with the reason if a message could not be unpacked. The message is then treated as it is stored. */
   onPacked?: (reason: string) => void;
@@ -41,7 +41,7 @@ export interface FinderOptions {
 }
 
 export class MessageFinder {
-  /** The physical offset behind the last record that was read. */
+  /** The physical offset just after the last record that was read. */
   position = 0;
   readonly #store: StoreDirectory;
   readonly #wanted: Selection;
@@ -112,7 +112,7 @@ export class MessageFinder {
     const { log, marks } = this.#store;
     const { onFault, progress } = this.#options;
     const onDamage = ({ start, reason, isTail }: Damage): void => {
-      // A running broker may be in the middle of its last record.
+      // A running broker may be in the middle of writing its last record.
       if (!isTail || marks.isClean || start < marks.knownEnd) onFault(log.faultAt(start, reason));
     };
     const cursor = new LogCursor(log, whole[0], { progress, onDamage });

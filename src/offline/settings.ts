@@ -38,8 +38,8 @@ export function settingsOf(store: StoreDirectory): StoreSettings {
 }
 
 /**
- * A broker refuses files of another size than it is set to. If neither the user nor the files give a size, the default
- * is assumed, but only if the log's files have their default size. @throws GantryError CONFIG_VALUE otherwise.
+ * A broker refuses files whose size differs from its settings. If neither the user nor the files give a size, the
+ * default is assumed, but only if the log's files have their default size. @throws GantryError CONFIG_VALUE otherwise.
  */
 export function requireSettings(store: StoreDirectory, keys: ReadonlyArray<keyof StoreSettings>): void {
   if (store.log.fileBytes === defaultSettings('').mappedFileSizeCommitLog) return;
@@ -108,7 +108,7 @@ export function queueKindsOf({ savedQueues, given, tables }: StoreDirectory): re
   return kinds.length === 0 || (isStated && wanted.includes(savedQueues.main)) ? wanted : kinds;
 }
 
-/** A single file may have been cut, so its size counts only if it is a round number. */
+/** A single file may have been cut, so its size is trusted only if it is a round number. */
 function believable(sizes: readonly number[], multipleOf: number): number | undefined {
   const size = commonSize(sizes);
   if (size === undefined) return undefined;

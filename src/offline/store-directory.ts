@@ -44,7 +44,9 @@ export class StoreDirectory {
   #queueKinds: Map<string, boolean> | undefined;
   #topics: Map<string, JsonObject> | undefined;
 
-  /** Without `folders`, the log lies where `given` or the store says. @throws GantryError IO, CONFIG_VALUE. */
+  /**
+   * Without `folders`, the log's location comes from `given` or from the store. @throws GantryError IO, CONFIG_VALUE.
+   */
   constructor(
     fs: FileSystem,
     root: string,
@@ -99,7 +101,7 @@ export class StoreDirectory {
     return this.#tables;
   }
 
-  /** What to install if queues or tables lie in a RocksDB that cannot be opened here. */
+  /** What to install if queues or tables are stored in a RocksDB that cannot be opened here. */
   get lacksLibrary(): string | undefined {
     return this.savedQueues.lacksLibrary ?? this.tables.lacksLibrary;
   }
@@ -167,7 +169,7 @@ export class StoreDirectory {
     return [...this.#disk.problems].map(([path, reason]) => this.fault(path, reason));
   }
 
-  /** Returns the files that lie among those of log, queues, index and timer, but don't belong there. */
+  /** Returns the files that are in the folders of the log, queues, index and timer, but don't belong there. */
   foreignFiles(): string[] {
     void this.queues;
     const others = (folder: string, name: RegExp): string[] =>
@@ -203,8 +205,8 @@ export class StoreDirectory {
   }
 
   /**
-   * Returns where the records begin that were stored at `time` or later. It reads only a few blocks, and assumes that
-   * times rise.
+   * Returns the physical offset of the first record that was stored at `time` or later. It reads only a few blocks, and
+   * assumes that times rise.
    */
   offsetAt(time: number): number {
     const cursor = new LogCursor(this.log);

@@ -88,7 +88,7 @@ export class SavedTables {
     });
   }
 
-  /** Returns where copies in several layouts disagree. */
+  /** Returns notes on where the copies in different layouts disagree. */
   get notes(): string[] {
     return this.#inDatabases.flatMap(({ table }) => table?.notes ?? []);
   }
@@ -146,7 +146,8 @@ export class SavedTables {
       const { enableLmq } = given;
       try {
         const table = readTable(this.#deps, root, name, { enableLmq });
-        // A copy that can't be read may be the newer one. Asking for it throws the reason.
+        // A copy that can't be read may be the newer one. Reading it explicitly throws the error that makes it
+        // unreadable.
         for (const layout of table?.unreadable ?? []) readTable(this.#deps, root, name, { layout, enableLmq });
         this.#read.set(name, { table });
       } catch (error) {

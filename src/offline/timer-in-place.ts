@@ -18,7 +18,7 @@ export async function buildTimerInPlace(store: StoreDirectory, settings: StoreSe
     if (queue === undefined) return;
     for (const name of ['timerlog', 'timerwheel']) fs.removeTree(`${root}/${name}`);
     const saved = store.marks.timer;
-    // Without a checkpoint, only the delivered copies in the log tell how far the timer had come.
+    // Without a checkpoint, only the delivered copies in the log show how far the timer had got.
     const timed = saved.lastReadTimeMs > 0 ? () => messagesOf(store, queue) : undefined;
     await buildTimer({ fs, clock, config: settings, log, target: root }, settings, saved, timed);
   } finally {

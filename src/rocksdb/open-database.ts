@@ -8,7 +8,7 @@ import { NativeEngine } from './native/native-engine.ts';
 import { OrderedDatabase } from './ordered-database.ts';
 
 /**
- * Opens or creates a database with RocksDB's library, unless `fs` brings its own engine, as the disk in memory does.
+ * Opens or creates a database with RocksDB's library, unless `fs` provides its own engine, as the disk in memory does.
  * @throws GantryError CONFIG_UNSUPPORTED if the library is missing. Its text names `neededBy`, such as a setting.
  */
 export function openDatabase(
@@ -19,7 +19,7 @@ export function openDatabase(
   const library = fs.openDatabase === undefined ? requireRocksDbLibrary(options.neededBy) : undefined;
   const exists = isDatabase(fs, path);
   if (!exists) {
-    // RocksDB would start afresh and delete the tables.
+    // Refuse a folder that has data but no CURRENT: RocksDB would start afresh and delete the tables.
     if (fs.list(path).some((name) => /\.(sst|log)$/.test(name))) {
       throw databaseError('STORE_DAMAGED', path, 'it has data, but its file CURRENT is missing');
     }

@@ -1,4 +1,4 @@
-// Hands batches to the engine one at a time. Those that arrive meanwhile are joined into one.
+// Hands batches to the engine one at a time. Batches that arrive during a write are joined into one.
 
 import { type Engine, joinBatches } from '../database/index.ts';
 
@@ -53,7 +53,7 @@ export class WriteQueue {
       for (let group = this.#waiting[0]; group !== undefined; group = this.#waiting[0]) {
         this.#engine.writeSync(joinBatches(group.batches), group.usesWal);
         this.#waiting.shift();
-        // Callers hear of their writes in order.
+        // Resolve only after the running write, so that callers learn of their writes in order.
         this.#running.applied.then(group.resolve, group.reject);
       }
     } catch (error) {

@@ -1,7 +1,8 @@
 // Finds out how far consumer groups are behind, over all brokers.
 //
 // A broker knows a group only if a client of the group has contacted it. So a topic that a group reads on one broker
-// also counts on every other broker that has the topic. If the group has no offset there, all messages count as lag.
+// is also included for every other broker that has the topic. If the group has no offset there, all messages count as
+// lag.
 
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../broker/index.ts';
 import { totalLag } from '../common/index.ts';
@@ -45,7 +46,7 @@ export async function clusterLag(
   return Promise.all(known.map((broker) => withUntouchedTopics(requests, broker, wanted, nowMs)));
 }
 
-/** Merges the figures of each group over all brokers. Those of single queues are left out. */
+/** Merges the figures of each group over all brokers. The figures of individual queues are left out. */
 export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>): GroupSnapshot[] {
   const groups = brokers.flatMap((broker) => broker.groups);
   return byKey(groups, ({ group }) => group).map((parts) => {

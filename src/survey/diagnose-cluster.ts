@@ -157,8 +157,8 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
 }
 
 /**
- * Reports absent name servers. One that only the brokers' settings name is reported only if there is a Java broker,
- * because a Gantry broker reports such name servers itself.
+ * Reports absent name servers. A name server that appears only in the brokers' settings is reported only if there is a
+ * Java broker, because a Gantry broker reports such name servers itself.
  */
 function* nameServerFindings({ members, nameServers }: Survey): Iterable<Finding> {
   const hasJava = members.some(({ table }) => table !== undefined);

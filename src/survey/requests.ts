@@ -96,7 +96,7 @@ export class AdminRequests {
 
   /**
    * Reads records from a queue without moving the group's offset. `next` is the offset at which to go on. An answer
-   * with one of the `allowed` codes counts as one without records.
+   * with one of the `allowed` codes is treated as an answer without records.
    */
   async pull(
     address: string,

@@ -23,8 +23,8 @@ export interface Move extends QueueRange {
 }
 
 /**
- * Returns the moves, or none if the broker has no such queue. A group that this broker doesn't know counts as being at
- * the beginning of each queue. The plan is made here, because a Java broker has no dry run and would move the group.
+ * Returns the moves, or none if the broker has no such queue. A group that this broker doesn't know is treated as being
+ * at the beginning of each queue. The plan is made here, because a Java broker has no dry run and would move the group.
  */
 export async function planReset(requests: AdminRequests, address: string, wish: ResetWish): Promise<Move[]> {
   const { group, topic } = wish;
@@ -86,7 +86,7 @@ export async function applyReset(
 
 async function copyGroup(requests: AdminRequests, group: string, from: string, to: string): Promise<void> {
   const config = (await requests.groups(from)).get(group) ?? {};
-  // A request names the attributes that it adds with a plus sign.
+  // In a request, each attribute to be added has a plus sign before its name.
   const attributes = Object.entries(config['attributes'] ?? {}).map(([key, value]) => [`+${key}`, value]);
   const body = JSON.stringify({ ...config, groupName: group, attributes: Object.fromEntries(attributes) });
   await requests.ask(to, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, { body });

@@ -1,4 +1,4 @@
-// Reads which brokers a name server knows.
+// Asks a name server which brokers it knows.
 
 import type { AdminRequests } from './requests.ts';
 

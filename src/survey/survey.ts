@@ -1,6 +1,6 @@
 // Collects the state of every server of a cluster. It asks the name servers, then the brokers that they know, then the
 // controllers that those brokers name, and last the replicas that only the controllers know. Only RocketMQ's own
-// requests are needed, so any of them may be Java.
+// requests are needed, so any of the servers may be a Java one.
 
 import { type Clock, errorText } from '../common/index.ts';
 import { parseJson } from '../remoting/index.ts';
@@ -31,12 +31,15 @@ export interface MemberState extends BrokerPlace, Reported {
   readonly settings: ReadonlyMap<string, string>;
   readonly isMaster: boolean;
   /**
-   * The bytes that a slave still lacks of what its master had `CATCH_UP_MS` earlier. It is absent if there are none.
+   * How many bytes a slave is short of the point where its master's log ended `CATCH_UP_MS` earlier. It is absent if
+   * the slave has reached that point.
    */
   readonly missingBytes?: number;
-  /** The bytes by which a slave's log begins later than its master's. It is absent if there are none. */
+  /**
+   * How many bytes later a slave's log begins than its master's. It is absent if the slave's log does not begin later.
+   */
   readonly missingOldBytes?: number;
-  /** The address that the broker advertises, if it can't be reached there from here. */
+  /** The address that the broker advertises, if the broker can't be reached at that address from this machine. */
   readonly deadAddress?: string;
 }
 
@@ -225,7 +228,7 @@ export async function askControllers(
 ): Promise<ControllerGroup> {
   const members = await Promise.all(addresses.map((address) => askController(requests, address)));
   // The controllers may know members that the brokers' settings leave out. The two lists may spell a host differently,
-  // so that of the controllers is used only if it is longer.
+  // so the controllers' list is used only if it is longer.
   const peers = members.find((member) => member.peers.length > addresses.length)?.peers ?? [];
   const others = peers.filter((peer) => !addresses.includes(peer));
   members.push(...(await Promise.all(others.map((address) => askController(requests, address)))));
@@ -253,7 +256,10 @@ async function askController(requests: AdminRequests, address: string): Promise<
   }
 }
 
-/** Returns all replicas that the controllers know, including those that are down. `members` tell their clusters. */
+/**
+ * Returns all replicas that the controllers know, including those that are down. Their cluster names are taken from
+ * `members`.
+ */
 export function replicaPlaces(controllers: readonly ControllerGroup[], members: readonly BrokerPlace[]): BrokerPlace[] {
   return controllers.flatMap(({ sets = {} }) =>
     Object.entries(sets).flatMap(([brokerName, { inSyncReplicas = [], notInSyncReplicas = [] }]) => {

@@ -1,4 +1,4 @@
-// Reads and writes a table in one layout, whatever the other layouts have.
+// Reads and writes a table in one layout, regardless of what the other layouts contain.
 
 import {
   crc32,

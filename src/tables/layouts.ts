@@ -78,7 +78,7 @@ export function tablePaths(root: string, layout: TableLayout, name: TableName): 
   return [...files].flatMap((file) => [`${root}/config/${file}.bak`, `${root}/config/${file}`]);
 }
 
-/** Returns the layouts of which a store has files. Nothing is opened. */
+/** Returns the layouts for which a store has files. Nothing is opened. */
 export function layoutsIn(fs: FileSystem, root: string, names: readonly TableName[] = TABLE_NAMES): TableLayout[] {
   return TABLE_LAYOUTS.filter((layout) =>
     names.some((name) => tablePaths(root, layout, name).some((path) => fs.stat(path) !== undefined)),
@@ -96,7 +96,7 @@ export function groupAt(key: string): number {
   return key.lastIndexOf('@', key.endsWith(BROADCAST_SUFFIX) ? key.length - BROADCAST_SUFFIX.length - 1 : key.length);
 }
 
-/** An absent value counts as an empty object. @throws for any other value that is no object. */
+/** An absent value is treated as an empty object. @throws for any other value that is not an object. */
 export function objectOf(value: JsonValue | undefined): JsonObject {
   if (value === undefined || value === null) return {};
   if (typeof value !== 'object' || Array.isArray(value) || value instanceof Map)
@@ -104,7 +104,7 @@ export function objectOf(value: JsonValue | undefined): JsonObject {
   return value;
 }
 
-/** Returns the offsets by queue id. @throws unless both are whole numbers. */
+/** Returns the offsets by queue id. @throws unless all ids and offsets are whole numbers. */
 export function offsetsOf(value: JsonValue | undefined): Map<number, bigint> {
   const entries = Object.entries(objectOf(value)).filter(([, offset]) => offset !== null);
   return new Map(entries.map(([id, offset]) => [Number(wholeNumber(id, 32)), wholeNumber(offset, 64)]));

@@ -1,4 +1,4 @@
-// Makes one table of the copies in several layouts. RocketMQ leaves the old copy behind when the layout changes.
+// Merges a table's copies from several layouts into one. RocketMQ does not remove the old copy when the layout changes.
 
 import { type JsonObject, type JsonValue, toJson } from '../common/index.ts';
 import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableName, versionOf } from './layouts.ts';
@@ -7,15 +7,15 @@ import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableNam
  * Says how another copy is merged into the one that the settings name:
  *
  *   replaces   only the other copy's entries stay
- *   wins       both copies' entries stay, and where both have one, the other copy's counts
+ *   wins       both copies' entries stay, and where both have one, the other copy's is used
  *   adds       the other copy only adds missing entries, and moves offsets forward
  *   outdated   the other copy is ignored
  */
 type Verdict = 'replaces' | 'wins' | 'adds' | 'outdated';
 
 /**
- * Lists for each layout those from which RocketMQ imports a table, if the counter in their data version is greater. The
- * imported table then goes on counting from that value.
+ * For each layout, lists the layouts from which RocketMQ imports a table. It does so if the source's data version has a
+ * greater counter. The imported table then goes on counting from that value.
  */
 const IMPORTS: Record<TableLayout, readonly TableLayout[]> = { json: [], v1: ['json'], single: ['json', 'v1'], v2: [] };
 /** One note names at most this many entries. */

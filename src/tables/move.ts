@@ -27,17 +27,17 @@ const MOVING = 'config/gantry-moving';
 
 /** `layout` and `path` are those of the copy that the settings name, or else of the newest one. */
 export interface FoundTable extends TableCopy {
-  /** The copies that it was made of. */
+  /** The copies that were merged into this table. */
   readonly copies: readonly TableCopy[];
   /** The layouts with a copy that can't be read. */
   readonly unreadable: readonly TableLayout[];
-  /** These tell the operator where copies disagree, and which can't be read. */
+  /** Notes for the operator on where the copies disagree, and which copies can't be read. */
   readonly notes: readonly string[];
 }
 
 /**
  * Returns the table as a broker with these settings would take it, or undefined if no layout has it. Changes nothing.
- * @throws GantryError if a copy can't be read, unless the layout of the settings has one that can.
+ * @throws GantryError if a copy can't be read, unless the configured layout has a readable copy.
  */
 export function readTable(
   deps: TableDependencies,
@@ -96,7 +96,7 @@ function isKeptInFiles(deps: TableDependencies, root: string, { layout }: Partia
   return TABLE_NAMES.some((name) => readCopy(deps, root, name, { layout })?.isExport === false);
 }
 
-/** Brings all tables into the layout of the settings, and logs what it does. The caller holds the store's lock. */
+/** Moves all tables into the configured layout, and logs what it does. The caller holds the store's lock. */
 export async function moveTables(
   deps: TableDependencies,
   root: string,
@@ -131,7 +131,8 @@ async function moveAll(
       for (const path of tablePaths(root, layout, name)) staying.add(path);
     }
     await moveTable(deps, root, name, table, settings, aside);
-    // A later start with enableLmq would prefer its own file, such as an old export, to the one just written.
+    // A later start with enableLmq would prefer lmqConsumerOffset.json, which may be an old export, to the file just
+    // written. So that file is set aside.
     const isFromRows = settings.layout === 'json' && table.copies.some(({ layout }) => layout !== 'json');
     if (name === 'consumerOffsets' && isFromRows && settings.enableLmq === false)
       outdated.push(...['.bak', ''].map((ending) => `${root}/config/${tableFileName(name, true)}${ending}`));
@@ -177,7 +178,7 @@ async function moveTable(
   await writeTable(deps, root, name, importable(table.json), settings);
 }
 
-/** RocketMQ never imports a table whose counter is 0. */
+/** Raises a counter of 0 to 1, because RocketMQ never imports a table whose counter is 0. */
 export function importable(json: JsonObject): JsonObject {
   const version = versionOf(json);
   return version.counter > 0 ? json : { ...json, dataVersion: { ...version, counter: 1 } };

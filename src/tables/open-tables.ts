@@ -21,9 +21,9 @@ import { type CheckEntry, TableRows } from './table-rows.ts';
 export interface OpenTable {
   readonly path: string;
   readonly rows: TableRows;
-  /** Logs and keeps damaged rows, and returns the others. Returns undefined if there are no rows. */
+  /** Logs damaged rows and saves a copy of them, and returns the sound rows. Returns undefined if there are no rows. */
   load(check?: CheckEntry): JsonObject | undefined;
-  /** Writes what is saved into the table's JSON file. */
+  /** Exports the saved rows to the table's JSON file. */
   exportToJson(): void;
 }
 
@@ -54,8 +54,8 @@ export class OpenTables {
   }
 
   /**
-   * Moves the tables into the layout of the settings, and opens them. The databases are then flushed at the given
-   * interval, so that RocksDB can drop its write-ahead log.
+   * Moves the tables into the configured layout, and opens them. The databases are then flushed at the given interval,
+   * so that RocksDB can drop its write-ahead log.
    */
   async open(flushIntervalMs: number): Promise<void> {
     const { layout } = this.#settings;

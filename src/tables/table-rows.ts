@@ -9,7 +9,7 @@ import { type Database, type Family, WriteBatch } from '../rocksdb/index.ts';
 import type { DamagedRow, RowLayout, TableCopy, TableName } from './layouts.ts';
 import { type RowFormat, rowFormats, VERSION_FIELD } from './row-formats.ts';
 
-/** Checks one entry, which it gets as a table that has only this entry. @throws if the entry is not valid. */
+/** Checks one entry, which is passed as a table that contains only this entry. @throws if the entry is not valid. */
 export type CheckEntry = (json: JsonObject) => void;
 
 /** Bytes are kept as latin1 text: it is small, and can be compared and looked up. */
@@ -90,7 +90,7 @@ export class TableRows {
 
   /**
    * Finds what has changed, in quick steps. A comparison must not be continued once another has begun.
-   * An entry that the layout has no row for, such as one with an overlong name, is logged and left out.
+   * An entry that the layout can't store, such as one with an overlong name, is logged and left out.
    */
   *compare(document: PrettyDocument): Generator<void> {
     const round = ++this.#round;
@@ -134,7 +134,7 @@ export class TableRows {
     pending.set(key, this.#round);
   }
 
-  /** Makes durable what `compare` has found. */
+  /** Durably writes the changes that `compare` has found. */
   async write(): Promise<void> {
     const [batch, round] = [this.#batch(), this.#round];
     if (batch.count > 0) await this.#database.write(batch, 'synced');

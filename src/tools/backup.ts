@@ -28,7 +28,7 @@ interface BucketOptions {
 interface StatusRow extends Partial<Omit<UploadStatus, 'state'>> {
   readonly broker: string;
   readonly address: string;
-  /** `off` is a broker without gantryBucket, and `unknown` one that has not told. */
+  /** `off` is a broker without gantryBucket, and `unknown` one that has not reported its state. */
   readonly state: UploadStatus['state'] | 'off' | 'unknown';
 }
 

@@ -1,5 +1,6 @@
-// With `gantry start --brokers`, the first broker's backup lies at the prefix and each further one's in `brokers/NAME`
-// below it. A command that reads one backup names the others, so that nobody takes a part for the whole.
+// With `gantry start --brokers`, the first broker's backup is stored at the prefix. Each additional broker's backup is
+// in `brokers/NAME` below that prefix. A command that reads one backup names the others, so that nobody mistakes one
+// broker's backup for all of them.
 
 import { type Bucket, faultOf, listAll } from '../bucket/index.ts';
 import { countOf, errorText } from '../common/index.ts';
@@ -7,7 +8,7 @@ import { countOf, errorText } from '../common/index.ts';
 const FOLDER = 'brokers/';
 
 /**
- * Returns a warning with a command for each further broker, or undefined if there is none. `commandFor` gets the
+ * Returns a warning with a command for each additional broker, or undefined if there is none. `commandFor` gets the
  * broker's folder, which is the same below the prefix and below the store.
  */
 export async function furtherBackupsText(
@@ -30,7 +31,7 @@ export async function furtherBackupsText(
 }
 
 async function folderAfter(bucket: Bucket, folder?: string): Promise<string | undefined> {
-  // "0" is the character after "/", so the listing begins behind all objects of `folder`.
+  // "0" is the character after "/", so the listing begins after all objects of `folder`.
   for await (const { key } of listAll(bucket, FOLDER, folder && `${folder}0`)) {
     const end = key.indexOf('/', FOLDER.length);
     if (end > FOLDER.length) return key.slice(0, end);

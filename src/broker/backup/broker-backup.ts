@@ -55,7 +55,8 @@ export class BrokerBackup {
       random,
       logger,
       config,
-      // A DLedger leader begins its term with an entry. Under a controller, `Role` notes the epoch in the topics.
+      // A DLedger leader begins its term with an entry. Under a controller, `Role` records the epoch in the topic
+      // table's data version.
       term: () =>
         Math.max(0, store.ledger?.endTerm ?? (store.config.enableControllerMode ? topics.dataVersion.stateVersion : 0)),
       tables: () => tables.list(),
@@ -83,8 +84,8 @@ export class BrokerBackup {
   }
 
   /**
-   * Returns the reader of the log in the bucket, or undefined if that has no manifest. On a master it knows all that
-   * was uploaded. On a slave it learns of more only with `refresh`.
+   * Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. On a master, the reader
+   * knows everything that was uploaded. On a slave, it sees new uploads only after `refresh`.
    * @throws as `BucketLog.open`
    */
   async log(): Promise<BucketLog | undefined> {
@@ -102,7 +103,7 @@ export class BrokerBackup {
     return this.#log;
   }
 
-  /** Uploads what a master has left, if the bucket takes it in time. It never rejects. */
+  /** On a master, uploads whatever the bucket still lacks, within a time limit. It never rejects. */
   async uploadLast(): Promise<void> {
     const { logger, peerClock } = this.#deps;
     const { state } = this.uploader.status;
@@ -156,8 +157,8 @@ export function bucketOf({
 
 /**
  * Returns a view of `bucket` that checks before each PUT that this broker is still the writer. Expiry begins with the
- * PUT of a catalog, and goes by this broker's topics. On a deposed master that has not noticed its successor yet, those
- * may give a shorter time than a topic has now, and the topic would lose messages.
+ * PUT of a catalog, and uses the retention times in this broker's topic table. A deposed master that has not noticed
+ * its successor yet may have an outdated, shorter time for a topic. Without the check, that topic would lose messages.
  */
 function forWriterOnly(bucket: Bucket, uploader: Uploader): Bucket {
   return {
@@ -171,7 +172,7 @@ function forWriterOnly(bucket: Bucket, uploader: Uploader): Bucket {
   };
 }
 
-/** Returns those of the settings that differ from their defaults. */
+/** Returns the layout settings that differ from their defaults. */
 function layoutSettings(values: Readonly<Record<string, unknown>>): Record<string, string> {
   const rows = [...BROKER_SETTINGS.settings, ...STORE_SETTINGS.settings];
   const chosen = rows.filter(({ key, fixed }) => fixed || LAYOUT_SETTINGS.includes(key));

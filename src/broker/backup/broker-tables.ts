@@ -75,7 +75,9 @@ export class BrokerTables {
     return { name, isProgress: true, read: () => readWhole(this.#deps.fs, path || `${this.#root}/${name}`) };
   }
 
-  /** A change of an account replaces several files in one step. So all are read in one step too. */
+  /**
+   * Changing an account replaces several files in one synchronous step. So all these files are read in one step too.
+   */
   #accounts(): TableSource[] {
     const { fs } = this.#deps;
     return ['config/users', 'config/acls'].flatMap((folder) => {

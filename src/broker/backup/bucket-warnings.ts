@@ -1,4 +1,4 @@
-// Tells of values of gantryBucket that let a broker start, but protect less than its operator may think.
+// Warns of gantryBucket values that let a broker start, but give less protection than its operator may expect.
 
 import { resolve, sep } from 'node:path';
 import { raiseFinding } from '../../common/index.ts';

@@ -1,4 +1,4 @@
-// Reads the compaction logs for the backup, in the way of a consumer.
+// Reads the compaction logs for the backup, the same way that a consumer reads them.
 
 import type { CompactedSource } from '../../bucket/index.ts';
 import { GantryError } from '../../common/index.ts';

@@ -1,5 +1,5 @@
 // A master writes `gantry/bucket.json` with its first manifest. A slave stores no manifest, but needs that file too:
-// without it, a bucket that is not mounted looks like a new one, and consumers would pass over the old messages.
+// without it, a bucket that is not mounted looks like a new one, and consumers would skip the old messages.
 
 import { type BucketLog, compareLogs, readStoreNote, saveStoreNote } from '../../bucket/index.ts';
 import { errorText, reportBroken } from '../../common/index.ts';
@@ -7,9 +7,9 @@ import type { BrokerContext } from '../broker-context.ts';
 
 export interface SlaveNoteDependencies extends Pick<BrokerContext, 'fs' | 'logger' | 'store'> {
   readonly url: string;
-  /** Tells whether the broker is a slave and has not been stopped. */
+  /** Returns whether the broker is a slave and has not been stopped. */
   isSlave(): boolean;
-  /** Returns the reader of the log in the bucket, or undefined if that has no manifest. */
+  /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
   log(): Promise<BucketLog | undefined>;
 }
 

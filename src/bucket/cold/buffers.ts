@@ -1,5 +1,6 @@
-// Memory that the cold tier uses again and again. Node frees a large buffer only at a full garbage collection, and
-// starts one only after 64 MB of them have piled up. New buffers for each GET would therefore double the tier's memory.
+// Memory that the cold tier reuses. Node frees a large buffer only at a full garbage collection, and starts such a
+// collection only after 64 MB of buffers have piled up. New buffers for each GET would therefore double the tier's
+// memory.
 
 import { BLOCK_BYTES, objectBytes } from '../format/index.ts';
 
@@ -16,9 +17,8 @@ export class FetchBuffers {
   #spare: Array<WeakRef<Uint8Array>> = [];
 
   /**
-   * Calls `use` with a buffer that has room for this many bytes, together with the checksums and the rest of the blocks
-   * in which they lie. If `use` fails, the buffer is not used again, because a GET that timed out may still write to
-   * it.
+   * Calls `use` with a buffer that has room for this many bytes, rounded out to whole blocks with their checksums. If
+   * `use` fails, the buffer is not used again, because a GET that timed out may still write to it.
    */
   async lend<T>(bytes: number, use: (buffer: Uint8Array) => Promise<T>): Promise<T> {
     const length = Math.ceil(objectBytes(bytes + 2 * BLOCK_BYTES) / MIB) * MIB;
@@ -35,7 +35,7 @@ export class Pages {
   readonly #spare: Uint8Array[] = [];
 
   /**
-   * Returns pages for this many bytes. The last one is only as long as the rest of the bytes, and is not used again.
+   * Returns pages for this many bytes. The last page is just long enough for the remainder, and is never reused.
    */
   take(bytes: number): Uint8Array[] {
     const length = Math.floor(bytes / PAGE_BYTES);

@@ -3,7 +3,7 @@
 
 /** An entry is charged this much beyond its bytes, so that tiny ones can't pile up. */
 const ENTRY_BYTES = 512;
-/** Finished entries may keep this share of the cache, since another reader may be close behind. */
+/** Finished entries may keep this share of the cache, since another reader may need them soon. */
 const FINISHED_SHARE = 1 / 16;
 
 export interface Sized {
@@ -39,7 +39,7 @@ export class ByteCache {
     return this.#entries.has(key);
   }
 
-  /** Lets an entry go before the others when room is needed, unless it is used again. */
+  /** Marks an entry to be dropped first when room is needed. Using the entry again removes the mark. */
   finish(key: string): void {
     const value = this.#entries.get(key);
     if (value === undefined || this.#finished.has(key)) return;
@@ -48,8 +48,8 @@ export class ByteCache {
   }
 
   /**
-   * The newest entry stays even if it exceeds the limit alone, since its reader would fetch it again for each pull.
-   * `onDrop` is called when the entry leaves the cache, or is replaced.
+   * The newest entry stays even if it alone exceeds the limit, since its reader would otherwise fetch it again for each
+   * pull. `onDrop` is called when the entry leaves the cache, or is replaced.
    */
   set(key: string, value: Sized, onDrop?: () => void): void {
     this.#remove(key);
@@ -67,7 +67,7 @@ export class ByteCache {
     }
   }
 
-  /** Returns a value from the cache, or loads it once for all who ask meanwhile. A failure is not kept. */
+  /** Returns a value from the cache, or loads it once for all who ask meanwhile. A failure is not cached. */
   async load<T extends Sized>(key: string, fetch: () => Promise<T>): Promise<T> {
     const known = this.get<T>(key);
     if (known !== undefined) return known;
@@ -78,7 +78,7 @@ export class ByteCache {
     });
   }
 
-  /** Runs `work`, unless work of the same key is under way, whose result is then shared. */
+  /** Runs `work`. If work with the same key is already under way, returns the result of that work instead. */
   once<T>(key: string, work: () => Promise<T>): Promise<T> {
     let loading = this.#loading.get(key) as Promise<T> | undefined;
     if (loading === undefined) {

@@ -14,12 +14,12 @@ const NUMBER_DIGITS = 12;
 /** The catalog before the newest stays, and is used if the newest is damaged. */
 const KEPT_CATALOGS = 2;
 
-/** A queue of a topic that is deleted and created again is another queue, with another id. */
+/** If a topic is deleted and created again, its queues are new queues with new ids. */
 export interface ColdQueue {
   readonly topic: string;
   readonly queueId: number;
   readonly id: number;
-  /** The tier has the queue offsets [first, end). Those below `packedEnd` lie in the topic's own sections. */
+  /** The tier has the queue offsets [first, end). Those below `packedEnd` are stored in the topic's own sections. */
   first: number;
   packedEnd: number;
   end: number;
@@ -45,7 +45,7 @@ export interface Chain {
   tokens: Array<readonly [first: number, token: string]>;
 }
 
-/** A removal that is still to be done: the objects in `folder` with numbers under `below` are no longer needed. */
+/** A removal that is still to be done: the objects in `folder` with numbers less than `below` are no longer needed. */
 export interface Sweep {
   readonly folder: string;
   readonly below: number;
@@ -177,8 +177,8 @@ export class Catalog {
   async save(bucket: Bucket): Promise<void> {
     const key = CATALOGS + digits(this.number);
     const isNew = await bucket.put(key, encodeDocument(this.#saved()), { ifAbsent: true });
-    // Old catalogs are removed, so the PUT of a writer that is far behind can succeed. The listing then has a higher
-    // number.
+    // Old catalogs are removed, so the PUT of a writer that is far behind can succeed. The listing reveals this case,
+    // because it contains a higher number.
     const numbers = await catalogNumbers(bucket);
     if (!isNew || numbers.at(-1) !== this.number)
       throw new GantryError('BUCKET', `${key} in ${bucket.url} is outdated`);
@@ -227,7 +227,7 @@ export class Catalog {
     }
   }
 
-  /** Lets a chain begin with the section `first`, at the physical offset `from`. */
+  /** Makes a chain begin with the section `first`, at the physical offset `from`. */
   shorten(chain: Chain, first: number, from: number): void {
     chain.first = first;
     chain.from = from;

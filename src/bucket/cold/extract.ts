@@ -1,4 +1,5 @@
-// The form in which the cache keeps records: those of one queue from one window, one behind the other, in pages.
+// An extract is the form in which the cache keeps records. It holds the records of one queue from one window
+// (windows.ts), back to back, in pages.
 
 import { assert, setBytes } from '../../common/index.ts';
 import { PAGE_BYTES, type Pages } from './buffers.ts';
@@ -11,7 +12,10 @@ export class Extract {
   readonly #starts: Uint32Array;
   #pages: Uint8Array[];
 
-  /** `window` has the records from `base` on, counted like `Units.at`. They are copied out of it. */
+  /**
+   * `window` has the records from `base` on, where `base` is a position like those of `Units.at`. The records are
+   * copied out of `window`.
+   */
   constructor(units: Units, window: Uint8Array, base: number, pool: Pages) {
     // The units are copied too, because a view of them would keep all units of the topic in memory.
     this.units = new Units(Buffer.from(units.bytes));

@@ -22,7 +22,7 @@ export async function followFork(
   chain.end = (await Section.first(deps, chain, chain.end, ({ head }) => head.to > at))?.number ?? chain.end;
   const directory =
     chain.end > chain.first ? await (await Section.open(deps, chain, chain.end - 1)).directory() : undefined;
-  // Repacked sections can't be cut in the middle. They go whole if the fork lies below their end.
+  // Repacked sections can't be cut in the middle. They are all dropped if the fork is before their end.
   const keepsPacks = at >= chain.from;
   for (const queue of draft.queues()) {
     queue.end = keepsPacks ? Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0) : 0;

@@ -1,7 +1,8 @@
-// Makes the sections for one finished file of the log. It reads the file back from the bucket, not from the disk: so
-// the index describes what the bucket really has, and no file leaves the disk before its copy has passed its checksums.
+// Makes the sections for one finished file of the log. It reads the file back from the bucket, not from the disk. That
+// way the index describes what the bucket really has, and no file leaves the disk before its copy has passed its
+// checksums.
 //
-// Records get their queues by the rules of the store's dispatch (src/store/dispatch/dispatcher.ts).
+// Records are assigned to queues by the same rules as in the store's dispatch (src/store/dispatch/dispatcher.ts).
 
 import { ByteTable, copyBytes, type Logger } from '../../common/index.ts';
 import { isCounted, MIN_RECORD_BYTES, parsePropertyBytes, RecordView, Verify } from '../../message/index.ts';
@@ -25,10 +26,13 @@ import { SectionBuilder } from './section-builder.ts';
 
 /** A section ends with the piece that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
-/** The usual pace. Other work gets a turn after `records` records, and one GET brings and checks at most `getBytes`. */
+/**
+ * The usual pace. Other work gets a turn after `records` records, and one GET fetches and checks at most `getBytes`.
+ */
 const GENTLE = { records: 256, getBytes: 1024 * 1024 };
 /**
- * The pace while a further file waits to be indexed. The usual one can be too slow for a busy broker or a far bucket.
+ * The pace while another file is waiting to be indexed. The usual pace can be too slow for a busy broker or a distant
+ * bucket.
  */
 const HURRIED = { records: 2048, getBytes: Number.POSITIVE_INFINITY };
 /** A unit has six bytes for its queue offset. */
@@ -116,8 +120,8 @@ class FileIndexer {
       }
       return buffer.subarray(0, stored);
     } catch (error) {
-      // If the disk still has the file, that is the only sound copy, and the failure keeps it there. If the file has
-      // left the disk, its messages are lost either way, and indexing goes on behind the damaged piece.
+      // If the disk still has the file, that is the only sound copy, and throwing keeps the file from being removed. If
+      // the file has left the disk, its messages are lost either way, and indexing continues after the damaged piece.
       if (!(error instanceof BucketDamage) || start >= localMinimum) throw error;
       logger.error(
         `${error.message}, and its file has left the disk: the messages from ${start} to ${start + stored} are lost`,
@@ -144,7 +148,8 @@ class FileIndexer {
       const found = reader.next(Verify.STRUCTURE, this.#record);
       if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
       else if (found !== Found.FILE_END) {
-        // These bytes were damaged before they were uploaded. The search for the next record begins behind their start.
+        // These bytes were damaged before they were uploaded. The search for the next record begins one byte past their
+        // start.
         this.#leftOut++;
         const from = reader.position + 1;
         reader.position = recordStarts(bytes.subarray(from - base), from).next().value ?? base + bytes.length;
@@ -180,7 +185,7 @@ class FileIndexer {
     }
   }
 
-  /** Gives the present record a unit in one queue. Returns false if it does not belong there. */
+  /** Gives the current record a unit in one queue. Returns false if it does not belong there. */
   #put(
     topic: string,
     deletedBelow: number,
@@ -200,7 +205,8 @@ class FileIndexer {
       queue = this.#draft.begin(topic, queueId, offset, position);
     }
     // No checksum of the record covers its queue offset. A damaged offset that is too high would make all later records
-    // look like repeats. So an offset is refused if it skips more messages than fit into the log since the last record.
+    // look like repeats. So an offset is refused if it skips more messages than could fit into the log between the
+    // queue's last record and this one.
     if (
       !isPossible ||
       queue === undefined ||

@@ -14,7 +14,7 @@ import type { Catalog, Chain, ColdQueue } from './catalog.ts';
 import { Section, type SectionDependencies } from './section.ts';
 import { positionHash } from './section-format.ts';
 
-/** Timed messages that are due together often lie together. So a record is fetched with its neighbours. */
+/** Timed messages that are due together are often stored close together. So a record is fetched with its neighbours. */
 const NEIGHBOURHOOD_BYTES = 64 * 1024;
 /** One look-up by key searches this many sections at the same time. */
 const SECTIONS_AT_ONCE = 16;
@@ -22,9 +22,12 @@ const MAX_SEARCHED_SECTIONS = 1024;
 
 export interface LookUpDependencies extends SectionDependencies {
   readonly fileSize: number;
-  /** Returns the unbroken range that the bucket has of the log around a physical offset, if it has that offset. */
+  /**
+   * Returns the gap-free range of the bucket's log around a physical offset, or undefined if the bucket lacks that
+   * offset.
+   */
   rangeAround(position: number): readonly [from: number, to: number] | undefined;
-  /** Called when a look-up by key has reached its limit of sections, and returns what it has found so far. */
+  /** Called when a look-up by key stops at its limit of sections. The look-up then returns what it has found so far. */
   onSearchCut(text: string): void;
 }
 
@@ -56,7 +59,8 @@ async function recordInLog(deps: LookUpDependencies, position: number): Promise<
   const aligned = position - (position % NEIGHBOURHOOD_BYTES);
   const [from, to] = [Math.max(aligned, range[0]), Math.min(aligned + NEIGHBOURHOOD_BYTES + MIN_RECORD_BYTES, limit)];
   const around = await deps.cache.load(`log ${from} ${to}`, () => deps.readLog(from, to));
-  // The caller may name any offset, so more is fetched only if a record that has this offset begins there.
+  // The caller may name any offset, so more is fetched only if a record begins there whose own physical-offset field
+  // matches.
   const view = viewOf(around.subarray(position - from));
   const size = view.getInt32(0);
   if (size < MIN_RECORD_BYTES || position + size > limit || peekI64(view, PHYSICAL_OFFSET_AT) !== position)
@@ -111,7 +115,10 @@ async function numbersFor(
   return [first?.number ?? chain.end, behind?.number ?? chain.end];
 }
 
-/** Returns the units with the key's hash that belong to these queues, and so not to a deleted topic of that name. */
+/**
+ * Returns the units that have the key's hash and belong to `queues`. That excludes units of a deleted topic with the
+ * same name.
+ */
 async function hitsIn(
   deps: SectionDependencies,
   chain: Chain,

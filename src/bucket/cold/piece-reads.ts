@@ -26,7 +26,7 @@ export async function readBlocks(
   return bytes;
 }
 
-/** Works like `log.read`, and returns the bytes at the start of `buffer`. */
+/** Works like `log.read`, but puts the bytes at the start of `buffer`. */
 export async function readPieces(log: BucketLog, from: number, to: number, buffer: Uint8Array): Promise<Uint8Array> {
   let at = from;
   try {
@@ -41,6 +41,7 @@ export async function readPieces(log: BucketLog, from: number, to: number, buffe
   } catch (error) {
     if (!(error instanceof BucketDamage && error.isMissing)) throw error;
   }
-  // `log.read` handles the rare cases: a filler, a gap, and a piece that the writer has replaced with a merged one.
+  // `log.read` handles the rare cases: a filler (the padding that ends a file), a gap, and a piece that the writer has
+  // replaced with a merged one.
   return at < to ? await log.read(from, to, buffer) : buffer.subarray(0, to - from);
 }

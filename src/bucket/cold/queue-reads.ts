@@ -9,7 +9,7 @@ import { Section, type SectionDependencies } from './section.ts';
 import type { Units } from './section-format.ts';
 import { extractKey, type Window, Windows, type WindowsDependencies, windowAt } from './windows.ts';
 
-/** The places of this many queues are remembered. */
+/** The last read position is remembered for this many queues. */
 const MAX_PLACES = 4096;
 
 /** Where a queue was read last. The next read usually goes on there. */
@@ -25,7 +25,7 @@ interface Place {
   nextKey: string | undefined;
 }
 
-/** Where the first message lies that a reader wants. */
+/** The location of the first message that a reader wants. */
 interface Spot {
   readonly section: Section;
   /** The section's units for each queue of the topic. */
@@ -36,7 +36,7 @@ interface Spot {
 }
 
 export interface QueueReadsDependencies extends SectionDependencies, WindowsDependencies {
-  /** Returns how many bytes the store puts into one answer. More are not copied out of the cache. */
+  /** Returns how many bytes the store puts into one answer. No more than that is copied out of the cache. */
   maxRunBytes(): number;
 }
 
@@ -65,20 +65,21 @@ export class QueueReads {
     if (spot === undefined) return { records: [], next: offset < queue.packedEnd ? queue.packedEnd : queue.end };
     const { section, topic, units } = spot;
     let { at } = spot;
-    // No window is fetched for messages with other tags.
+    // Skip messages whose tags don't match the filter, so that no window is fetched for them.
     while (!filter.all && at < units.length && !filter.codes.has(units.tag(at))) at++;
     if (at === units.length) return { records: [], next: units.end(at - 1) };
     const window = windowAt(section, topic, units.at(at));
     const key = extractKey(window, queue);
-    // Revives and look-ups of a store time want a single record, and fetch only that. They pass a `maxBytes` of 1,
-    // unlike a consumer that pulls one message at a time, for which the whole window is worth its GET.
+    // Revives and look-ups of a store time want a single record, and fetch only that. They are recognized by a
+    // `maxBytes` of 1. A consumer that pulls one message at a time passes more, and for it the whole window is worth
+    // fetching.
     if (request.maxBytes <= 1 && !cache.has(key)) {
       const bytes = await section.record(units, at);
       return { records: [{ bytes, queueOffset: units.queueOffset(at), count: units.count(at) }], next: units.end(at) };
     }
     const isSequential = place?.end === offset;
-    // The cache drops the finished extract first. It would otherwise drop those of the topic's slower queues, and each
-    // of them would cost the GET of a whole window again.
+    // Mark the previous extract as finished, so that the cache drops it first. The cache would otherwise drop the
+    // extracts of the topic's slower queues, and each of them would cost the GET of a whole window again.
     if (isSequential) cache.finish(place.key);
     return await this.#windows.read(window, queue, catalog.queuesOf(queue.topic), (extract) => {
       const [from, end] = [extract.units.queueOffset(0), extract.units.end(extract.units.length - 1)];
@@ -93,9 +94,9 @@ export class QueueReads {
   }
 
   /**
-   * Fetches the window that follows the one which a queue has reached. If another queue of the topic is still in the
-   * window before, the fetch is left to that slower queue. The faster queue then has to wait for its GETs, which keeps
-   * the queues close enough together to share them.
+   * Fetches the window that follows a queue's current window. If another queue of the topic is still in the previous
+   * window, the fetch is left to that slower queue. The faster queue then has to wait for its GETs, which keeps the
+   * queues close enough together to share them.
    */
   async #readAhead(catalog: Catalog, queue: ColdQueue, place: Place, window: Window): Promise<void> {
     if (place.end >= queue.end || !this.#windows.isIdle) return;
@@ -108,7 +109,7 @@ export class QueueReads {
     await this.#windows.read(next, queue, siblings, () => {});
   }
 
-  /** Finds the first unit with a message at `offset` or behind it. */
+  /** Finds the first unit with a message at or after `offset`. */
   async #find(catalog: Catalog, queue: ColdQueue, offset: number): Promise<Spot | undefined> {
     const chain = chainOf(catalog, queue, offset);
     const place = this.#places.get(queue.id);

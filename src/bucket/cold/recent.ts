@@ -6,7 +6,7 @@ import { Catalog } from './catalog.ts';
 import { forkIn } from './forks.ts';
 
 export interface RecentPlan {
-  /** A file of the log begins here. A broker reads all that lies before it from the bucket. */
+  /** A file of the log begins here. A broker reads everything before this offset from the bucket. */
   readonly from: number;
   /** The next offset of each queue at `from`. A restore needs it for queues that have no later message. */
   readonly queues: ReadonlyArray<{ readonly topic: string; readonly queueId: number; readonly end: number }>;

@@ -91,7 +91,7 @@ export class SectionBuilder {
     return this.#units.length + this.#keys.length + this.#records.length;
   }
 
-  /** Adds a record's unit for one queue. The record lies at `bytes[start]`, and `properties` has scanned it. */
+  /** Adds a record's unit for one queue. The record begins at `bytes[start]`, and `properties` has scanned it. */
   add(
     id: number,
     offset: number,
@@ -166,8 +166,8 @@ export class SectionBuilder {
 
   /**
    * Adds the section to a chain, and returns the object to store. The directory lists all `queues` with their `endOf`,
-   * also those that have no unit here. The units are sorted by queue, in the order of `queues`. Units of other queues
-   * come last, and the directory does not lead to them.
+   * including those that have no unit here. The units are sorted by queue, in the order of `queues`. Units of other
+   * queues come last, and the directory does not point to them.
    */
   *finishInSteps(
     chain: Chain,
@@ -176,7 +176,8 @@ export class SectionBuilder {
     queues: readonly ColdQueue[],
     endOf: (queue: ColdQueue) => number,
   ): Steps<[key: string, object: Uint8Array]> {
-    // Searches by time need times that rise from section to section, so an empty one takes that of the one before it.
+    // Searches by time need times that rise from section to section, so an empty section takes the newest time of the
+    // previous one.
     if (this.isEmpty) this.#oldest = this.#newest = chain.newest;
     const key = extendChain(chain, token, to, this.#newest);
     const head: SectionHead = {

@@ -14,7 +14,7 @@ export const UNIT_BYTES = 32;
 /** Offsets and times take this many bytes. */
 export const WIDE = 6;
 
-/** Where the fields of a unit lie. */
+/** The byte offsets of the fields within a unit. */
 export const UnitField = { QUEUE_OFFSET: 0, POSITION: 6, TIME: 12, COUNT: 18, SIZE: 20, TAG: 24, AT: 28 } as const;
 
 export interface SectionHead {
@@ -29,9 +29,9 @@ export interface SectionHead {
   readonly queues: number;
   readonly keys: number;
   readonly units: number;
-  /** The length of the records that the object holds. It is 0 if they lie in the log's pieces. */
+  /** The length of the records that the object holds. It is 0 if the records are stored in the log's pieces. */
   readonly recordBytes: number;
-  /** The records are fetched in windows. These are their ends, counted like the field AT of a unit. */
+  /** The records are fetched in windows. These are the ends of the windows, as positions like those of `Units.at`. */
   readonly windows: readonly number[];
 }
 
@@ -83,7 +83,7 @@ export class Units {
     return this.#wide(i * UNIT_BYTES + UnitField.QUEUE_OFFSET);
   }
 
-  /** Returns the queue offset behind the unit's messages. */
+  /** Returns the queue offset just after the unit's messages. */
   end(i: number): number {
     return this.queueOffset(i) + this.count(i);
   }
@@ -92,7 +92,9 @@ export class Units {
     return this.#wide(i * UNIT_BYTES + UnitField.POSITION);
   }
 
-  /** Returns the latest store time of the queue's units up to this one, so it never falls within a section. */
+  /**
+   * Returns the latest store time of the queue's units up to this one. So within a section, the result never decreases.
+   */
   time(i: number): number {
     return this.#wide(i * UNIT_BYTES + UnitField.TIME);
   }
@@ -109,12 +111,15 @@ export class Units {
     return this.#view.getInt32(i * UNIT_BYTES + UnitField.TAG);
   }
 
-  /** Returns where the record lies: from the section's `from` in the log, or among the section's own records. */
+  /**
+   * Returns the record's position: relative to the section's `from` if the record is in the log, or else to the start
+   * of the section's own records.
+   */
   at(i: number): number {
     return this.#view.getUint32(i * UNIT_BYTES + UnitField.AT);
   }
 
-  /** Returns the first unit for which `passes` is true, or `length`. It must be true for all later ones. */
+  /** Returns the first unit for which `passes` is true, or `length`. `passes` must be true for all later units too. */
   firstWith(passes: (i: number) => boolean): number {
     let [low, high] = [0, this.length];
     while (low < high) {

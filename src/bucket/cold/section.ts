@@ -1,4 +1,5 @@
-// Reads the parts of one section from the bucket, and finds sections in a chain. Every byte has passed a checksum.
+// Reads the parts of one section from the bucket, and finds sections in a chain. Every byte that is returned has passed
+// a checksum.
 
 import { GantryError } from '../../common/index.ts';
 import { takeBlocks } from '../format/blocks.ts';
@@ -28,7 +29,8 @@ export interface SectionDependencies {
 }
 
 /**
- * What a section has of one queue: the units [first, first + count), and the queue offset at which the queue then ends.
+ * What a section has of one queue: the units [first, first + count), and the queue's end offset as of the end of the
+ * section.
  */
 export interface QueueRun {
   readonly first: number;
@@ -107,8 +109,8 @@ export class Section {
   }
 
   /**
-   * Returns the first section of a chain for which `passes` is true, or undefined. It must be true for all later ones.
-   * The search begins at the number `guess` and widens its steps, so a good guess saves most of the GETs.
+   * Returns the first section of a chain for which `passes` is true, or undefined. `passes` must be true for all later
+   * sections too. The search begins at the number `guess` and widens its steps, so a good guess saves most of the GETs.
    */
   static async first(
     deps: SectionDependencies,
@@ -137,7 +139,7 @@ export class Section {
     return new Directory(await this.#cached(this.#layout.directory, this.#layout.keys));
   }
 
-  /** Returns the units of each of a topic's queues. They lie side by side, so one GET brings them all. */
+  /** Returns the units of each of a topic's queues. They are stored side by side, so one GET fetches them all. */
   async unitsOf(queues: readonly ColdQueue[]): Promise<Units[]> {
     const directory = await this.directory();
     const runs = queues.map((queue) => directory.runOf(queue));

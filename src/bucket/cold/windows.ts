@@ -1,5 +1,5 @@
 // Fetches records one window at a time. A window is a range of the log, usually one piece, in which the records of all
-// topics lie mixed. One GET brings the range, and the records of the wanted topic are sorted into one extract for each
+// topics are mixed. One GET fetches the range, and the records of the wanted topic are sorted into one extract for each
 // of its queues. Only the extracts are cached. So a topic that is a hundredth of the log needs a hundredth of the
 // memory, and queues that are read at different places don't push each other out of the cache.
 
@@ -67,14 +67,14 @@ export class Windows {
     this.#deps = deps;
   }
 
-  /** Tells whether a window could be fetched ahead without delaying one that a consumer waits for. */
+  /** Returns whether a window could be fetched ahead without delaying one that a consumer waits for. */
   get isIdle(): boolean {
     return this.#waiting.length === 0 && this.#inFlight <= MAX_BYTES_IN_FLIGHT / 2;
   }
 
   /**
-   * Calls `use` with the records of a queue in a window, of which there must be some. The extract is valid only during
-   * that call. `siblings` are all queues of the topic.
+   * Calls `use` with the records of a queue in a window. The queue must have at least one record there. The extract is
+   * valid only during the call of `use`. `siblings` are all queues of the topic.
    */
   async read<T>(
     window: Window,

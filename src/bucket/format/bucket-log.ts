@@ -1,5 +1,5 @@
 // Reads the log from a bucket by physical offset. Every byte that it returns has passed a checksum. It only reads, so
-// slaves and tools use it as a master does. Its memory does not depend on the size of the bucket.
+// slaves and tools can use it just as a master does. Its memory does not depend on the size of the bucket.
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
@@ -11,7 +11,10 @@ import { LogIndex } from './log-index.ts';
 import type { Manifest, Piece } from './manifest.ts';
 import { epochOf, manifestKey, pieceKey } from './names.ts';
 
-/** From this length on, a read within one piece returns a part of the GET's own buffer, which is little longer. */
+/**
+ * From this length on, a read within one piece returns a part of the GET's own buffer, which is only slightly longer
+ * than the result.
+ */
 const IN_PLACE_BYTES = 1024 * 1024;
 
 /** Returns the physical offset up to which two manifests of one bucket describe the same log. */
@@ -38,7 +41,7 @@ export class BucketLog {
     return manifest && new BucketLog(bucket, manifest);
   }
 
-  /** A read may replace it with a newer one, if a piece has been merged or has expired. */
+  /** A read may replace this manifest with a newer one, if a piece has been merged or has expired. */
   get manifest(): Manifest {
     return this.#manifest;
   }
@@ -58,21 +61,21 @@ export class BucketLog {
     return this.#refreshing;
   }
 
-  /** Tells whether the manifest has all of [from, to). */
+  /** Returns whether the manifest has all of [from, to). */
   has(from: number, to: number): boolean {
     const { start, end, gaps } = this.#manifest;
     return from >= start && to <= end && gaps.every((gap) => to <= gap[0] || from >= gap[1]);
   }
 
-  /** Yields the pieces that hold something of [from, to). A `read` of one piece's range takes one GET. */
+  /** Yields the pieces that overlap [from, to). A `read` of one piece's range takes one GET. */
   pieces(from: number, to: number): AsyncGenerator<Piece> {
     return this.#index.pieces(this.#manifest.log, Math.max(from, this.#manifest.start), to);
   }
 
   /**
-   * Returns the bytes [from, to) of the log, with one GET for each piece that they touch. Behind its first eight bytes,
-   * a filler reads as zeros. `into` is used for the result if it is given. `scratch` is offered to the GETs, which saves
-   * them an allocation (see `Bucket.get`). It must not overlap `into`.
+   * Returns the bytes [from, to) of the log, with one GET for each piece that they touch. A filler (the padding that
+   * ends a file) reads as zeros after its first eight bytes. `into` is used for the result if it is given. `scratch` is
+   * offered to the GETs, which saves them an allocation (see `Bucket.get`). It must not overlap `into`.
    * @throws BucketError, BucketDamage, and GantryError REMOVED if the bucket does not have the range (any more).
    */
   async read(from: number, to: number, into?: Uint8Array, scratch?: Uint8Array): Promise<Uint8Array> {
@@ -86,7 +89,7 @@ export class BucketLog {
         return await this.#readWith(manifest, from, to, into, scratch);
       } catch (error) {
         // The writer removes pieces that it has merged, so a missing piece is looked up in a newer manifest. If that
-        // names the same piece, the piece is really lost.
+        // manifest names the same piece, the piece is really lost.
         if (!(error instanceof BucketDamage && error.isMissing) || error.key === missed) throw error;
         missed = error.key;
         if (this.#manifest === manifest) await this.refresh();
@@ -98,7 +101,7 @@ export class BucketLog {
     }
   }
 
-  /** Returns where the first record begins that was stored after `timeMs`, or the end of the log if there is none. */
+  /** Returns the start of the first record that was stored after `timeMs`, or the end of the log if there is none. */
   async endAt(timeMs: number): Promise<number> {
     const { log, start, end } = this.#manifest;
     const piece = await this.#index.firstAfter(log, start, timeMs);
@@ -131,7 +134,8 @@ export class BucketLog {
         const key = pieceKey(piece, manifest.fileSize);
         const range = blockRange(at - piece.start, storedEnd - piece.start, piece.stored);
         const answer = await getNeeded(this.bucket, key, range, target && scratch);
-        // `takeBlocks` checks a block before it moves it, and moves it only towards the front, over what it has passed.
+        // The answer can serve as its own target: `takeBlocks` checks a block before moving it, and overwrites only
+        // bytes that it no longer needs.
         if (at === from && storedEnd === to && to - from >= IN_PLACE_BYTES) target ??= answer.subarray(0, to - from);
         target ??= Buffer.allocUnsafe(to - from);
         const fault = takeBlocks(key, range, answer, at - piece.start, target.subarray(at - from, storedEnd - from));

@@ -1,4 +1,4 @@
-// Tells an object that is damaged or missing from a bucket that fails to answer.
+// Distinguishes two kinds of failure: a damaged or missing object, and a bucket that fails to answer.
 
 import { GantryError } from '../../common/index.ts';
 import { type Bucket, type ByteRange, faultOf } from '../target/index.ts';

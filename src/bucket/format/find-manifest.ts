@@ -14,8 +14,8 @@ export async function* manifestNames(bucket: Bucket, after?: string): AsyncGener
 }
 
 /**
- * Returns the newest manifest, or undefined if the bucket has none. With `onDamage`, damaged manifests are reported
- * there and passed over, unless all are damaged.
+ * Returns the newest manifest, or undefined if the bucket has none. With `onDamage`, damaged manifests are reported to
+ * that callback and skipped, unless all are damaged.
  * @throws BucketDamage, BucketError, GantryError CONFIG_UNSUPPORTED
  */
 export async function newestManifest(
@@ -38,8 +38,8 @@ export async function newestManifest(
 
 /**
  * Yields `newest` and its ancestors, newest first, but only those that were written by `untilMs` and whose progress
- * lies within the log of `newest`. That leaves out the manifests of a master that was deposed already, and those whose
- * progress belongs to a log that a fork has replaced. Damaged manifests are reported and skipped.
+ * lies within the log of `newest`. That leaves out the manifests that a master wrote after it was deposed, and those
+ * whose progress belongs to a log that a fork has replaced. Damaged manifests are reported and skipped.
  */
 export async function* earlierManifests(
   bucket: Bucket,

@@ -21,7 +21,7 @@ export class LogIndex {
     this.#bucket = bucket;
   }
 
-  /** Yields the pieces that hold something of [from, to), in order. @throws BucketDamage, BucketError */
+  /** Yields the pieces that overlap [from, to), in order. @throws BucketDamage, BucketError */
   async *pieces(entries: readonly Entry[], from: number, to: number): AsyncGenerator<Piece> {
     for (const entry of entries) {
       if (entry.start >= to) return;
@@ -41,7 +41,7 @@ export class LogIndex {
     return undefined;
   }
 
-  /** Returns entries for the pieces that end by `end`. */
+  /** Returns entries for the pieces that end at or before `end`. */
   async below(entries: readonly Entry[], end: number): Promise<Entry[]> {
     const kept = entries.filter((entry) => entry.end <= end);
     const next = entries[kept.length];

@@ -12,7 +12,7 @@ export const FORMAT_VERSION = 1;
 /** These are the letters GBKT. */
 const MAGIC = 0x47424b54;
 const HEAD_BYTES = 16;
-/** One GET of this many bytes brings nearly every manifest, and little of its tables. */
+/** One GET of this many bytes is enough for nearly every manifest's JSON, and fetches little of its tables. */
 const FIRST_READ_BYTES = 64 * 1024;
 const MAX_JSON_BYTES = 64 * 1024 * 1024;
 
@@ -28,7 +28,10 @@ interface Stretch {
 /** One object with bytes of the log. It holds whole records of one file. */
 export interface Piece extends Stretch {
   readonly level: 0;
-  /** The object has this many bytes of the log. The rest up to `end` is the inside of a filler, and reads as zeros. */
+  /**
+   * The object has this many bytes of the log. The rest up to `end` is the inside of a filler (the padding that ends a
+   * file), and reads as zeros.
+   */
   readonly stored: number;
   /** Where the last record begins, and the CRC of the stored bytes from there on. Logs are compared by this CRC. */
   readonly last: number;
@@ -50,7 +53,10 @@ export function isPiece(entry: Entry): entry is Piece {
 export interface TableRef {
   /** This is a path in the store, or one of the names in `tables.ts`. */
   readonly name: string;
-  /** The table tells how far somebody has come in the log, so it is valid only with the log up to `progressAt`. */
+  /**
+   * The table records progress through the log, such as consumer offsets, so it is valid only with the log up to
+   * `progressAt`.
+   */
   readonly isProgress: boolean;
   /** The key of the manifest that holds the table's bytes. `at` counts from the end of that manifest's JSON. */
   readonly key: string;
@@ -61,7 +67,10 @@ export interface TableRef {
   readonly crc: number;
 }
 
-/** The log of the writer of `epoch` differed from the bucket's from the physical offset `at` on, and replaced it. */
+/**
+ * The writer of `epoch` had a log that diverged from the bucket's at the physical offset `at`, and replaced the
+ * bucket's log from there on.
+ */
 export interface Fork {
   readonly epoch: number;
   readonly at: number;
@@ -70,7 +79,7 @@ export interface Fork {
 /** A copy of the compaction logs, as `compacted.ts` describes it. */
 export interface CompactedCopy {
   readonly folder: string;
-  /** The copy and the log from this physical offset on together have the newest message of every key. */
+  /** The newest message of every key is either in the copy, or in the log at or after this physical offset. */
   readonly covers: number;
   readonly topics: readonly string[];
 }
@@ -88,7 +97,9 @@ export interface Manifest extends ManifestName {
   readonly fileSize: number;
   /** From this physical offset on the log consists of DLedger entries. */
   readonly entriesFrom?: number | undefined;
-  /** The settings that decide how the store's files are read, as they would stand in a broker's file. */
+  /**
+   * The settings that decide how the store's files are read, as they would be written in a broker's configuration file.
+   */
   readonly settings: Readonly<Record<string, string>>;
   /** The bucket has the log from `start`, where a file begins, to `end`, where a record ends, except for `gaps`. */
   readonly start: number;
@@ -99,11 +110,14 @@ export interface Manifest extends ManifestName {
   /** The entries are in the order of the log. The first may begin before `start`. */
   readonly log: readonly Entry[];
   readonly tables: readonly TableRef[];
-  /** Where the log ended when the tables of progress were taken. It is never above `end`. */
+  /** Where the log ended when the tables of progress were copied. It is never above `end`. */
   readonly progressAt: number;
   /** All that the broker had confirmed by this time is here. It is 0 until the first upload has caught up. */
   readonly completeMs: number;
-  /** The writer's gantryBucketMaxLagMillis. While it runs, it answers the question of a restored store in this time. */
+  /**
+   * The writer's gantryBucketMaxLagMillis. A running writer answers a restored store's question within this time
+   * (upload/claims.ts).
+   */
   readonly maxLagMs?: number | undefined;
   /** The latest store time of the messages that have expired, if any have. Older manifests are removed. */
   readonly expiredMs?: number | undefined;
@@ -124,7 +138,10 @@ export function encodeDocument(value: unknown): Uint8Array {
   return bytes;
 }
 
-/** Returns the length of head and JSON, given at least the head. @throws BucketDamage, GantryError CONFIG_UNSUPPORTED */
+/**
+ * Returns the combined length of head and JSON. `bytes` must hold at least the head. @throws BucketDamage, GantryError
+ * CONFIG_UNSUPPORTED
+ */
 export function documentBytes(url: string, key: string, bytes: Uint8Array): number {
   const view = viewOf(bytes);
   if (bytes.length < HEAD_BYTES || view.getInt32(0) !== MAGIC) throw new BucketDamage(url, key, 'has no valid head');
@@ -170,7 +187,7 @@ function hasCounts(value: unknown, ...names: string[]): value is Record<string, 
   return isRecord(value) && names.every((name) => Number.isSafeInteger(value[name]) && (value[name] as number) >= 0);
 }
 
-/** Tells whether `value` is a list of entries in the order of the log, all below that level. */
+/** Returns whether `value` is a list of entries in the order of the log, all with a level below `belowLevel`. */
 export function isEntryList(value: unknown, belowLevel: number): value is Entry[] {
   let end = 0;
   const isNext = (item: unknown): boolean => {

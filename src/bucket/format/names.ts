@@ -1,5 +1,5 @@
 // The names of the objects in a bucket (docs/formats/bucket.md). Each name holds the id of its writer, so no broker can
-// overwrite what another has stored. Numbers have a fixed width, so a listing comes in their order.
+// overwrite what another has stored. Numbers have a fixed width, so a listing is in numeric order.
 
 export const EPOCHS = 'epochs/';
 export const MANIFESTS = 'manifests/';
@@ -16,8 +16,8 @@ function digits(value: number, width: number): string {
 }
 
 /**
- * Returns the id of a writer: its epoch, and a random token that decides between two who took the same epoch. Of two
- * ids, the one that sorts later wins.
+ * Returns the id of a writer: its epoch, and a random token that decides between two writers that took the same epoch.
+ * Of two ids, the one that sorts later wins.
  */
 export function writerId(epoch: number, randomFraction: number): string {
   return `${digits(epoch, 10)}-${digits(Math.floor(randomFraction * MAX_TOKEN), 8)}`;
@@ -27,7 +27,7 @@ export function epochOf(writer: string): number {
   return Number(writer.slice(0, 10));
 }
 
-/** Returns the writer that an object in `epochs/` names, or undefined if it is a stranger's object. */
+/** Returns the writer that an object in `epochs/` names, or undefined if the object is not a writer's claim. */
 export function writerOfClaim(key: string): string | undefined {
   const writer = key.slice(EPOCHS.length);
   return WRITER.test(writer) ? writer : undefined;

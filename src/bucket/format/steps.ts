@@ -12,7 +12,7 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Waits for `pause` between the steps. If that rejects, the work ends. */
+/** Waits for `pause` between the steps. If `pause` rejects, the work ends. */
 export async function withPauses<T>(steps: Steps<T>, pause: () => Promise<void> | undefined): Promise<T> {
   for (;;) {
     const step = steps.next();

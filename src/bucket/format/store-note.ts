@@ -1,5 +1,5 @@
-// The file `gantry/bucket.json` in a store. It names the backup that this store has written, was restored from, or
-// has found to hold its log while it was a slave.
+// The file `gantry/bucket.json` in a store. It names this store's backup: the one that the store has written, or was
+// restored from, or in which it found its own log while it was a slave.
 
 import { isRecord } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
@@ -8,7 +8,10 @@ export interface StoreNote {
   readonly storeId: string;
   /** The id under which this store last wrote the backup. If it never has, this is the writer of a manifest it read. */
   readonly writer: string;
-  /** The address at which this store has used the backup. A restore sets it only if it leaves messages there. */
+  /**
+   * The address at which this store has used the backup. A restore sets it only if it leaves old messages in the
+   * bucket.
+   */
   readonly url?: string | undefined;
   /** The store has only been a slave. So `writer` is another broker, which may have messages that this store lacks. */
   readonly isOfSlave?: boolean | undefined;

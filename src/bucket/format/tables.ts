@@ -8,7 +8,7 @@ import type { Bucket } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
 import { type TableRef, tablesStart } from './manifest.ts';
 
-/** This table is the JSON `{"TOPIC":{"QUEUE_ID":END}}`: the queue offset at which each queue goes on. */
+/** This table is the JSON `{"TOPIC":{"QUEUE_ID":END}}`: the next queue offset of each queue. */
 export const QUEUE_ENDS = 'queue-ends';
 /** A table `rows/DATABASE/FAMILY` has rows of a RocksDB database in the store, as `encodeRow` writes them. */
 export const ROWS = 'rows/';
@@ -25,12 +25,12 @@ export async function readTable(bucket: Bucket, table: TableRef): Promise<Uint8A
       size <= SMALL_TABLE_BYTES ? inflateRawSync(packed, limit) : await promisify(inflateRaw)(packed, limit);
     if (bytes.length === size && crc32(bytes) === table.crc) return bytes;
   } catch {
-    // Bytes that can't be inflated are damaged like those with a wrong checksum.
+    // Bytes that can't be inflated are reported as damage below, just like a wrong checksum.
   }
   throw new BucketDamage(bucket.url, key, `is ${packed.length < length ? 'cut' : 'altered'} in the table ${name}`);
 }
 
-/** A row is the length of its key and of its value, each as i32, and then both. */
+/** A row is encoded as the key's length and the value's length, each an i32, followed by the key and the value. */
 export function encodeRow(key: Uint8Array, value: Uint8Array): Uint8Array {
   const row = Buffer.concat([Buffer.alloc(8), key, value]);
   row.writeInt32BE(key.length, 0);

@@ -1,5 +1,5 @@
-// Reads one queue of a Java broker's tier. The queue has two streams of bytes: its units, and its records one behind
-// the other. RocketMQ calls the second one the queue's flat log.
+// Reads one queue of a Java broker's tier. The queue has two streams of bytes: its units, and its records back to back.
+// RocketMQ calls the second one the queue's flat log.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -18,7 +18,7 @@ import type { ListedQueue, Segment } from './tier-list.ts';
 /** These limit one read. Its first record is read even if it is longer. */
 const MAX_RUN_MESSAGES = 1024;
 const MAX_RUN_BYTES = 4 * 1024 * 1024;
-/** A unit that claims more is damaged. */
+/** A unit that claims a longer record is damaged. */
 const MAX_RECORD_BYTES = 256 * 1024 * 1024;
 
 export interface FlatQueueDependencies {
@@ -31,9 +31,9 @@ export interface FlatQueueDependencies {
 /** All methods throw GantryError IO if a file cannot be read. */
 export class FlatQueue {
   readonly listed: ListedQueue;
-  /** The queue offset behind the last message. */
+  /** The queue offset just after the last message. */
   readonly end: number;
-  /** The records are handed out with this number plus their position in the flat log as their physical offset. */
+  /** The physical offset that a record gets when it is handed out is this number plus its position in the flat log. */
   readonly placesFrom: number;
   readonly placesTo: number;
   /** The first queue offset that has not expired. It is `end` if all have. */
@@ -87,8 +87,8 @@ export class FlatQueue {
     const segment = this.#segmentOf(start, unitSize(units, 0));
     if (segment === undefined) return leaveOut(offset, `its unit in ${file.path} names no record`);
     let [count, end] = [1, start + unitSize(units, 0)];
-    // After a crash of Java the flat log may hold records twice. The units name only the later copies, so there can be
-    // gaps.
+    // After a crash of the Java broker, the flat log may hold records twice. The units name only the later copies, so
+    // there can be gaps.
     for (; count < wanted; count++) {
       const [position, size] = [unitOffset(units, count * CQ_UNIT_BYTES), unitSize(units, count * CQ_UNIT_BYTES)];
       const fits = position + size - start <= Math.min(maxBytes, MAX_RUN_BYTES);
@@ -129,7 +129,7 @@ export class FlatQueue {
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
       const [record] = (await this.read(middle, 1, 1)).records;
-      // A damaged message counts as new enough, so that the result errs towards too many messages and skips none.
+      // A damaged message is treated as new enough, so that the result errs towards too many messages and skips none.
       if (record !== undefined && storeTimeOf(record.bytes) < time) low = middle + 1;
       else high = middle;
     }

@@ -1,9 +1,9 @@
 // Serves the messages that a Java broker has moved into its tiered store, until they expire (docs/java-tier.md).
 //
-// In the tier a record has its position in its queue's own log as its physical offset. Unlike RocketMQ, Gantry doesn't
-// hand that number out: a consumer that sends the message back would name another record of the broker's log with it.
-// The queues of the tier get ranges of offsets from 2^52 on instead, far behind any log, and `recordAt` finds them
-// there.
+// In the tier, a record's physical offset is its position in its queue's own log. RocketMQ hands that number out, but
+// Gantry doesn't: if a consumer sent the message back, the number would refer to a different record in the broker's
+// log. The queues of the tier get ranges of offsets from 2^52 on instead, far beyond the end of any log, and `recordAt`
+// finds them there.
 
 import {
   type Clock,
@@ -32,7 +32,7 @@ import { readTierList, type TierList, type TierSettings } from './tier-list.ts';
 const TIER_PLACES_FROM = 2 ** 52;
 const HOUR_MS = 3_600_000;
 const EXPIRY_MS = 60_000;
-/** The index tells times to the second. */
+/** The index records times only to the second. */
 const INDEX_ROUNDING_MS = 1000;
 /** A look-up by key reads at most this many records. */
 const MAX_CANDIDATES = 1024;
@@ -105,7 +105,7 @@ export class JavaTier implements OlderMessages {
   async read({ topic, queueId, offset, maxMessages, maxBytes, filter }: Readonly<GetRequest>): Promise<OlderRun> {
     const queue = this.#topics.get(topic)?.get(queueId);
     if (queue === undefined) return { records: [], next: Number.POSITIVE_INFINITY };
-    // The store filters, so a reader with a filter needs more records than it has asked for.
+    // The store applies the filter later, so a reader with a filter needs more records than it has asked for.
     const isFiltered = !filter.all || filter.record !== undefined;
     return await this.#told(
       isFiltered ? queue.read(offset, Infinity, Infinity) : queue.read(offset, maxMessages, maxBytes),
@@ -192,7 +192,7 @@ export class JavaTier implements OlderMessages {
     if (messages === 0) clearFinding(logger, 'java-tier-unreadable');
   }
 
-  /** A topic that is made anew begins at offset 0, and must not get the messages of the deleted one. */
+  /** A topic that is created again begins at offset 0, and must not get the messages of the deleted one. */
   #forget(topic: string): void {
     if (!this.#topics.delete(topic)) return;
     this.#deleted.set(topic, this.#idOf(topic));

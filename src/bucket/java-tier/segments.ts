@@ -4,7 +4,7 @@ import { GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { Segment } from './tier-list.ts';
 
-/** @throws GantryError IO, also if the file ends before. */
+/** @throws GantryError IO, including when the file is too short. */
 export async function readFile(fs: FileSystem, path: string, position: number, length: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(length);
   const file = fs.open(path, 'read');

@@ -27,7 +27,7 @@ export interface Candidate {
   readonly time: number;
 }
 
-/** Returns the files of the open form, in which Java collects keys before it uploads them. */
+/** Returns the open (not yet compacted) index files, in which Java collects keys before it uploads them. */
 export function openIndexFiles(fs: FileSystem, root: string): IndexFile[] {
   const folder = `${root}/tiered_index_file`;
   const names = fs.list(folder).filter((name) => /^\d+$/.test(name));
@@ -67,7 +67,7 @@ export async function candidatesIn(fs: FileSystem, file: IndexFile, slots: numbe
     for (let item = slot.getInt32(0), left = MAX_ITEMS; item > 0 && left > 0; left--) {
       const view = await read(itemsAt + item * OPEN_ITEM_BYTES, OPEN_ITEM_BYTES);
       take(view, 0);
-      // A chain leads to ever older items. One that doesn't is damaged, and ends here.
+      // A chain leads to ever older items. A chain that doesn't is damaged, and is not followed further.
       item = view.getInt32(28) < item ? view.getInt32(28) : 0;
     }
   }

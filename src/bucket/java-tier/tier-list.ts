@@ -48,7 +48,10 @@ export interface TierList {
   readonly topics: ReadonlyMap<string, { readonly id: number; readonly reserveHours: number }>;
 }
 
-/** Tells whether the settings ask for reads from a tier. RocketMQ's default provider keeps nothing beyond a stop. */
+/**
+ * Returns whether the settings ask for reads from a tier. RocketMQ's default provider loses everything when the broker
+ * stops.
+ */
 export function readsTier(settings: TierSettings): boolean {
   const { messageStorePlugIn, tieredBackendServiceProvider, tieredStorageLevel } = settings;
   const isOn = messageStorePlugIn.trim() === TIER_PLUG_IN && tieredBackendServiceProvider === POSIX_PROVIDER;
@@ -110,7 +113,7 @@ function objectIn(json: JsonObject, name: string): JsonObject {
   return value as JsonObject;
 }
 
-/** The times of an empty segment are the largest long, which is rounded here. */
+/** The times of an empty segment are Java's largest long, which is rounded to a number here. */
 function numberIn(entry: unknown, name: string, least: number): number {
   const value = isRecord(entry) ? entry[name] : undefined;
   const number = typeof value === 'bigint' ? Number(value) : value;

@@ -1,5 +1,5 @@
 // Copies the records of topics that are kept longer than the log out of the shared pieces, into sections of their own.
-// The shared pieces can then expire, and the bucket pays only for what is kept.
+// The shared pieces can then expire, and only the topics that are kept take up space in the bucket.
 
 import { assert, type Logger, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';

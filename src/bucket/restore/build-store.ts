@@ -1,5 +1,5 @@
-// Makes an ordinary store of log and tables. Queues, index and checkpoint are built by a start of the store itself,
-// which saves its progress. A Java broker could not build the timer's files, so they are built here too.
+// Turns the restored log and tables into an ordinary store. Queues, index and checkpoint are built by a start of the
+// store itself, which saves its progress. A Java broker could not build the timer's files, so they are built here too.
 
 import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';

@@ -8,7 +8,10 @@ import { later } from '../target/directory-files.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 
-/** One connection to S3 brings less than 100 MB/s. Each lane holds a piece twice, so 16 MiB. */
+/**
+ * One connection to S3 delivers less than 100 MB/s, so several lanes fetch in parallel. Each lane has two buffers for a
+ * piece, 16 MiB in all.
+ */
 const LANES = 8;
 /** After this many bytes the files are synced, and a later attempt need not fetch them again. */
 export const SAVE_EVERY_BYTES: number = 64 * 1024 ** 2;
@@ -31,7 +34,7 @@ export class LogFetch {
   readonly #fileSize: number;
   /** The files that are not yet whole and synced, by their base. */
   readonly #files = new Map<number, FileHandle>();
-  /** The ends of the ranges that are written but do not yet join `#written`, by their start. */
+  /** Maps start to end for each range that is written but not yet contiguous with `#written`. */
   readonly #ahead = new Map<number, number>();
   /** The log is written without a hole up to here. */
   #written: number;
@@ -54,11 +57,11 @@ export class LogFetch {
     const { log, newest, from, end } = this.#plan;
     const pieces = log.pieces(this.#written, end);
     try {
-      // A log without a file would begin at 0.
+      // Create a file even for an empty log, which would otherwise begin at 0.
       if (from === end && from > 0) this.#fileAt(from);
       await Promise.all(Array.from({ length: LANES }, () => this.#lane(pieces).catch(this.#fail)));
       await this.#saving;
-      // After a failed sync, another would report success for bytes that are lost.
+      // Don't sync again after a disk failure: a second sync could report success for bytes that are lost.
       if (!isOfDisk(this.#failure?.error)) await this.#save();
     } finally {
       for (const file of this.#files.values()) file.close();
@@ -101,7 +104,7 @@ export class LogFetch {
     }
   }
 
-  /** Pieces behind a damaged one are not written. They are still fetched, so that one attempt names all damage. */
+  /** Pieces after a damaged one are not written. They are still fetched, so that one attempt reports all the damage. */
   async #write(start: number, bytes: Uint8Array): Promise<void> {
     if (this.#damage !== undefined && start > this.#damage.start) return;
     const file = this.#fileAt(start);

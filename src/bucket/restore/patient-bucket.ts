@@ -7,8 +7,8 @@ const FIRST_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 8000;
 
 /**
- * Returns a view of `bucket` that only reads, and tries again for `patienceMs` while it is away. A bucket that has never
- * answered is given up at once, since its address is more likely wrong.
+ * Returns a read-only view of `bucket` that retries for `patienceMs` while the bucket is unreachable. If the bucket has
+ * never answered, the first failure is final, since a wrong address is more likely than an outage.
  */
 export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock: Clock; logger: Logger }): Bucket {
   const { clock, logger } = deps;

@@ -9,7 +9,7 @@ import { readTables } from './read-tables.ts';
 export interface RestoreWishes {
   /** Leaves out what was stored after this time, and takes the tables as they were then. */
   readonly untilMs?: number | undefined;
-  /** Leaves the part of the log in the bucket that a broker can read from there. */
+  /** Does not fetch the older part of the log, which a broker can read directly from the bucket. */
   readonly recent?: boolean | undefined;
   /** These physical offsets leave out a damaged part of the bucket. */
   readonly logStart?: number | undefined;
@@ -23,21 +23,22 @@ export interface RestorePlan {
   /** The log is restored from `from`, where a file begins, to `end`. */
   readonly from: number;
   readonly end: number;
-  /** Tells whether the broker is to read the messages before `from` from the bucket. */
+  /** Whether the broker is to read the messages before `from` from the bucket. */
   readonly leavesOlder: boolean;
   /** The manifest whose tables are restored. Its progress lies within `end`, unless the bucket has no such manifest. */
   readonly tablesOf: Manifest;
   readonly tables: ReadonlyMap<string, Uint8Array>;
 }
 
-/** Damage that the plan can go around is logged. @throws BucketError, BucketDamage, GantryError CONFIG_VALUE */
+/** Damage that the plan can work around is logged. @throws BucketError, BucketDamage, GantryError CONFIG_VALUE */
 export async function planRestore(
   bucket: Bucket,
   wishes: RestoreWishes,
   { clock, logger }: { clock: Clock; logger: Logger },
 ): Promise<RestorePlan> {
   const plan = await planWhole(bucket, wishes, logger);
-  // A wrong time zone would otherwise restore just what was to be left out. The broker's clock may have been ahead.
+  // Refuse a time in the future: with a wrong time zone, the restore would include the very messages that were to be
+  // left out. The manifest's time is allowed too, because the broker's clock may have been ahead.
   if (wishes.untilMs !== undefined && wishes.untilMs > Math.max(clock.now(), plan.newest.timeMs)) {
     const future = `--until ${timeText(wishes.untilMs)} lies in the future: it is ${timeText(clock.now())} now`;
     throw new GantryError('CONFIG_VALUE', `${future}. A time without a zone is UTC; without --until, all is restored`);
@@ -46,7 +47,8 @@ export async function planRestore(
   const { newest, end, tablesOf } = plan;
   const readableTo = (await planRecent(bucket, newest))?.from ?? 0;
   // The last record is always fetched, because replicas and the uploader recognize the log by it. So is everything
-  // newer than the tables, because only they tell the next offset of a queue that has no message on the disk.
+  // newer than the tables, because the tables are the only source for the next offset of a queue that has no message on
+  // the disk.
   const limit = Math.min(readableTo, end - 1, tablesOf.progressAt);
   const from = Math.max(plan.from, limit - (limit % newest.fileSize));
   if (from === plan.from && end - from > 2 * newest.fileSize) {

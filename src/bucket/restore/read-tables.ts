@@ -26,7 +26,7 @@ export async function readTables(bucket: Bucket, of: Manifest, newest: Manifest,
       [...endsOf(tables.get(DELETED))].filter(([, end]) => end < logEnd),
     );
   if (of === newest) return tables;
-  // A broker ignores the epochs that begin behind the end of its log.
+  // A broker ignores the epochs that begin past the end of its log, so the newest list of epochs is safe to use.
   const epochs = await readIfSound(bucket, newest, EPOCHS);
   if (epochs !== undefined) tables.set(EPOCHS, epochs);
   applyDeletions(tables, endsOf(await readIfSound(bucket, newest, DELETED)), logEnd);
@@ -44,8 +44,8 @@ async function readIfSound(bucket: Bucket, manifest: Manifest, name: string): Pr
 }
 
 /**
- * A topic that was deleted and created again counts from 0, so a group's old position would skip its messages. A
- * deletion at the very end of the log may have come after the point of the restore, and does not count.
+ * A topic that was deleted and created again starts at offset 0, so a group's old position would skip its messages. A
+ * deletion at the very end of the log may have come after the point of the restore, so that deletion is ignored.
  */
 function applyDeletions(tables: Tables, later: ReadonlyMap<string, number>, logEnd: number): void {
   const known = endsOf(tables.get(DELETED));

@@ -29,9 +29,9 @@ export interface RestoreOptions extends RestoreWishes {
 export interface RestoreDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
-  /** Gets damage and what was left out, and the progress of building. */
+  /** Receives reports of damage, of what was left out, and of the progress of building. */
   readonly logger: Logger;
-  /** Gets the bytes of the log that are there, and how many there will be. */
+  /** Called with the number of log bytes fetched so far, and the total to fetch. */
   readonly progress?: (done: number, total: number) => void;
 }
 
@@ -47,7 +47,7 @@ export interface Restored extends BuiltStore {
   readonly resumedBytes: number;
   /** When the manifest with the topics, groups and offsets was written. */
   readonly tablesMs: number;
-  /** What the broker's file must say, if none was given. */
+  /** The settings that the broker's configuration file must contain. It is empty if such a file was given. */
   readonly settings: Readonly<Record<string, string>>;
   /** Set if the bucket's log is longer than the restored one: the gantryBucketTakeOver that a broker then needs. */
   readonly takeOver: number | undefined;
@@ -115,7 +115,7 @@ function sumOf(settings: StoreSettings): number {
 
 /**
  * Refuses a restore for which the disk has no room, so that it does not fail hours later. A resumed restore is not
- * checked, because the space that its files take already is not known.
+ * checked, because the space that its files already take up is not known.
  */
 function requireRoom(fs: FileSystem, work: WorkDirectory, { from, end }: RestorePlan): void {
   let folder = work.onlyLogFolder;

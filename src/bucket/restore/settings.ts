@@ -7,12 +7,14 @@ import type { Manifest } from '../format/index.ts';
 
 export interface RestoreSettings {
   readonly store: StoreSettings;
-  /** What the broker's file must say. It is empty if the settings came from such a file. */
+  /**
+   * The settings that the broker's configuration file must contain. It is empty if the settings came from such a file.
+   */
   readonly needed: Readonly<Record<string, string>>;
 }
 
 /**
- * `given` has the settings of the broker that will run on the store. Without it, those of the manifest count.
+ * `given` has the settings of the broker that will run on the store. Without it, the manifest's settings are used.
  * @throws GantryError CONFIG_VALUE
  */
 export function settingsFor(
@@ -34,7 +36,7 @@ export function settingsFor(
     return { store, needed: {} };
   }
   const known = new Settings({ tables: BROKER_TABLES });
-  // A backup never decides where files are written.
+  // Settings that are paths are dropped: a backup must never decide where files are written.
   const overrides = Object.entries({ ...manifest.settings, ...ofLog, brokerName: manifest.brokerName })
     .concat([['brokerClusterName', manifest.cluster]])
     .filter(([key]) => known.knows(key) && !key.includes('Path'))

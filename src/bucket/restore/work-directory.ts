@@ -4,8 +4,8 @@
 //
 //   make both files ──► fetching ──► building ──► done ──► remove both files
 //
-// A resumed restore removes files only if the state is `fetching` or `building`. The order above ensures that no Java
-// broker has run in the directory then.
+// A resumed restore removes files only if the state is `fetching` or `building`. The order above ensures that in those
+// states no Java broker can have run in the directory.
 
 import { GantryError, isRecord } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
@@ -99,7 +99,7 @@ export class WorkDirectory {
     return Math.max(from, Math.min(fetched, end, ...forks.map(({ at }) => at)));
   }
 
-  /** Leaves in the directory only the log that `keptFor` names, and the two files that keep brokers out. */
+  /** Clears the directory, except for the log up to `keptFor(plan)` and the two files that keep brokers out. */
   begin(plan: RestorePlan, recipe: string): void {
     const fs = this.#fs;
     const { storeId, writer } = plan.newest;
@@ -130,7 +130,7 @@ export class WorkDirectory {
     }
   }
 
-  /** What `change` describes must be durable. */
+  /** Saves the state. Whatever `change` describes must already be durable. */
   note(change: Partial<Pick<RestoreState, 'step' | 'fetched'>>): void {
     this.#save({ ...this.#state!, ...change });
   }
@@ -180,7 +180,7 @@ function readState(fs: FileSystem, root: string): RestoreState | undefined {
       ['from', 'fetched'].every((name) => Number.isSafeInteger(json[name]));
     if (isState) return json as unknown as RestoreState;
   } catch {
-    // A text that is no JSON is refused like any other.
+    // Text that is not JSON is refused below, like any other invalid state.
   }
   throw new GantryError('STORE_DAMAGED', `${path} cannot be read; empty the directory and restore again`);
 }

@@ -1,4 +1,4 @@
-// Brings back the messages of compacted topics that are older than the restored log.
+// Restores the messages of compacted topics that are older than the restored log.
 
 import { isRecord, parseJson } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -7,7 +7,7 @@ import { seedCompactionLog } from '../../store/index.ts';
 import { readCompactedList, readCompactedQueue } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 
-/** Tells whether the log and the copy of the compaction logs together have every key of the compacted topics. */
+/** Returns whether the log and the copy of the compaction logs together have every key of the compacted topics. */
 export function hasAllKeys({ newest, from, end }: RestorePlan): boolean {
   const covers = newest.compacted?.covers ?? 0;
   // A copy that is newer than the end of the log lacks the values that were replaced in between.

@@ -70,7 +70,9 @@ async function writeRows(deps: WriteDependencies, path: string, family: string, 
   }
 }
 
-/** A queue without a message in the restored log goes on at its end, so that no offset is given twice. */
+/**
+ * A queue without a message in the restored log continues at its saved end offset, so that no offset is assigned twice.
+ */
 export function* queueEndsOf({ tables }: RestorePlan): Generator<QueueBeginning> {
   for (const [topic, queues] of Object.entries(jsonOf(tables.get(QUEUE_ENDS)))) {
     for (const [queueId, end] of Object.entries(isRecord(queues) ? queues : {})) {

@@ -27,13 +27,13 @@ export function faultOf(error: unknown): BucketFault | undefined {
   return error instanceof BucketError ? error.fault : undefined;
 }
 
-/** Counts since the bucket was opened. Every attempt is a request, as it is on the bill. */
+/** Totals since the bucket was opened. Every attempt counts as a request, as it does on the provider's bill. */
 export interface BucketCounts {
   gets: number;
   puts: number;
   lists: number;
   deletes: number;
-  /** Counts the requests that failed. The answer that an object is missing, or exists already, is no failure. */
+  /** Counts the requests that failed. The answer that an object is missing, or already exists, is not a failure. */
   failures: number;
   bytesRead: number;
   bytesWritten: number;
@@ -50,7 +50,7 @@ export interface ByteRange {
 }
 
 export interface PutOptions {
-  /** Leaves an object that exists as it is. Of two such puts at once, one wins. */
+  /** Does not overwrite an existing object. Of two simultaneous puts with this option, only one wins. */
   readonly ifAbsent?: boolean;
 }
 
@@ -80,14 +80,15 @@ export interface Bucket {
   /**
    * Returns an object or a part of it. A range that reaches past the end gives fewer bytes, or none.
    *
-   * `into` saves an allocation: if the bytes fit, a target may read them to its start and return that part of it. The
-   * caller must use the result in any case. After a failure other than `missing`, the request may still write to
-   * `into`.
+   * `into` saves an allocation: if the bytes fit, a target may read them into the start of `into` and return that part.
+   * The caller must always use the result, not `into`. After a failure other than `missing`, the request may still
+   * write to `into`.
    */
   get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array>;
   /**
-   * Stores an object, which may be given in parts. They must not change until the promise settles. The result is false
-   * if `ifAbsent` found an object, and that may be the caller's own, from an attempt whose answer was lost.
+   * Stores an object, which may be given in parts. The bytes must not change until the promise settles. The result is
+   * false if `ifAbsent` found an object. That object may be the caller's own, stored by an attempt whose answer was
+   * lost.
    */
   put(key: string, body: Uint8Array | readonly Uint8Array[], options?: PutOptions): Promise<boolean>;
   /** Returns one page of the objects whose keys begin with `prefix`. */
@@ -115,7 +116,10 @@ export function partsOf(body: Uint8Array | readonly Uint8Array[]): readonly Uint
 /** S3 gives at most this many objects on a page, and the other targets do the same. */
 export const MAX_PAGE_OBJECTS = 1000;
 
-/** Cuts one page out of `keys`, for targets that know all their keys. The last key of a page leads to the next. */
+/**
+ * Cuts one page out of `keys`, for targets that know all their keys. The last key of a page serves as the token for the
+ * next page.
+ */
 export function pageOf(
   keys: Iterable<string>,
   prefix: string,

@@ -1,5 +1,5 @@
-// A bucket that is a directory, on another disk or on NFS. An object is a file. It is written and synced under a name
-// in `.partial`, and only then given its own, so that it appears whole or not at all.
+// A bucket that is a directory, on another disk or on NFS. An object is a file. It is written and synced under a
+// temporary name in `.partial`, and only then given its real name, so that it appears whole or not at all.
 
 import { posix } from 'node:path';
 import { type Clock, durationText, errorText, GantryError, type Random } from '../../common/index.ts';
@@ -29,9 +29,11 @@ export interface DirectoryBucketDependencies {
 const PARTIAL = '.partial';
 /** A partial file of this age was left by a writer that was killed. */
 const ABANDONED_MS = 3_600_000;
-/** A request to a hanging disk holds one of Node's four threads, which the store needs too. So only two run at once. */
+/**
+ * A request to a hanging disk holds one of Node's four threads, which the store needs too. So only two run at a time.
+ */
 const MAX_RUNNING = 2;
-/** A request fails if it has not ended after this time, its wait for a turn included. */
+/** A request fails if it has not ended after this time, including the time that it waited to start. */
 export const MAX_REQUEST_MS = 60_000;
 const MAX_REMEMBERED_FOLDERS = 1000;
 const REFUSALS = new Set(['EACCES', 'EPERM', 'EROFS', 'ENOTDIR', 'EEXIST']);
@@ -82,7 +84,7 @@ export class DirectoryBucket implements Bucket {
       let stored = true;
       try {
         await files.write(partial, parts);
-        // The caller may have used the bytes for something else since.
+        // After a timeout the caller may have reused its buffers, so the file must not get its real name.
         if (isGivenUp()) return false;
         if (options.ifAbsent) stored = await files.nameIfAbsent(partial, path);
         else await files.rename(partial, path);
@@ -133,7 +135,8 @@ export class DirectoryBucket implements Bucket {
     if (parent === folder) return;
     await this.#makeFolder(parent);
     if (!isThere) await files.makeDirectory(folder);
-    // We may lack the right to open the folder above the bucket, so it is synced only if we have made the bucket's.
+    // We may lack the right to open the folder above the bucket, so that folder is synced only if we have just created
+    // the bucket's own folder.
     if (!isThere || folder !== this.#root) await files.syncDirectory(parent);
     if (this.#durableFolders.size >= MAX_REMEMBERED_FOLDERS) this.#durableFolders.clear();
     this.#durableFolders.add(folder);

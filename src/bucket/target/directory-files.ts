@@ -1,5 +1,6 @@
 // The file operations of a bucket in a directory. On the machine's disk each of them runs off the event loop, because
-// on NFS even a `stat` waits for as long as the server is away. FileSystem has most of them only as blocking calls.
+// on NFS even a `stat` waits for as long as the server is away. FileSystem offers most of these operations only as
+// blocking calls.
 
 import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { type Done, type FileSystem, nodeFileSystem } from '../../io/index.ts';
@@ -7,14 +8,17 @@ import { type Done, type FileSystem, nodeFileSystem } from '../../io/index.ts';
 export interface DirectoryFiles {
   /** Returns undefined if there is nothing at that path. */
   stat(path: string): Promise<{ size: number; isDirectory: boolean; modifiedMs: number } | undefined>;
-  /** A folder that does not exist has no names. */
+  /** Returns an empty list if the folder does not exist. */
   list(folder: string): Promise<string[]>;
-  /** Returns undefined if there is no such file, and fewer bytes at its end. `Bucket.get` explains `into`. */
+  /**
+   * Returns undefined if there is no such file, and fewer bytes than requested at the end of the file. `Bucket.get`
+   * explains `into`.
+   */
   read(path: string, start: number, length: number, into?: Uint8Array): Promise<Uint8Array | undefined>;
   /** Makes a new file whose content is durable. */
   write(path: string, parts: readonly Uint8Array[]): Promise<void>;
   rename(from: string, to: string): Promise<void>;
-  /** Gives a file the name `to` unless that is taken, and tells whether it did. The old name may stay. */
+  /** Gives a file the name `to` unless that is taken, and returns whether it did. The old name may stay. */
   nameIfAbsent(from: string, to: string): Promise<boolean>;
   /** Nothing happens if the file is not there. */
   remove(path: string): Promise<void>;
@@ -22,14 +26,17 @@ export interface DirectoryFiles {
   syncDirectory(path: string): Promise<void>;
 }
 
-/** One write holds a thread, and with it a core, until the system has copied its bytes. So a piece takes several. */
+/**
+ * One write holds a thread, and with it a core, until the system has copied its bytes. So a piece is written in several
+ * smaller writes.
+ */
 const MAX_WRITE_BYTES = 1024 * 1024;
 
 export function directoryFilesOf(fs: FileSystem): DirectoryFiles {
   return fs === nodeFileSystem ? MACHINE_FILES : filesOn(fs);
 }
 
-/** Turns the failure that a file is not there into undefined. */
+/** Turns a "file not found" error into undefined. */
 function unlessMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT') throw error;
   return undefined;
@@ -93,7 +100,7 @@ const MACHINE_FILES: DirectoryFiles = {
   syncDirectory: (path) => later((done) => nodeFileSystem.syncDirectoryLater(path, done)),
 };
 
-/** Serves a disk in memory, or one with wrappers. */
+/** Implements the operations for an in-memory or wrapped FileSystem. */
 function filesOn(fs: FileSystem): DirectoryFiles {
   return {
     stat: async (path) => fs.stat(path),

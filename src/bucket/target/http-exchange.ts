@@ -67,7 +67,7 @@ export class HttpConnections {
         const announced = Number(response.headers['content-length']);
         response.on('error', () => fail(new Error('the connection broke in the middle of the answer')));
         if (announced > maxAnswerBytes) return tooLarge();
-        // With a known length, each chunk is copied at once, and memory holds the object only once.
+        // With a known length, each chunk is copied into place as it arrives, so memory holds the object only once.
         const whole = announced >= 0 ? bufferFor(announced, response.statusCode === 206 ? into : undefined) : undefined;
         const chunks: Buffer[] = [];
         let size = 0;

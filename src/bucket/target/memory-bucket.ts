@@ -38,7 +38,7 @@ export class MemoryBucket implements Bucket {
   readonly counts: BucketCounts = zeroCounts();
   /** A test may remove, cut or alter objects here. */
   readonly objects: Map<string, Uint8Array>;
-  /** While it is set, every request fails so. A bucket that is `full` fails only puts. */
+  /** While it is set, every request fails with this fault. A bucket that is `full` fails only puts. */
   outage: Exclude<BucketFault, 'missing'> | undefined;
   faults: SeededFaults | undefined;
   pageObjects: number = MAX_PAGE_OBJECTS;

@@ -25,7 +25,7 @@ export function openBucket(url: string, access: BucketAccess, deps: BucketDepend
 }
 
 function directoryOf(url: string): string | undefined {
-  // A URL's path would end at these signs, and another directory would be used in silence.
+  // A URL's path would end at `?` or `#`, and the wrong directory would silently be used.
   if (!/^file:\/\/\/[^?#\0]+$/.test(url)) return undefined;
   try {
     return fileURLToPath(url).replaceAll(sep, '/');

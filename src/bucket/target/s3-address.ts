@@ -32,10 +32,10 @@ export interface S3Address {
 
 const S3_URL = /^s3:\/\/([A-Za-z0-9][\w.-]{1,253})((?:\/[\w=+-][\w=+.-]*)*)\/?$/;
 const MAX_PREFIX_LENGTH = 256;
-/** These providers want the bucket in the host's name. Other servers mostly have one name only. */
+/** These providers want the bucket in the host's name. Most other servers have only one host name. */
 const NAMES_IN_HOST = /\.(amazonaws\.com(\.cn)?|aliyuncs\.com|myqcloud\.com)$/;
 
-/** No refusal repeats an address, as someone may have put a secret into it. @throws GantryError CONFIG_VALUE */
+/** No error message quotes the address, as someone may have put a secret into it. @throws GantryError CONFIG_VALUE */
 export function s3AddressOf(url: string, access: BucketAccess, env: Environment): S3Address {
   const [, name, path = ''] = S3_URL.exec(url) ?? [];
   if (name === undefined || path.length > MAX_PREFIX_LENGTH) {

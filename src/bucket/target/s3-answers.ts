@@ -63,7 +63,7 @@ function faultOfAnswer(status: number, code: string): BucketFault {
   return status >= 500 && status !== 501 ? 'away' : 'refusing';
 }
 
-/** Returns undefined unless the body is a whole page, since a part of a listing would make objects seem absent. */
+/** Returns undefined unless the body is a whole page, since a partial listing would make objects seem absent. */
 export function listPageOf(body: Buffer, prefix: string): ListPage | undefined {
   const result = elementOf(body, 'ListBucketResult');
   if (result === undefined) return undefined;

@@ -144,15 +144,16 @@ export class S3Client {
   }
 
   /**
-   * Some servers ignore the condition of a put in silence, and a deposed master could then overwrite its successor's
-   * work. So the first such put is preceded by two of a throw-away object, of which the second must be refused.
+   * Some servers silently ignore the condition of a put, and a deposed master could then overwrite its successor's
+   * work. So the first such put is preceded by two conditional puts of a throw-away object. The server must refuse the
+   * second one.
    */
   async #checkConditions(): Promise<void> {
     const { random } = this.#deps;
     const key = `.probe-${random.int(2 ** 30)}-${random.int(2 ** 30)}`;
     await this.#put(key, [Buffer.from('1')], true);
     const wasReplaced = await this.#put(key, [Buffer.from('2')], true);
-    // Without the right to delete, one byte stays behind, which no listing shows.
+    // Without the right to delete, a one-byte object remains, which `list` never returns.
     await this.delete(key).catch(() => {});
     if (!wasReplaced) return;
     this.#counts.failures++;

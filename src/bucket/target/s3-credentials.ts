@@ -1,5 +1,6 @@
 // The credentials for S3 come from a file or from the environment, and from nowhere else. Whoever renews short-lived
-// ones writes them into the file, which is read again when they expire or are refused, and once a minute.
+// credentials writes them into the file. The file is read again once a minute, and whenever the credentials expire or
+// are refused.
 
 import { type Clock, errorText, isRecord, timeText } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
@@ -34,7 +35,7 @@ export class CredentialsSource {
   #loaded: Loaded | undefined;
   #loadedAt = 0;
 
-  /** A file that is named wins over the environment. */
+  /** If `file` is given, it takes precedence over the environment. */
   constructor(file: string | undefined, deps: CredentialsDependencies) {
     this.#deps = deps;
     const ofEnvironment = deps.env['AWS_ACCESS_KEY_ID'] ? undefined : deps.env['AWS_SHARED_CREDENTIALS_FILE'];
@@ -56,7 +57,7 @@ export class CredentialsSource {
     return this.#loaded!.credentials;
   }
 
-  /** Reads the file again, and tells whether it has other credentials than those that were refused. */
+  /** Reads the file again, and returns whether its credentials differ from those that were refused. */
   hasOtherThan(refused: S3Credentials): boolean {
     this.#load();
     return JSON.stringify(this.#loaded!.credentials) !== JSON.stringify(refused);
@@ -67,7 +68,7 @@ export class CredentialsSource {
       this.#loaded = this.#file === undefined ? this.#fromEnvironment() : this.#fromFile(this.#file);
       this.#loadedAt = this.#deps.clock.monotonic();
     } catch (error) {
-      // The file may be half written just now. The credentials from before serve until the server refuses them.
+      // The file may be half written just now. The previous credentials stay in use until the server refuses them.
       if (this.#loaded === undefined) throw new BucketError('refusing', `no credentials for S3: ${errorText(error)}`);
     }
   }
@@ -105,7 +106,7 @@ function fromJson(text: string): Loaded | undefined {
   try {
     value = JSON.parse(text);
   } catch {
-    // The parser's complaint would quote the file.
+    // The parser's error is dropped, because it would quote the secrets in the file.
     return undefined;
   }
   if (!isRecord(value)) return undefined;

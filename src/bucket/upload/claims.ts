@@ -7,7 +7,10 @@
 import { EPOCHS, writerOfClaim } from '../format/index.ts';
 import { type Bucket, listAll } from '../target/index.ts';
 
-/** The time of the restore follows. These names sort after all claims, so every listing of claims shows them. */
+/**
+ * In a key, this prefix is followed by the time of the restore. These names sort after all claims, so every listing of
+ * claims shows them.
+ */
 const QUESTION = `${EPOCHS}question-`;
 const ANSWER = `${EPOCHS}answer-`;
 

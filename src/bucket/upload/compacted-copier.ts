@@ -1,6 +1,6 @@
-// Copies the compaction logs to the bucket. That is needed before the bucket drops messages that are newer than the
-// last copy, which happens about once in each period of retention. The copy is made in the background, and expiry waits
-// for it.
+// Copies the compaction logs to the bucket. A new copy is needed before the bucket drops messages that are newer than
+// the last copy. That happens about once per retention period. The copy is made in the background, and expiry waits for
+// it.
 
 import { crc32 } from '../../common/index.ts';
 import {
@@ -24,7 +24,7 @@ export class CompactedCopier {
   #failure: { error: unknown } | undefined;
   #attempts = 0;
   #deletions = 0;
-  /** A topic of the copy has been deleted, whose messages must not come back with a restore. */
+  /** A topic in the copy has been deleted, and its messages must not come back with a restore. */
   #isStale = false;
 
   /** `check` throws once the broker is no longer master. */

@@ -1,7 +1,8 @@
-// Finds how much of the log in the bucket the local log has too.
+// Finds how far the log in the bucket matches the local log.
 //
 // A record holds its place, its store time and its producer's address. So two logs that have the same record at some
-// offset have the same history up to there, and a binary search over the last records of pieces finds where they part.
+// offset have the same history up to there, and a binary search over the last records of pieces finds where the logs
+// diverge.
 
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, MIN_RECORD_BYTES } from '../../message/index.ts';
@@ -35,7 +36,7 @@ export async function compareLogs(log: BucketLog, store: Store): Promise<Compari
   return { sharedEnd: low, isProven: isProven || (await beginAlike(log, store, await pieceAt(log, first, end))) };
 }
 
-/** Returns the first piece that has something of [from, to). */
+/** Returns the first piece that overlaps [from, to). */
 async function pieceAt(log: BucketLog, from: number, to: number): Promise<Piece | undefined> {
   for await (const piece of log.pieces(from, to)) return piece;
   return undefined;
@@ -53,7 +54,7 @@ async function isShared(log: BucketLog, store: Store, piece: Piece): Promise<boo
   return before !== undefined && (await isShared(log, store, before));
 }
 
-/** Tells whether the local log has the first record of a piece. */
+/** Returns whether the local log has the first record of a piece. */
 async function beginAlike(log: BucketLog, store: Store, piece: Piece | undefined): Promise<boolean> {
   const { minimum, committed } = store.watermarks;
   if (piece === undefined || piece.stored < MIN_RECORD_BYTES || piece.start < minimum) return false;

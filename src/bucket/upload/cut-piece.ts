@@ -1,4 +1,5 @@
-// Decides where a piece ends: behind the last whole record of the bytes that were read, or with the filler of the file.
+// Decides where a piece ends: after the last whole record in the bytes that were read, or after the filler (the padding
+// that ends a file).
 
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, type Verify } from '../../message/index.ts';
@@ -30,7 +31,7 @@ const STEP_BYTES = 128 * 1024;
 
 /**
  * Returns the cut, or the number of bytes that the window needs for its first record. Damaged bytes go into the piece
- * as they are, so that they don't keep the records behind them out of the bucket.
+ * as they are, so that they don't keep the records after them out of the bucket.
  */
 export function cutPiece(window: Window, verify: Verify): Cut | number {
   return atOnce(cutInSteps(window, verify));
@@ -66,7 +67,7 @@ export function* cutInSteps({ bytes, start, fileEnd, limit }: Window, verify: Ve
   return { ...cut, end: reader.position, storedEnd: reader.position };
 }
 
-/** Returns where the first frame behind the damaged one at `damagedAt` seems to begin. */
+/** Returns where the first frame after the damaged one at `damagedAt` seems to begin. */
 function nextFrame(bytes: Uint8Array, start: number, damagedAt: number): number | undefined {
   const view = viewOf(bytes);
   for (const record of recordStarts(bytes.subarray(damagedAt + 1 - start), damagedAt + 1)) {

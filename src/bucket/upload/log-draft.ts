@@ -24,7 +24,7 @@ const MAX_PUTS_AT_ONCE = 3;
 /** Bytes this near the end of the log were written moments ago. Older ones may have been damaged on the disk. */
 const FRESH_BYTES = 64 * 1024 * 1024;
 
-/** The upload waits this long for a repair of damaged bytes. After that, the messages behind them matter more. */
+/** The upload waits this long for a repair of damaged bytes. After that, backing up the later messages matters more. */
 const REPAIR_WAIT_MS = 60_000;
 
 export type DraftStart = Pick<Manifest, 'start' | 'end' | 'gaps' | 'log'>;
@@ -52,7 +52,7 @@ export class LogDraft {
   end: number;
   gaps: Manifest['gaps'];
   log: readonly Entry[];
-  /** The local log has been read up to here. A cut below it makes this draft worthless. */
+  /** The local log has been read up to here. If the local log is cut below this offset, this draft is invalid. */
   readTo: number;
   readonly #deps: UploadDependencies;
   readonly #sizes: UploadSizes;
@@ -179,7 +179,10 @@ export class LogDraft {
     if (buffer.length === objectBytes(this.#sizes.pieceBytes)) this.#spareBuffers.push(buffer);
   }
 
-  /** Reads the piece that follows `at`. If it is time to merge the small pieces, it begins where they do. */
+  /**
+   * Reads the piece that follows `at`. If it is time to merge the small pieces, the new piece begins where the first of
+   * them does.
+   */
   async #prepare(at: number, logLimit: number, small: Small): Promise<Prepared> {
     const { clock, logger, store } = this.#deps;
     const { pieceBytes, smallBytes, smallPieces } = this.#sizes;
@@ -203,7 +206,8 @@ export class LogDraft {
         length = cut;
         continue;
       }
-      // If the local bytes have changed since the small pieces were uploaded, those are the better copy.
+      // If the local bytes have changed since the small pieces were uploaded, the uploaded pieces are the better copy,
+      // so don't merge them.
       if (start < at && (cut.end < at || crc32On(0, bytes.subarray(0, at - start)) !== small.crc)) {
         return this.#prepare(at, logLimit, NO_SMALL);
       }

@@ -7,8 +7,8 @@ const MIN_SLICE_MS = 0.1;
 
 /**
  * Returns a function to await between the steps of a long task. It yields to the event loop whenever the task has used
- * up its time slice. The next slice is as long as the other work took meanwhile. With short slices only, the upload
- * would fall behind a busy broker, which appends a lot in every turn.
+ * up its time slice. The next slice is as long as the other work took during that pause. With short slices only, the
+ * upload would fall behind a busy broker, which appends a lot in every turn.
  */
 export function loopShare(clock: Clock): () => Promise<void> | undefined {
   let endMs = clock.monotonic() + MIN_SLICE_MS;

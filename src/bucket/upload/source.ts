@@ -17,7 +17,10 @@ export interface TableSource {
 
 export interface CompactedSource {
   queues(): ReadonlyArray<{ readonly topic: string; readonly queueId: number }>;
-  /** Yields the compaction log of a queue as far as it is dispatched, as whole records of about `chunkBytes` at a time. */
+  /**
+   * Yields the compaction log of a queue as far as it is dispatched. Each chunk holds whole records, and has about
+   * `chunkBytes` bytes.
+   */
   records(topic: string, queueId: number, chunkBytes: number): AsyncIterable<Uint8Array>;
 }
 
@@ -34,7 +37,8 @@ export interface UploadSizes {
 
 /**
  * The log is read in parts of this size, because no send is answered while the store copies or checks one part. Reads
- * end at multiples of it: the store checks whole blocks, so a block that is wanted only in part costs an extra read.
+ * end at multiples of this size: the store checks whole blocks, so a block that is wanted only in part costs an extra
+ * read.
  */
 const READ_BYTES = 1024 * 1024;
 

@@ -3,18 +3,19 @@
 import type { BucketCounts, BucketFault } from '../target/index.ts';
 
 /**
- * `standby`: this broker is no master. `starting`: it has not stored its first manifest yet. `failing`: the last try
- * has failed, and is repeated. `refused`: the prefix is another's, until a person or an election changes that.
+ * `standby`: this broker is not a master. `starting`: it has not stored its first manifest yet. `failing`: the last try
+ * has failed, and is repeated. `refused`: the prefix belongs to another writer, until a person or an election changes
+ * that.
  */
 export type UploadState = 'standby' | 'starting' | 'uploading' | 'failing' | 'refused';
 
-/** How the backup of one broker stands. It is plain JSON, and holds no secret. */
+/** The status of one broker's backup. It is plain JSON, and holds no secret. */
 export interface UploadStatus {
   readonly url: string;
   readonly state: UploadState;
   /** Why the state is `failing` or `refused`. */
   readonly problem?: string | undefined;
-  /** The kind of a failure, if it lies with the bucket. */
+  /** The kind of failure, if the bucket is at fault. */
   readonly fault?: BucketFault | undefined;
   /** `epoch`, `start`, `end` and `bytes` come from this broker's last manifest, and are 0 before its first. */
   readonly epoch: number;

@@ -5,7 +5,10 @@ import { COMPACTED, endOfKey, type Manifest, manifestKey, manifestNames, PAGES, 
 import { listAll } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
-/** A merged piece is kept this long, and for this many more manifests, because readers may use an older manifest. */
+/**
+ * A piece that was merged into a larger one is kept this long, and for this many more manifests, because readers may
+ * use an older manifest.
+ */
 const REPLACED_MS = 60_000;
 const REPLACED_MANIFESTS = 2;
 /** A manifest that is not full stays this long. */
@@ -60,7 +63,9 @@ export class Sweeper {
     this.#onlyCompacted = folder;
   }
 
-  /** Decides by the objects' names, so that it also finds what an interrupted upload or a fork has left behind. */
+  /**
+   * Decides by the objects' names, so that it also finds what an interrupted upload or a fork has left in the bucket.
+   */
   async #removeBelow(prefix: string, { start, writer }: Manifest): Promise<void> {
     for await (const { key } of listAll(this.#deps.bucket, prefix)) {
       const end = endOfKey(key);
@@ -71,8 +76,8 @@ export class Sweeper {
   }
 
   /**
-   * Removes old manifests, going back in time from `newest`: those that are not full after a day, and all whose
-   * messages have expired. A manifest may refer to tables in earlier ones, back to the last full manifest. So a
+   * Removes old manifests, going back in time from `newest`: any that is over a day old and not full, and any whose
+   * messages have all expired. A manifest may refer to tables in earlier ones, back to the last full manifest. So a
    * manifest is removed only if a full one follows it.
    */
   async #thin(newest: Manifest, hasExpired: boolean): Promise<void> {

@@ -49,12 +49,12 @@ export class TableDraft {
   readonly #check: () => void;
   #newest: TableCopy | undefined;
   /**
-   * The oldest copy that waits for the upload of the log. If only the newest copy were kept, an upload that is always
-   * behind would never store any progress.
+   * The oldest copy that is waiting for the log's upload to reach its `logEnd`. If only the newest copy were kept, an
+   * upload that is always behind would never store any progress.
    */
   #waiting: TableCopy | undefined;
   #read = new Map<string, ReadTable>();
-  /** Where each table lies in a committed manifest. */
+  /** Where each table is stored in a committed manifest. */
   #stored = new Map<PackedTable, TableRef>();
   #cuts = 0;
 
@@ -90,7 +90,7 @@ export class TableDraft {
     this.#waiting ??= this.#newest;
   }
 
-  /** Forgets the copies that may describe bytes which a failed write has taken from the log. */
+  /** Forgets the copies that may describe bytes that were cut from the log after a failed write. */
   logCut(): void {
     this.#cuts++;
     this.#waiting = undefined;
@@ -110,7 +110,7 @@ export class TableDraft {
     return [...settings, ...this.progress.tables.filter(({ isProgress }) => isProgress)];
   }
 
-  /** Tells whether the last manifest has just these tables. */
+  /** Returns whether the last manifest has exactly these tables. */
   isStored(tables: readonly PackedTable[]): boolean {
     return tables.length === this.#stored.size && tables.every((table) => this.#stored.has(table));
   }

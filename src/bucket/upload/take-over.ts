@@ -56,7 +56,10 @@ interface Verdict {
 
 const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
 const OWN_PREFIX = 'Give each broker group a prefix of its own in gantryBucket.';
-/** A restored broker has no backup while it waits for an answer. So it does not ask if that could take longer. */
+/**
+ * A restored broker has no backup while it waits for an answer. So it skips the question if the answer could take
+ * longer than this.
+ */
 const MAX_ANSWER_MS = 60_000;
 
 /**
@@ -101,7 +104,7 @@ export async function takeOver(
   const log = await new LogIndex(bucket).below(head.log, keptEnd);
   const hasLog = keptEnd > head.start || (head.start >= minimum && head.start <= committed);
   const gaps = head.gaps.flatMap(([from, to]) => (from < keptEnd ? [[from, Math.min(to, keptEnd)] as const] : []));
-  // A restore must not join two logs that may have given the same queue offsets. An empty gap keeps them apart.
+  // A restore must not join two logs that may have assigned the same queue offsets. An empty gap keeps them apart.
   if (!isOneHistory && keptEnd > head.start && gaps.at(-1)?.[1] !== keptEnd) gaps.push([keptEnd, keptEnd]);
   const sharedEnd = hasLog ? keptEnd : Math.min(keptEnd, minimum);
   const isFork = sharedEnd < head.end;
@@ -126,9 +129,9 @@ export async function takeOver(
 }
 
 /**
- * A directory that is not mounted looks like an empty bucket, and a new backup there would lie on the local disk. An
+ * A directory that is not mounted looks like an empty bucket, and a new backup there would end up on the local disk. An
  * empty bucket at another address may be a typing mistake. A new backup there does harm once files have left the disk,
- * because consumers and timers would pass over the messages that only the earlier backup has.
+ * because consumers and timers would skip the messages that only the earlier backup has.
  */
 function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): void {
   const note = readStoreNote(fs, store.config.storePathRootDir);
@@ -148,8 +151,9 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
 }
 
 /**
- * A restored store has the same log as the broker that wrote the backup, so comparing logs can't tell a rehearsal from
- * a real loss. Before its first manifest it therefore asks whether a master still writes there (claims.ts).
+ * A restored store has the same log as the broker that wrote the backup, so comparing logs can't distinguish a
+ * rehearsal from a real loss. Before its first manifest, the restored store therefore asks whether a master still
+ * writes there (claims.ts).
  * @throws Refusal, BucketError
  */
 async function refuseIfOriginalRuns(
@@ -160,7 +164,8 @@ async function refuseIfOriginalRuns(
 ): Promise<void> {
   const epoch = epochOf(head.writer);
   if (restored === undefined || config.gantryBucketTakeOver === epoch) return;
-  // The store has copied newer messages of the backup from a master since, so it is a real member of the group.
+  // After the restore, this store replicated messages from a master, and the backup has them too. So the store is a
+  // real member of the group.
   if (isProven && keptEnd > restored.end) return;
   const { maxLagMs = Number.POSITIVE_INFINITY } = head;
   if (maxLagMs <= MAX_ANSWER_MS && !(await isAnswered(bucket, restored.atMs))) {

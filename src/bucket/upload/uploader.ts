@@ -26,7 +26,7 @@ const LOOK_MS = 100;
  */
 const ROUND_PART = 0.7;
 const FIRST_RETRY_MS = 500;
-/** A master that may not write asks again this many rounds later. */
+/** A master that is not allowed to write tries again this many rounds later. */
 const REFUSED_ROUNDS = 4;
 
 const ADVICE = {
@@ -77,7 +77,7 @@ export class Uploader {
     return this.#manifest;
   }
 
-  /** Tells whether this broker holds the newest epoch, as far as it knows. */
+  /** Returns whether this broker holds the newest epoch, as far as it knows. */
   get isWriter(): boolean {
     return this.writer !== undefined;
   }
@@ -123,7 +123,10 @@ export class Uploader {
     this.#wakeIn(this.#tenure, 0);
   }
 
-  /** Call this before the broker ceases to be master. Requests that are under way may still arrive, but no new one. */
+  /**
+   * Call this before the broker ceases to be master. Requests that are under way may still reach the bucket, but no new
+   * one is sent.
+   */
   stop(): void {
     const tenure = this.#tenure;
     if (tenure === undefined) return;
@@ -135,7 +138,9 @@ export class Uploader {
     this.#clearFindings();
   }
 
-  /** Runs a round at once. If the backlog is long, one round may not upload all of it. @throws the round's error. */
+  /**
+   * Runs a round immediately. If the backlog is long, one round may not upload all of it. @throws the round's error.
+   */
   uploadNow(): Promise<void> {
     const tenure = this.#tenure;
     if (tenure === undefined) return Promise.reject(notMaster());
@@ -234,7 +239,7 @@ export class Uploader {
     void this.#sweep(tenure, writer);
   }
 
-  /** Runs beside the rounds, since there may be thousands of objects to remove. */
+  /** Runs concurrently with the rounds, since there may be thousands of objects to remove. */
   async #sweep(tenure: Tenure, writer: Writer): Promise<void> {
     if (tenure.isSweeping) return;
     tenure.isSweeping = true;

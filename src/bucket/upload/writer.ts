@@ -66,7 +66,7 @@ export class Writer {
 
   /**
    * Brings the bucket up to date, and drops the files of its log below `expireBelow`. Once `goesOn` returns false, the
-   * round uploads no further pieces. Returns a time up to which the bucket has everything.
+   * round uploads no more pieces. Returns a time up to which the bucket has everything.
    * @throws Deposed, BucketError, and errors of the local disk.
    */
   async round(expireBelow: number, goesOn: () => boolean): Promise<number> {
@@ -134,7 +134,8 @@ export class Writer {
     const { log } = this;
     await log.fold();
     this.#check();
-    // Bytes that a manifest names must survive a power cut here, or the local log and the bucket's would diverge.
+    // Bytes that a manifest names must survive a power cut on this machine, or the local log and the bucket's would
+    // diverge.
     if (store.watermarks.flushed < log.end) await store.flushLog();
     this.#check();
     const isFull = clock.monotonic() - this.#fullAtMs >= FULL_EVERY_MS;

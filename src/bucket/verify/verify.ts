@@ -25,7 +25,7 @@ import { cutPiece } from '../upload/index.ts';
 export interface VerifyOptions {
   /** Only compares the pieces with a listing, and reads no manifest but the newest. */
   readonly quick?: boolean | undefined;
-  /** Gets the bytes of the log that are checked, and how many there are. */
+  /** Called with the number of log bytes checked so far, and the total. */
   readonly progress?: ((done: number, total: number) => void) | undefined;
 }
 
@@ -41,7 +41,7 @@ export interface BucketReport {
   readonly manifest: Manifest;
   readonly manifests: number;
   readonly pieces: number;
-  /** Only the first are listed, and `problemCount` counts all. */
+  /** Only the first `MAX_PROBLEMS` are listed. `problemCount` counts them all. */
   readonly problems: readonly BucketProblem[];
   readonly problemCount: number;
 }
@@ -94,7 +94,7 @@ class Verification {
     return { manifest, ...counts, problems: this.#problems };
   }
 
-  /** Yields all pieces that can be found, and notes the ranges that have none and are no known gap. */
+  /** Yields all pieces that can be found, and notes each range that has no piece and is not a known gap. */
   async *#wholeLog(): AsyncGenerator<Piece> {
     const { start, end, gaps, log } = this.#manifest;
     let at = start;
@@ -163,7 +163,7 @@ class Verification {
     return this.#listed.sizes.get(key);
   }
 
-  /** A restore to an earlier time needs the older manifests. One that was removed since the listing is no fault. */
+  /** A restore to an earlier time needs the older manifests. One that was removed since the listing is not an error. */
   async #checkOlderManifest(key: string): Promise<void> {
     try {
       const { tables } = await readManifest(this.#bucket, key);

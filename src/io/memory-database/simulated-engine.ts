@@ -33,7 +33,7 @@ export class SimulatedEngine implements Engine {
   #unflushed: Buffer[] = [];
   #sequence = 0;
   #applyWrite: (() => void) | undefined;
-  /** Like RocksDB, it takes no more writes after a failure, unless that was only a full disk. */
+  /** Like RocksDB, the engine refuses all writes after a failure, unless the failure was only a full disk. */
   #failure: unknown;
 
   constructor(fs: FileSystem, path: string, { families, readOnly }: DatabaseOptions) {

@@ -105,8 +105,8 @@ function lagRows(reading: Reading): Array<[Labels, Partial<Lag>]> {
   const rows: Array<[Labels, Partial<Lag>]> = [];
   for (const { group, topics } of groups.filter(({ isSystem }) => !isSystem)) {
     for (const lag of topics) {
-      // A retry topic is labelled with its original topic. If that has retry topics of both naming versions, the second
-      // is labelled with its own name, so that the two series differ.
+      // A retry topic is labelled with its original topic. If the original has retry topics in both naming versions,
+      // the second is labelled with its own name, so that the two series differ.
       const isFirstRetry = lag.retryOf !== undefined && topics.find(({ retryOf }) => retryOf === lag.retryOf) === lag;
       const labels = { ...groupLabels(reading, group, isFirstRetry ? lag.retryOf : lag.topic), is_retry: lag.isRetry };
       const isLite = lag.queues.length === 0;

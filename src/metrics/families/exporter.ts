@@ -1,5 +1,5 @@
-// Builds the metrics of the separate rocketmq-exporter, for dashboards that were made for it. Those that it fetches
-// from clients (rocketmq_client_*) are left out.
+// Builds the metrics of the separate rocketmq-exporter, for dashboards that were made for it. The metrics that
+// rocketmq-exporter fetches from clients (rocketmq_client_*) are left out.
 
 import { runtimeTable, type TopicSnapshot, topicNames, topicSnapshots } from '../../broker/index.ts';
 import { type Family, gauge, type Labels, type Point } from '../family.ts';

@@ -9,7 +9,10 @@ const TIMER_BOUNDS_S = [5, 60, 300, 900, 3600, 14_400, 28_800, 86_400];
 
 const local = (value: number | undefined): Point[] => [[LOCAL, value]];
 
-/** Unlike RocketMQ, we have no rocketmq_processor_watermark, because it measures the queues of thread pools. */
+/**
+ * RocketMQ's rocketmq_processor_watermark is left out: it measures the queues of thread pools, which Gantry's handlers
+ * don't use.
+ */
 export function stateMetrics({ broker, context }: Reading): Family[] {
   return [
     gauge('rocketmq_broker_permission', 'Permission bits: 4 read, 2 write', [[{}, broker.permission]]),

@@ -14,7 +14,7 @@ export class BatchCheck {
   faults: Fault[] = [];
   /** The number of units that were compared. */
   units = 0;
-  /** Counts the records that lie behind the last unit, because the queue is behind the log. */
+  /** Counts the records that come after the last unit, because the queue lags behind the log. */
   lacks = 0;
   /** The physical offset of the first of them. */
   lacksFrom = 0;
@@ -23,7 +23,7 @@ export class BatchCheck {
   readonly #logStart: number;
   /** The position of the next unit. */
   #at = 0;
-  /** The queue offset behind the last record. */
+  /** The queue offset just after the last record. */
   #next = 0;
   /** Whether a record of this queue has been checked yet. */
   #begun = false;
@@ -81,14 +81,14 @@ export class BatchCheck {
         );
         return;
       }
-      // The log begins later, or has lost the record.
+      // This unit has no record. That is a fault, unless the log begins later or is damaged there.
       if (offset >= this.#logStart && !this.#damaged.has(offset))
         this.#fault(this.#at, `it names ${size} bytes at ${offset}, where no record of this queue lies`);
       this.#at += BATCH_UNIT_BYTES;
     }
   }
 
-  /** Reports the units missing at the queue's end as lost: they had been written. */
+  /** Reports the units missing at the queue's end as lost. Call this if they are known to have been written. */
   lost(): void {
     const reason = `the last ${this.lacks} units are missing`;
     if (this.#bytes.files.length > 0) this.#fault(this.#at - this.lacks * BATCH_UNIT_BYTES, reason);

@@ -40,7 +40,7 @@ import { type QueueKind, SavedQueues } from './saved-queues.ts';
 
 /** After this many bytes of the log, what was built from them is written. */
 const SLICE_BYTES = 512 * 1024;
-/** A longer jump of queue offsets is damage, and its fillers could fill the disk. */
+/** A longer jump in queue offsets is treated as damage, because the filler units for it could fill the disk. */
 const MAX_GAP = 1_000_000;
 const SYNC_LANES = 16;
 const NO_QUEUE = Number.MAX_SAFE_INTEGER;
@@ -88,7 +88,7 @@ export async function buildDerived(
   return await build({ ...input, fs }, choice, { marks, queues, bounds }).finally(() => queues.close());
 }
 
-/** What the store that is read knows of its queues. */
+/** What the original store has saved about its queues. */
 interface Old {
   marks: SavedMarks;
   queues: SavedQueues;
@@ -202,8 +202,8 @@ function openIndex({ fs, clock, config, target }: BuildInput, logger: Collecting
 }
 
 /**
- * Returns a list that fills during the build, for `findMisfiled`. It gets each record whose queue offset is not the
- * next one of its queue, and the record that the old queue has at the expected offset.
+ * Returns a list of suspects for `findMisfiled`. During the build, the list gets each record whose queue offset is not
+ * the next one of its queue, and the record that the old queue has at the expected offset.
  */
 function watchOrder(dispatcher: LogDispatcher, log: LogFiles, oldQueues: (topic: string) => QueueFiles[]): number[] {
   const suspects: number[] = [];
@@ -256,7 +256,9 @@ function dispatchSlice(cursor: LogCursor, dispatcher: LogDispatcher): number {
   return count;
 }
 
-/** A queue whose messages have all expired must go on at its old offset, which the log no longer tells. */
+/**
+ * A queue whose messages have all expired must continue at its old offset, which can no longer be derived from the log.
+ */
 function keepExpiredQueues({ queues, marks }: Old, kinds: QueueKinds, logStart: number): void {
   for (const old of queues.list()) {
     const { topic, queueId } = old;
@@ -274,8 +276,9 @@ function keepExpiredQueues({ queues, marks }: Old, kinds: QueueKinds, logStart: 
 }
 
 /**
- * Lets batch queues that the store lacks go on at `minOffset`. Such a queue has no fillers, so it gets one unit for a
- * record that ends where the log begins, which counts as expired. @throws GantryError IO, DISK_FULL.
+ * Creates the missing batch queues so that they continue at `minOffset`. A batch queue has no filler units, so it gets
+ * one unit for a made-up record instead. That record ends where the log begins, and is therefore treated as expired.
+ * @throws GantryError IO, DISK_FULL.
  */
 export async function continueBatchQueues(
   { fs, clock }: Pick<BuildInput, 'fs' | 'clock'>,

@@ -1,5 +1,5 @@
 // Builds timer log, wheel and timer checkpoint from the CommitLog into a new folder (docs/formats/timer.md).
-// Removing the old files would do for Gantry, but a Java broker would then never deliver the messages that wait.
+// Removing the old files would be enough for Gantry, but a Java broker would then never deliver the messages that wait.
 
 import { javaStringHash } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
@@ -20,7 +20,7 @@ import { type BuildInput, refuseDamage } from './build-derived.ts';
 import { LogCursor } from './log-cursor.ts';
 
 const FLUSH_UNITS = 100_000;
-/** Without a checkpoint, the timer goes back so far before its last delivery. A repeat is better than a loss. */
+/** Without a checkpoint, the timer resumes this long before its last delivery. A repeat is better than a loss. */
 const MARGIN_MS = 60_000;
 const DAY_MS = 86_400_000;
 

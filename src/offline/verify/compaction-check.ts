@@ -28,7 +28,7 @@ export class CompactionCheck {
   /** The queue offset up to which it is compacted. */
   readonly #compactedTo: number;
   readonly #key = new KeyLook();
-  /** The next unit, in the file `#bases[#file]`. Behind the last unit, `#file` is the number of files. */
+  /** The next unit, in the file `#bases[#file]`. After the last unit, `#file` is the number of files. */
   readonly #unit = new CompactionUnit();
   #file = -1;
   #index = 0;
@@ -55,7 +55,7 @@ export class CompactionCheck {
   record(bytes: Uint8Array, record: RecordView): void {
     const { queueOffset, totalSize, physicalOffset } = record;
     while (this.#file < this.#bases.length && this.#unit.queueOffset < queueOffset) this.#next();
-    // The compaction log is behind the CommitLog, which is no fault.
+    // The compaction log lags behind the CommitLog, which is not a fault.
     if (this.#file >= this.#bases.length) return;
     const start = this.#startOf(record);
     if (this.#unit.queueOffset === queueOffset) {

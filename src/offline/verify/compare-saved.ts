@@ -31,7 +31,10 @@ export function* differences(
   for (const bytes of long) bytes.widen(SHORT_BLOCK_UNITS * CQ_UNIT_BYTES);
 }
 
-/** Checks the second kind of a double-write store against the main one, which must be sound. */
+/**
+ * In a store that writes its queues both to files and to RocksDB, checks the second copy against the main one. The main
+ * copy must be sound.
+ */
 export function checkSecondKind(
   saved: SavedQueues,
   logStart: number,

@@ -25,7 +25,7 @@ export class ExtCheck {
     for (const { file, reason } of this.#bytes.odd) this.faults.push({ of: 'queue', file, byte: 0, reason });
   }
 
-  /** The queue's first unit comes next. */
+  /** Call this before checking the queue's first unit. */
   begin(): void {
     if (this.#bytes.first === 0) this.#next = 0;
   }
@@ -85,8 +85,8 @@ export class ExtCheck {
   }
 
   /**
-   * Returns whether the units validly continue at `position` instead of `due`: in the next file, or behind units that a
-   * Java broker has left when it dispatched a record twice.
+   * Returns whether the units validly continue at `position` instead of `due`: in the next file, or after extra units
+   * that a Java broker left when it dispatched a record twice.
    */
   #goesOn(due: number, position: number, record: UnitOf): boolean {
     if (position === this.#nextFile(due)) {
@@ -107,7 +107,7 @@ export class ExtCheck {
     return at >= 0 && this.#wrong(at, record).length === 0;
   }
 
-  /** Returns the end of the unit at a position, or -1 if none lies there. */
+  /** Returns the end of the unit at a position, or -1 if there is none. */
   #endOf(position: number): number {
     const size = this.#sizeAt(position);
     return size < EXT_UNIT_BYTES ||

@@ -1,4 +1,4 @@
-// Reads a folder of equally long files that are named by their first byte.
+// Reads a folder of equally long files that are named after the position of their first byte.
 
 import { viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -24,7 +24,10 @@ export class FileBytes {
   #blockAt = 0;
   #blockBytes = 0;
 
-  /** `blockBytes` are read at once. Files that lie in several folders are passed as `listed`, in their order. */
+  /**
+   * Each read fetches `blockBytes` bytes. Files that are spread over several folders are passed as `listed`, in their
+   * order.
+   */
   constructor(
     fs: FileSystem,
     folder: string,
@@ -41,7 +44,7 @@ export class FileBytes {
       if (SEGMENT_NAME.test(name)) files.push({ path, base: Number(name), size: fs.stat(path)?.size ?? 0 });
       else this.foreign.push(path);
     }
-    // An empty newest file was just being made.
+    // If the newest file is empty, it was still being created, so ignore it.
     if (files.at(-1)?.size === 0) files.pop();
     this.first = files[0]?.base ?? Number.POSITIVE_INFINITY;
     this.fileBytes = Math.max(unitBytes, commonSize(files.map(({ size }) => size)) ?? 0);
@@ -110,7 +113,7 @@ export function commonSize(sizes: readonly number[]): number | undefined {
   return [...counts].sort((a, b) => b[1] - a[1] || b[0] - a[0])[0]?.[0];
 }
 
-/** Fills `target` from a file, with zeros behind the file's end. */
+/** Fills `target` from a file, with zeros past the file's end. */
 export function readAt<T extends Uint8Array>(fs: FileSystem, path: string, position: number, target: T): T {
   const file = fs.open(path, 'read');
   try {

@@ -20,7 +20,7 @@ const MAX_FAULTS = 1000;
 export class IndexCheck {
   readonly faults: Fault[] = [];
   units = 0;
-  /** The number of messages with keys before the first unit or behind the last one. */
+  /** The number of messages with keys before the first unit or after the last one. */
   lag = 0;
   /** The log is damaged between the last record and this offset. */
   damagedTo = 0;
@@ -35,9 +35,9 @@ export class IndexCheck {
   #blocks: UnitBlocks | undefined;
   #unit = 1;
   #header = new IndexHeader();
-  /** The number behind the last unit of the file. */
+  /** One more than the number of the file's last unit. */
   #end = 1;
-  /** The log from here on has its keys in the files. */
+  /** The index files have the keys of the records from this physical offset on. */
   #from = -1;
   /** The place of the last record. */
   #last = -1;

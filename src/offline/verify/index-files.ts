@@ -32,7 +32,7 @@ export function listIndexFiles(fs: FileSystem, root: string): IndexFileInfo[] {
   });
 }
 
-/** A file does not state its two sizes. This tries RocketMQ's proportion of four units a slot. */
+/** A file does not state its two sizes. This tries RocketMQ's ratio of four units per slot. */
 export function guessIndexSizes(fs: FileSystem, { path, size, header }: IndexFileInfo): IndexSizes | undefined {
   const slots = (size - INDEX_HEADER_BYTES) / (INDEX_SLOT_BYTES + 4 * INDEX_UNIT_BYTES);
   if (!Number.isInteger(slots) || slots < 1) return undefined;

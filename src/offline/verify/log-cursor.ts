@@ -10,8 +10,8 @@ const WINDOW_BYTES = 256 * 1024;
 /** A larger size field counts as damage, so that a flipped bit can't ask for a gigabyte of memory. */
 const MAX_RECORD_BYTES = 128 * 1024 * 1024;
 /**
- * This many zeros in a row end the log, unless it is known to go on. It is twice the default size of the largest
- * message.
+ * This many zeros in a row end the log, unless the log is known to continue. The value is twice the default size of the
+ * largest message.
  */
 const END_ZEROS = 8 * 1024 * 1024;
 const STEP_BYTES = 64 * 1024;
@@ -19,22 +19,22 @@ const STEP_BYTES = 64 * 1024;
 const CRC_NAME = 0x5f5f4352;
 const FILLER = 'filler';
 
-/** The bytes of the log that are no record. */
+/** A range of the log that is not a valid record. */
 export interface Damage {
   readonly start: number;
   readonly end: number;
   readonly reason: string;
-  /** No sound record lies behind it. */
+  /** No sound record follows it. */
   readonly isTail: boolean;
 }
 
 type CursorOptions = { [Key in 'verify' | 'onDamage' | 'progress']?: LogCursor[Key] | undefined };
 
 export class LogCursor {
-  /** The record that `next` has found. Its ranges point into `bytes`. Both are used again by the next call. */
+  /** The record that `next` has found. Its ranges point into `bytes`. Both are reused by the next call. */
   readonly record: RecordView = new RecordView();
   bytes: Buffer = Buffer.alloc(0);
-  /** The physical offset behind the last record. At the end of the log, the next one will be appended here. */
+  /** The physical offset just after the last record. At the end of the log, the next record will be appended here. */
   position: number;
   verify: Verify;
   onDamage: (damage: Damage) => void;
@@ -54,7 +54,7 @@ export class LogCursor {
     this.position = from;
   }
 
-  /** Returns the bytes of the present record. */
+  /** Returns the bytes of the current record. */
   get recordBytes(): Buffer {
     const { propertiesEnd, totalSize } = this.record;
     return this.bytes.subarray(propertiesEnd - totalSize, propertiesEnd);
@@ -90,8 +90,8 @@ export class LogCursor {
   }
 
   /**
-   * Returns a record boundary shortly before the first record for which `isReached` holds, by binary search. It must
-   * hold for all later records, too.
+   * Returns a record boundary shortly before the first record for which `isReached` holds, by binary search.
+   * `isReached` must hold for all later records, too.
    */
   seek(isReached: (record: RecordView) => boolean): number {
     let low = this.#log.start;
@@ -162,7 +162,7 @@ export class LogCursor {
     return this.#log.fileBytes - (offset % this.#log.fileBytes);
   }
 
-  /** Like `#read` for the present position, but reads the file again, since a running broker may have written more. */
+  /** Like `#read` for the current position, but reads the file again, since a running broker may have written more. */
   #judge(): string | undefined {
     const { position } = this;
     this.#reader.length = 0;

@@ -26,7 +26,7 @@ export interface LogFile {
 }
 
 export interface LogOptions {
-  /** Where the log lies, as storePathCommitLog does. The default is what the store tells. */
+  /** The log's location, in the format of storePathCommitLog. By default it is found from the store's files. */
   commitLog?: string | undefined;
   /** Names all folders of the log, in place of `commitLog`. */
   folders?: FolderList | undefined;
@@ -43,17 +43,20 @@ export class LogFiles {
   readonly fileBytes: number;
   /** The number of bytes before each record of `folder`. */
   readonly headBytes: number;
-  /** The files in the folder that are no part of the log. */
+  /** The files in the folder that are not part of the log. */
   readonly foreign: string[] = [];
   /** These faults name files that are missing, renamed or of a wrong length. */
   readonly faults: Fault[] = [];
   /** Those faults that need a decision of the operator: a folder is missing, or two folders have the same file. */
   readonly folderFaults: Fault[] = [];
-  /** These sentences name folders without files, where nothing shows that they should have any. */
+  /** Warnings about folders that have no files, when there is no evidence that they should have any. */
   readonly warnings: readonly string[];
   /** The records that look sound but are known to be damaged, with the reason. */
   readonly rejected: Map<number, string> = new Map();
-  /** The log is known to have reached this offset. Zeros before it are searched for later records, however many. */
+  /**
+   * The log is known to have reached this offset. Before this offset, the search for more records continues through any
+   * number of zeros.
+   */
   knownEnd = 0;
   /** A store that was switched to DLedger has its log below this offset in `folders.older`. */
   readonly folderStart: number;
@@ -84,7 +87,7 @@ export class LogFiles {
       else this.#setApart(file, !isRenamed(file));
     }
     const files = [...this.#byBase.values()].sort((a, b) => a.base - b.base);
-    // An empty newest file was just being made.
+    // If the newest file is empty, it was still being created, so ignore it.
     if (files.at(-1)?.size === 0) files.pop();
     this.files = files;
     const { missing, warnings } = surveyFolders(fs, root, this.folders, this.fileBytes);
@@ -123,7 +126,7 @@ export class LogFiles {
     const base = this.baseOf(offset);
     const { writable, readOnly, older } = this.folders;
     const isOlder = offset < this.folderStart;
-    // A file stays in the folder in which it is.
+    // An existing file stays in its current folder.
     const present = this.#byBase.get(base)?.path.replace(/\/[^/]*$/, '');
     const folder = (isOlder ? older : [...writable, ...readOnly]).find((one) => one === present);
     return `${folder ?? folderToWrite(isOlder ? older : writable, base, this.fileBytes)}/${segmentName(base)}`;
@@ -159,7 +162,7 @@ export class LogFiles {
   }
 
   /**
-   * Notes a file that is no part of the log. If two folders have a file of the same name, an operator must choose
+   * Notes a file that is not part of the log. If two folders have a file of the same name, an operator must choose
    * between them, unless this one holds no record.
    */
   #setApart({ path, base, isUsed }: LogFile, hasItsName: boolean): void {
@@ -184,8 +187,8 @@ export class LogFiles {
 }
 
 /**
- * Returns the folders that the settings name. If they say nothing, not even null, the folders are those that the last
- * broker has noted, unless this store is a copy.
+ * Returns the folders that the settings name. If no such setting is given, not even as null, the folders are those that
+ * the last broker has noted, unless this store is a copy.
  */
 export function findFolders(fs: FileSystem, root: string, settings: FolderSettings): FolderList {
   const { storePathCommitLog: plain, storePathDLedgerCommitLog: entries, readOnlyCommitLogStorePaths } = settings;

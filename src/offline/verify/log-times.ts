@@ -1,4 +1,5 @@
-// Searches the log of a store that is not open by store time, also where the times step back (time-order.ts).
+// Searches by store time in the log of a store that is not open. It works even where the times step back
+// (time-order.ts).
 
 import type { FileSystem } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';

@@ -24,7 +24,7 @@ const MAX_LONG_QUEUES = 2000;
 export class QueueCheck {
   /** The number of units that were compared. */
   units = 0;
-  /** Counts the messages that lie behind the last unit, because the queue is behind the log. */
+  /** Counts the messages that come after the last unit, because the queue lags behind the log. */
   lacks = 0;
   #faults: Fault[] = [];
   readonly #bytes: UnitBytes;
@@ -33,7 +33,7 @@ export class QueueCheck {
   readonly #makeExt: () => ExtCheck;
   /** The newest units whose ext units are not there. */
   #extLacks: { position: number; count: number; reason: string } | undefined;
-  /** The queue offset behind the last one that was compared. */
+  /** The queue offset just after the last one that was compared. */
   #next = 0;
   /** The physical offset of the first record that `lacks` counts. */
   lacksFrom = 0;
@@ -117,7 +117,7 @@ export class QueueCheck {
     }
   }
 
-  /** Reports the units missing at the queue's end as lost: they had been written. */
+  /** Reports the units missing at the queue's end as lost. Call this if they are known to have been written. */
   lost(): void {
     const reason = `the last ${this.lacks} units are missing`;
     if (this.#bytes.files.length > 0 || this.isInRocksDb)

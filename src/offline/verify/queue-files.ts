@@ -42,12 +42,12 @@ export class QueueFiles {
   readonly isBatch: boolean;
   readonly bytes: UnitBytes;
   readonly first: number;
-  /** The number behind the last unit. */
+  /** One more than the number of the last unit. */
   readonly end: number;
   readonly last: QueueUnit | undefined;
   readonly #unitBytes: number;
 
-  /** Without `bounds`, the files tell them. */
+  /** If `bounds` is not given, it is read from the files. */
   constructor(
     bytes: UnitBytes,
     topic: string,
@@ -90,7 +90,7 @@ export class QueueFiles {
     return this.unit(this.firstFrom(logStart))?.queueOffset ?? this.maxOffset;
   }
 
-  /** Returns whether all records of a file other than the newest lie below a physical offset. */
+  /** Returns whether the queue has a file, other than its newest, whose records are all below a physical offset. */
   hasFileBelow(offset: number): boolean {
     const second = this.bytes.files[1];
     return second !== undefined && this.firstFrom(offset) * this.#unitBytes >= second.base;
@@ -107,7 +107,7 @@ export class QueueFiles {
     return { physicalOffset: unitOffset(view, at), size, queueOffset, count };
   }
 
-  /** Returns the first unit whose record lies at or behind a physical offset. */
+  /** Returns the first unit whose record is at or after a physical offset. */
   firstFrom(offset: number): number {
     return this.find((unit) => unit.physicalOffset >= offset);
   }
@@ -141,7 +141,7 @@ interface Listing {
   topic?: string | undefined;
   isWanted?: (topic: string) => boolean;
   folders?: readonly string[];
-  /** Gets each path that is no part of a queue. */
+  /** Called for each path that is not part of a queue. */
   onForeign?: (path: string) => void;
 }
 

@@ -1,12 +1,12 @@
-// A read-only view of a disk, on which a bad file never aborts a tool's work. An unreadable file counts as empty, and a
-// folder in place of a file counts as missing. Both are recorded in `problems`.
+// A read-only view of a disk, on which a bad file never aborts a tool's work. An unreadable file is treated as empty,
+// and a folder in place of a file is treated as missing. Both are recorded in `problems`.
 
 import { assert, errorText } from '../../common/index.ts';
 import type { FileHandle, FileStat, FileSystem } from '../../io/index.ts';
 
 const DATA_FILE = /^(\d{17}|\d{20})$/;
 const FILE_PATH = /(\/(\d{17}|\d{20}|abort|lock|durable|timerwheel|timercheck)|checkpoint|[mM]etrics|\.json|\.bak)$/;
-/** A topic may be called like a file. */
+/** Matches a topic's folder, whose name may look like a file name. */
 const TOPIC_PATH = /\/(\w*consumequeue\w*|compactionLog|compactionCq)\/[^/]+$/;
 export const IS_FOLDER = 'it is a folder where a file should be';
 
@@ -56,7 +56,7 @@ export class ReadingDisk {
 
   #open(path: string): FileHandle {
     const size = this.#stat(path)?.size ?? 0;
-    // A named pipe has no size either, and opening it would block.
+    // Don't open anything of size 0: it could be a named pipe, and opening that would block.
     const file = size === 0 ? undefined : this.#attempt(path, undefined, () => this.real.open(path, 'read'));
     return only<FileHandle>({
       path,

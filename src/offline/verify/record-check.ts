@@ -110,7 +110,7 @@ export class RecordCheck {
     this.#timer = new TimerCheck(fs, root, options.timerPrecisionMs);
   }
 
-  /** Checks what needs no record. */
+  /** Runs the checks that don't depend on any record. */
   begin(): void {
     const { lacksLibrary } = this.#saved;
     if (lacksLibrary !== undefined) this.#notes.push(`the queues were not compared: ${lacksLibrary}`);

@@ -91,7 +91,8 @@ function moveQueues(fs: FileSystem, root: string, files: readonly string[], move
 
 function moveIndex(fs: FileSystem, root: string, first: string | undefined, move: Move): void {
   if (first === undefined) return;
-  // The newest file goes first, because a file behind a gap would be taken for the next one.
+  // The newest file goes first, because a file that remained after a gap would be mistaken for the next one in
+  // sequence.
   const files = fs
     .list(`${root}/index`)
     .filter((name) => /^\d{17}$/.test(name))

@@ -1,4 +1,5 @@
-// Plans the records that take the place of damaged ones. They are the same that `gantryDamagedRecord=skip` writes.
+// Plans the records that take the place of damaged ones. They are the same records that `gantryDamagedRecord=skip`
+// writes.
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
@@ -19,7 +20,7 @@ import type { LogFiles } from './log-files.ts';
 import type { QueueFiles } from './queue-files.ts';
 import { only } from './reading-disk.ts';
 
-/** More missing files in a row suggest files of two different logs. */
+/** If more files than this are missing in a row, the remaining files probably come from two different logs. */
 const MAX_FILES = 16;
 
 export interface Replacements {
@@ -57,7 +58,7 @@ class FileGapFinder extends GapFinder {
   }
 }
 
-/** Reads the whole log: gaps in the offsets of a queue tell which messages are lost. */
+/** Reads the whole log: gaps in the offsets of a queue show which messages are lost. */
 export function planReplacements(
   log: LogFiles,
   queues: readonly QueueFiles[],

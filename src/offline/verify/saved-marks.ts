@@ -17,7 +17,7 @@ export interface SavedMarks {
   readonly checkpoint: StoreCheckpoint;
   /** How far the log is synced, or undefined if a Java broker wrote last. */
   readonly flushed: number | undefined;
-  /** The log has been at least so long. */
+  /** The log is known to have reached at least this offset. */
   readonly knownEnd: number;
   readonly deleted: DeletedTopics;
   readonly timer: TimerCheckpoint;

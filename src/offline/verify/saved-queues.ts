@@ -1,5 +1,5 @@
-// Reads the queues of a store that is not open. Their "kind" is where they lie: in files or in RocksDB. A store may
-// have both kinds. The directory tells which, so no setting is needed.
+// Reads the queues of a store that is not open. Their "kind" is where they are stored: in files or in RocksDB. A store
+// may have both kinds. The directory shows which it has, so no setting is needed.
 
 import { errorText, GantryError } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -40,12 +40,12 @@ export function hasRocksDbQueues(fs: FileSystem, root: string): boolean {
 export class SavedQueues {
   /** The kinds that the store has. */
   readonly kinds: readonly QueueKind[];
-  /** The kind that the tools go by. The other one is its copy, or a leftover. */
+  /** The kind that the tools treat as authoritative. The other one is its copy, or a leftover. */
   readonly main: QueueKind;
   readonly databasePath: string | undefined;
   /** What to install if the database cannot be opened here. No plain queue is known then. */
   readonly lacksLibrary: string | undefined;
-  /** The paths among the queues that are no part of one, as far as they were listed. */
+  /** The paths among the queues that are not part of any queue, as found by the listings so far. */
   readonly foreign: Set<string> = new Set();
   readonly #fs: FileSystem;
   readonly #root: string;
@@ -78,14 +78,17 @@ export class SavedQueues {
     this.main = this.kinds.length === 2 ? this.#leader() : (this.kinds[0] ?? 'file');
   }
 
-  /** Yields the queues of one topic or of all, each from the kind that counts for it. Batch queues are among them. */
+  /**
+   * Yields the queues of one topic or of all, each from the kind that is authoritative for its topic. Batch queues are
+   * among them.
+   */
   *list(topic?: string): Generator<QueueFiles> {
     for (const kind of this.lacksLibrary === undefined ? (['file', 'rocksdb'] as const) : [])
       yield* this.ofKind(kind, topic, (name) => this.kindOf(name) === kind);
     yield* listQueues(this.#fs, this.#root, { topic, folders: ['batchconsumequeue'], onForeign: this.#onForeign });
   }
 
-  /** Yields the plain and light queues as one kind has them. */
+  /** Yields the plain and light queues that are stored in one kind. */
   *ofKind(kind: QueueKind, topic?: string, isWanted: (topic: string) => boolean = () => true): Generator<QueueFiles> {
     if (kind === 'file') {
       const options = { topic, isWanted, folders: ['consumequeue'], onForeign: this.#onForeign };
@@ -96,7 +99,7 @@ export class SavedQueues {
     }
   }
 
-  /** Under double writes, light queues may go on in RocksDB alone. */
+  /** Under double writes, light queues may be written only to RocksDB. */
   kindOf(topic: string): QueueKind {
     if (this.main === 'rocksdb' || !isLightQueue(topic) || !this.#database?.has(topic)) return this.main;
     if (this.#sides !== undefined) return this.#sides.filesLackLight ? 'rocksdb' : 'file';
@@ -109,8 +112,8 @@ export class SavedQueues {
   }
 
   /**
-   * Returns the units of a queue, even of one that does not exist. Returns undefined if it lies in a database that
-   * cannot be opened.
+   * Returns the units of a queue, even of one that does not exist. Returns undefined if the queue is stored in a
+   * database that cannot be opened.
    */
   unitsOf(topic: string, queueId: number): UnitBytes | undefined {
     if (this.kindOf(topic) === 'rocksdb') return this.#database?.unitsOf(topic, queueId);
@@ -118,13 +121,14 @@ export class SavedQueues {
     return new FileBytes(this.#fs, folder, CQ_UNIT_BYTES, BLOCK_UNITS * CQ_UNIT_BYTES);
   }
 
-  /** Returns false if the queues that count lie in a database that cannot be opened. */
+  /** Returns false if the authoritative queues are stored in a database that cannot be opened. */
   get isReadable(): boolean {
     return this.lacksLibrary === undefined && (this.main === 'file' || this.#database !== undefined);
   }
 
   /**
-   * Returns how far into the log a kind has come. RocksDB has all units before that; files may lack some after a crash.
+   * Returns how far into the log a kind has come. RocksDB has all units before that offset; files may lack some after a
+   * crash.
    */
   reachOf(kind: QueueKind): number {
     if (kind === 'rocksdb') return this.#database?.dispatched ?? 0;
@@ -148,8 +152,8 @@ export class SavedQueues {
   }
 
   /**
-   * Chooses the main kind of a store that has both. Gantry notes it in a file. A Java broker does not, so the files
-   * count then, unless RocksDB has come further.
+   * Chooses the main kind of a store that has both. Gantry records its choice in a note. A Java broker does not; in
+   * that case the queue files are the main kind, unless RocksDB reaches further into the log.
    */
   #leader(): QueueKind {
     const { whole = [], inUse = [] } = this.#sides ?? {};

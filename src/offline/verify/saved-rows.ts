@@ -21,7 +21,7 @@ import {
 import { firstReached, QueueFiles, type UnitBytes } from './queue-files.ts';
 
 const BLOCK_UNITS = 32;
-/** Rows have no files. Rules that count in files take RocketMQ's default length. */
+/** Rows have no files. Checks that measure distances in files use RocketMQ's default file length. */
 const FILE_BYTES = 6_000_000;
 
 /** The queue offsets [first, end) of a queue. */
@@ -41,7 +41,9 @@ export class SavedRows {
   readonly #topics = new Map<string, Map<number, Bounds>>();
   readonly #onDamage: (reason: string) => void;
 
-  /** Rows that turn out later to be unreadable count as missing, and `onDamage` is told. @throws GantryError */
+  /**
+   * Rows that later turn out to be unreadable are treated as missing, and reported to `onDamage`. @throws GantryError
+   */
   constructor(fs: FileSystem, path: string, onDamage: (reason: string) => void) {
     const families = { [UNIT_FAMILY]: {}, [BOUND_FAMILY]: {} };
     this.path = path;
@@ -104,7 +106,7 @@ export class SavedRows {
     }
   }
 
-  /** Rows outside the queue's bounds don't count: a cut leaves them behind. */
+  /** Rows outside the queue's bounds are ignored, because a cut does not delete them. */
   unitsOf(topic: string, queueId: number): UnitBytes {
     const { first = 0, end = 0 } = this.#topics.get(topic)?.get(queueId) ?? {};
     return new RowBytes(this.path, `${topic} queue ${queueId}`, (from, to, visit) =>

@@ -83,7 +83,7 @@ export class TimerCheck {
    */
   #waiting = new Uint8Array(INITIAL_BITS / 8);
   #firstOffset = -1;
-  /** The queue offset behind the last message. */
+  /** The queue offset just after the last message. */
   #max = 0;
   /** The end of the newest unit whose record was read. */
   #newest = -1;
@@ -132,7 +132,7 @@ export class TimerCheck {
       log.end = end;
       const last = this.#scan(log, records, walked);
       log.end = log.last;
-      // The saved position and the waiting messages may then be in RocksDB.
+      // If the store has rows in RocksDB, the saved position and the waiting messages may be there.
       const hasRows = holdsRows(this.#fs, this.#root);
       if (hasRows) this.notes.push('timed messages without a unit were not looked for: they may wait in RocksDB');
       else this.#checkQueueOffset(last, walked);

@@ -23,7 +23,7 @@ export interface VerifyOptions extends LogOptions, IndexSizes {
   /** Whether a topic still exists, and so must have queues. By default only queues with files are compared. */
   hasTopic?: (topic: string) => boolean;
   isBatchTopic?: (topic: string) => boolean | undefined;
-  /** Also searches all the zeros behind the log's end for records. */
+  /** Also searches all the zeros past the log's end for records. */
   thorough?: boolean;
   /** Called periodically with the number of log bytes checked. */
   progress?: (scanned: number, total: number) => void;
@@ -39,11 +39,11 @@ export interface StoreReport {
   readonly queues: number;
   readonly units: number;
   readonly extUnits: number;
-  /** Messages behind the ends of their queues. A start adds their units. */
+  /** The number of messages past the ends of their queues. A start adds their units. */
   readonly lag: number;
   readonly indexFiles: number;
   readonly indexUnits: number;
-  /** The number of messages with keys that lie before or behind the index. */
+  /** The number of messages with keys that come before or after the range that the index covers. */
   readonly indexLag: number;
   /** These count the units of the timer log, and the slots of the wheel that are not done. */
   readonly timerUnits: number;

@@ -68,7 +68,7 @@ export function compareWheel(
             continue;
           }
           made.read(wantedMs, slot);
-          // A start adds them to the snapshot.
+          // A start adds the units from `limit` on to the snapshot.
           if (slot.lastPos >= limit) continue;
           result.slots++;
           const wrong = differs(foundMs === wantedMs, tick, firstPos, lastPos, num, slot, log.first);

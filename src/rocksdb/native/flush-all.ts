@@ -43,11 +43,12 @@ export function bindFlushAll(api: CApi, koffi: Koffi, file: SharedObject): Flush
 const METHOD = '_ZN7rocksdb6DBImpl5FlushERKNS_12FlushOptionsERKSt6vectorIPNS_18ColumnFamilyHandleESaIS6_EE';
 
 /**
- * Older libraries, such as Debian 12's, have this only as a C++ method. The memory layouts of these versions no longer
- * change: a handle of the C API begins with the pointer to its object, and a vector is three pointers.
+ * Older libraries, such as Debian 12's, have this only as a C++ method. The memory layouts of those old versions are
+ * fixed, so we can rely on them: a handle of the C API begins with the pointer to its object, and a vector is three
+ * pointers.
  */
 function bindMethod(api: CApi, koffi: Koffi, file: SharedObject, options: Pointer): FlushAll {
-  // C++ returns a Status through memory. C does so only with more than 16 bytes.
+  // C++ returns a Status through memory. C does so only for a struct of more than 16 bytes, hence the padding.
   const status = koffi.struct({ code: 'uint8_t', text: 'uintptr_t', padding: 'uintptr_t' });
   const fn = file.func(METHOD, status, ['uintptr_t', 'uintptr_t', 'void *']);
   return (path, db, handles) => {

@@ -1,6 +1,6 @@
 // Calls outside the event loop run in libuv's small pool, which the CommitLog needs too. So all databases share three
-// of its four threads. A lane limits how many calls of one kind run at once. Flushes and compactions are slow, and get
-// only one thread each.
+// of its four threads. A lane limits how many calls of one kind run at a time. Flushes and compactions are slow, and
+// get only one thread each.
 
 import { Fifo } from '../../common/index.ts';
 import type { CFunction } from './c-api.ts';
@@ -15,7 +15,7 @@ export class Lane {
     this.#free = places;
   }
 
-  /** Runs `work` when a place is free; at once if one is. */
+  /** Runs `work` as soon as a place is free, which may be immediately. */
   async run<T>(work: () => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free--;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));

@@ -1,4 +1,5 @@
-// Finds and loads the system's librocksdb, at the first use. docs/design/store.md says why it is no binding from npm.
+// Finds and loads the system's librocksdb, at the first use. docs/design/store.md explains why Gantry does not use a
+// binding from npm.
 
 import { errorText, GantryError, loadKoffi } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';

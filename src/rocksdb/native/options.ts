@@ -1,5 +1,5 @@
-// Says how databases are set up. Whatever the library's version, Java's RocksDB 8.4.4 must be able to open what it
-// writes.
+// Says how databases are set up. Whatever the library's version, Java's RocksDB 8.4.4 must be able to open the
+// resulting files.
 
 import type { Compression, FamilyOptions } from '../../database/index.ts';
 import type { CApi, Pointer } from './c-api.ts';

@@ -10,7 +10,7 @@ import { textWidth } from '../output/text.ts';
 const BODY_WIDTH = 80;
 const HEX_BYTES = 16;
 const MAX_RECORD_BYTES = 128 * 1024 * 1024;
-/** This many bytes are shown of a record whose size field is damaged. */
+/** If a record's size field is damaged, this many bytes are shown. */
 const GUESSED_BYTES = 512;
 
 export interface Format {

@@ -47,7 +47,7 @@ export async function grep(
   } catch (error) {
     throw new CommandFailure(errorText(error), ExitCode.USAGE);
   }
-  // A pattern that backtracks too much then goes to V8's engine with linear time, if that can run it.
+  // A pattern that backtracks too much is handed to V8's linear-time engine by this flag, if that engine can run it.
   (await import('node:v8')).setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
   await cat(directory, { ...options, body: (body) => pattern.test(body.toString()) });
 }

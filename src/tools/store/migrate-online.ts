@@ -40,7 +40,7 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
     };
     const { layout, fill } = await ask('state');
     const step = nextStep(layout, STORE_TYPES[options.to]);
-    // If a move is called off, the copy of the queues that is given up need not be complete.
+    // If a move is called off, the abandoned copy of the queues need not be complete.
     const { comparison, objection } = step?.number === 2 || fill?.isComplete ? await compare(ask) : {};
     const isSafe = objection === undefined;
     const saved = isSafe && step !== undefined && options.write === true;
@@ -79,7 +79,9 @@ function nextStep({ sides, leader, reader }: QueueLayout, to: QueueSide): Step |
   };
 }
 
-/** Waits until the older units are copied, and for a comparison that begins after that. */
+/**
+ * Waits until the older units are copied. Then it waits for the result of a comparison that began after the copying.
+ */
 async function compare(ask: Ask): Promise<Partial<DoubleWriteReport>> {
   let total = 0;
   await follow('copying units', ask, ({ fill }) => {

@@ -1,4 +1,4 @@
-// Opens the store that a command line names, takes its lock and shows progress, for all store commands.
+// Helpers for all store commands: they open the store that the command line names, take its lock, and show progress.
 
 import { existsSync, readdirSync, realpathSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -21,7 +21,7 @@ export interface StoreOptions extends Partial<Record<(typeof NUMBERS)[number], s
   json?: boolean;
 }
 
-/** @throws CommandFailure if the directory is no store. */
+/** @throws CommandFailure if the directory is not a store. */
 export async function openStore(directory: string, options: StoreOptions): Promise<StoreDirectory> {
   const store = await openDirectory(directory, options);
   if (!store.looksLikeStore)
@@ -54,7 +54,10 @@ export async function openDirectory(directory: string, options: StoreOptions): P
   return store.reread(given);
 }
 
-/** What a command finds in the first broker's store must not be taken for all that `gantry start` keeps there. */
+/**
+ * `gantry start` may keep other brokers' stores inside the first one's. This warns that the command covers only the
+ * first.
+ */
 function sayWhatIsLeftOut(directory: string): void {
   const others = existsSync(`${directory}/gantry/layout.json`) ? furtherStores(directory) : [];
   if (others.length === 0) return;
@@ -117,7 +120,7 @@ export async function withProgress<T>(label: string, work: (progress: Update) =>
   }
 }
 
-/** A command that only reads a store must not put its output there either. */
+/** A command that only reads a store must not write its output inside that store. */
 export function requireOutside({ root, log }: StoreDirectory, path: string): void {
   if ([root, ...allFolders(log.folders)].some((folder) => `${realPath(path)}/`.startsWith(`${realPath(folder)}/`))) {
     throw new CommandFailure(`${path} lies inside the store; choose another place`);
@@ -129,7 +132,7 @@ export function requireEmpty(path: string): void {
     throw new CommandFailure(`${path} is not empty; choose a new folder`);
 }
 
-/** Resolves symbolic links, also in a path whose last parts do not exist yet. */
+/** Resolves symbolic links, even in a path whose last parts do not exist yet. */
 function realPath(path: string): string {
   const full = resolve(path);
   return existsSync(full) ? realpathSync(full) : join(realPath(dirname(full)), basename(full));

@@ -32,7 +32,7 @@ export function failOnFaults(count: number): void {
   if (count > 0) throw new CommandFailure(count === 1 ? 'one fault' : `${count} faults`);
 }
 
-/** Names faults on stderr while a command goes on with the rest. */
+/** Reports faults on stderr while the command continues its work. */
 export class FaultNotes {
   readonly #seen = new Set<string>();
 
@@ -61,7 +61,7 @@ export class LineWriter {
     this.#stream = stream;
   }
 
-  /** Returns the number of items that it has taken. */
+  /** Returns the number of items that were consumed. */
   async writeAll<T>(
     items: Iterable<T>,
     lineOf: (item: T) => string | Uint8Array,

@@ -57,7 +57,7 @@ async function mend(store: StoreDirectory, report: StoreReport, options: Options
 
 /** Moves damaged derived files aside. Gantry's next start builds them again. */
 async function moveAside(store: StoreDirectory, { faults }: StoreReport): Promise<Outcome> {
-  // Without a folder of the log, sound queues look damaged.
+  // If one of the log's folders is missing, sound queues look damaged.
   store.requireFolders();
   const outcome: Outcome = { steps: [], advice: [], moved: [], left: faults };
   // Without a log, all derived files look damaged, and none could be built again.

@@ -105,7 +105,7 @@ function pointOptions({ until, recent }: RestoreCommandOptions): string {
   return `${until === undefined ? '' : ` --until ${timeText(until)}`}${recent ? ' --recent' : ''}`;
 }
 
-/** Of what the store says while it is built, only its progress is shown. */
+/** While the store is being built, its info messages are dropped, except for those about progress. */
 function loggerOf(bar: Progress, warnings: string[]): Logger {
   const say = (text: string): void => {
     bar.end();
