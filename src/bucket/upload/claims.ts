@@ -8,7 +8,7 @@ import { EPOCHS, writerOfClaim } from '../format/index.ts';
 import { type Bucket, listAll } from '../target/index.ts';
 
 /**
- * In a key, this prefix is followed by the time of the restore. These names sort after all claims, so every listing of
+ * In a key, this prefix is followed by the question's name. These keys sort after all claims, so every listing of
  * claims shows them.
  */
 const QUESTION = `${EPOCHS}question-`;
@@ -17,7 +17,7 @@ const ANSWER = `${EPOCHS}answer-`;
 export interface Claims {
   /** The writer with the highest claim. */
   readonly latest: string | undefined;
-  /** The times of the restores whose question has no answer yet. */
+  /** The names of the questions that have no answer yet. */
   readonly unanswered: readonly string[];
 }
 
@@ -31,21 +31,21 @@ export async function readClaims(bucket: Bucket, writer?: string): Promise<Claim
     else latest = claimant;
   }
   const asked = [...others].filter((key) => key.startsWith(QUESTION)).map((key) => key.slice(QUESTION.length));
-  return { latest, unanswered: asked.filter((time) => /^\d{1,15}$/.test(time) && !others.has(ANSWER + time)) };
+  return { latest, unanswered: asked.filter((name) => /^\d{1,15}-\d{1,10}$/.test(name) && !others.has(ANSWER + name)) };
 }
 
 /** @throws BucketError */
-export async function ask(bucket: Bucket, restoredMs: number): Promise<void> {
-  await bucket.put(QUESTION + restoredMs, Buffer.from('A restored store asks whether a master writes here.\n'));
+export async function ask(bucket: Bucket, name: string): Promise<void> {
+  await bucket.put(QUESTION + name, Buffer.from('A restored store asks whether a master writes here.\n'));
 }
 
 /** @throws BucketError */
 export async function answer(bucket: Bucket, { unanswered }: Claims): Promise<void> {
-  for (const time of unanswered) await bucket.put(ANSWER + time, Buffer.from('A master writes here.\n'));
+  for (const name of unanswered) await bucket.put(ANSWER + name, Buffer.from('A master writes here.\n'));
 }
 
 /** @throws BucketError */
-export async function isAnswered(bucket: Bucket, restoredMs: number): Promise<boolean> {
-  for await (const { key } of listAll(bucket, ANSWER)) if (key === ANSWER + restoredMs) return true;
+export async function isAnswered(bucket: Bucket, name: string): Promise<boolean> {
+  for await (const { key } of listAll(bucket, ANSWER)) if (key === ANSWER + name) return true;
   return false;
 }

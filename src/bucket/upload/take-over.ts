@@ -167,16 +167,18 @@ async function refuseIfOriginalRuns(
   // After the restore, this store replicated messages from a master, and the backup has them too. So the store is a
   // real member of the group.
   if (isProven && keptEnd > restored.end) return;
+  // An answer holds only for the writer that was asked. Under a later one, the store asks again.
+  const question = `${restored.atMs}-${epoch}`;
   const { maxLagMs = Number.POSITIVE_INFINITY } = head;
-  if (maxLagMs <= MAX_ANSWER_MS && !(await isAnswered(bucket, restored.atMs))) {
+  if (maxLagMs <= MAX_ANSWER_MS && !(await isAnswered(bucket, question))) {
     check();
-    await ask(bucket, restored.atMs);
+    await ask(bucket, question);
     const wait = durationText(maxLagMs);
     logger.info(`this store was restored, so it writes to ${bucket.url} only if no master answers there in ${wait}`);
     await new Promise<void>((resolve) => clock.after(maxLagMs, resolve));
     check();
   }
-  if (!(await isAnswered(bucket, restored.atMs))) return;
+  if (!(await isAnswered(bucket, question))) return;
   throw new Refusal(
     'this store was restored, and the master that writes there was still running after that',
     `Rehearse a restore without gantryBucket. If that master is gone for good now, set gantryBucketTakeOver=${epoch}.`,
