@@ -109,6 +109,10 @@ describe('seeded power cuts', () => {
     await replayable(30016);
   });
 
+  it('a flipped bit that moves the checkpoint far into the future refuses no start', async () => {
+    await replayable(44056);
+  });
+
   it('a deletion that was refused is taken back on disk as soon as the disk works again', async () => {
     await replayable(33417);
   });

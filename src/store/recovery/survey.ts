@@ -56,6 +56,9 @@ export interface FoundStore extends SavedStore {
   readonly kinds: QueueKinds;
 }
 
+/** No store time is later than this. */
+const MAX_TIME_MS = Date.UTC(2200, 0);
+
 /** @throws GantryError STORE_DAMAGED if the log is missing; IO. */
 export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: boolean): SavedStore {
   const { fs, clock, logger, root } = deps;
@@ -63,6 +66,11 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
     DurableMark.load(fs, clock, root, values),
   );
   deps.onFailure(() => checkpoint.close());
+  // Without a durable mark, a start trusts this time. A damaged one would make it take a torn end of the log for damage.
+  if (checkpoint.physicMsgTimestamp > MAX_TIME_MS) {
+    logger.warn(`${checkpoint.path} is damaged: its time of the last sync is impossible, and is ignored`);
+    checkpoint.physicMsgTimestamp = 0;
+  }
   const deleted = DeletedTopics.load(fs, root, logger);
   const durable = checkpoint.mark?.found;
   const bounds = loadQueueBounds({ fs, root, checkpoint, isOurs: durable !== undefined, deleted, logger });
