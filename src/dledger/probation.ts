@@ -37,6 +37,8 @@ export class Probation {
   /** Members that did not answer the last question. */
   readonly #silent = new Set<string>();
   readonly #asked = new Set<string>();
+  /** The first entry of the leader's term that was seen at the end of this log. */
+  #entryOfTerm: { readonly term: number; readonly index: number } | undefined;
   #ticks = 0;
   #ticksWithoutLeader = 0;
 
@@ -89,13 +91,13 @@ export class Probation {
 
   /**
    * Notes that this log is a prefix of the leader's. It has all committed entries if it reaches the leader's term and
-   * commit index.
+   * commit index. Only entries that are safe on disk count, since a power cut could take the others again.
    */
   followed(term: number, commitIndex: number): void {
     const { ledger, standing } = this.#host;
-    if (standing.trust !== 'current' && ledger.endTerm === term && ledger.safeIndex >= commitIndex) {
-      standing.becomeCurrent();
-    }
+    if (standing.trust === 'current' || ledger.endTerm !== term) return;
+    if (this.#entryOfTerm?.term !== term) this.#entryOfTerm = { term, index: ledger.endIndex };
+    if (ledger.safeIndex >= Math.max(commitIndex, this.#entryOfTerm.index)) standing.becomeCurrent();
   }
 
   /** Given a candidate's request for a vote, finds out whether its log is at least as new as those of the others. */
@@ -116,9 +118,10 @@ export class Probation {
     const { ledger, standing } = this.#host;
     if (this.#asked.has(id)) return;
     this.#asked.add(id);
-    this.#compare(id, ledger.endIndex, ledger.endTerm, (isNotAhead) => {
+    const { endIndex, endTerm } = ledger;
+    this.#compare(id, endIndex, endTerm, (isNotAhead) => {
       this.#asked.delete(id);
-      if (isNotAhead) this.#notAhead.add(id);
+      if (isNotAhead && ledger.safeIndex >= endIndex) this.#notAhead.add(id);
       if (this.#notAhead.size >= this.#needed) standing.becomeCurrent();
     });
   }

@@ -187,8 +187,8 @@ test('an entry that a Java member could not store is refused', async () => {
 });
 
 test('seeded histories lose no acknowledged message', async () => {
-  // In 40290 the sync of a cut fails, and then the power.
-  for (const seed of [0, 1, 2, 40_290]) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
+  // In 40290 the sync of a cut fails, and then the power. In 41244 a restored member loses what it has just copied.
+  for (const seed of [0, 1, 2, 40_290, 41_244]) assert.ok((await runLedgerHistory(seed))['acknowledged']! > 0);
 });
 
 /** Kills a member, and puts zeros where a power cut could have left them in bytes that were not synced. */
