@@ -55,7 +55,7 @@ export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
 export { openQueueKinds } from './recovery/recover-kinds.ts';
 export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';
-export { type FindSources, type LogSource, type RepairFigures, sumsFolder } from './repair/index.ts';
+export { type FindSources, type LogSource, type RepairFigures, sumsFolder, writeFirstSums } from './repair/index.ts';
 export { markAsCopy } from './replication/origin-file.ts';
 export type { Standing, Trust } from './replication/standing.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';

@@ -5,7 +5,7 @@ import { type Clock, errorText, GantryError, type Logger, silentLogger } from '.
 import type { FileSystem } from '../../io/index.ts';
 import { buildTimerInPlace, continueBatchQueues, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
 import { isInternalTopic } from '../../protocol/index.ts';
-import { isLightQueue, MessageStore } from '../../store/index.ts';
+import { isLightQueue, MessageStore, writeFirstSums } from '../../store/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
 import { hasAllKeys } from './write-compacted.ts';
@@ -47,12 +47,13 @@ export async function buildStore(
   const isCompactionTopic = (topic: string): boolean =>
     attribute(topic, 'cleanup.policy') === 'COMPACTION' && !isBatchTopic(topic);
 
-  // No file may expire while the store is being built.
+  // No file may expire while the store is being built, and the background pass need not run.
   const config = {
     ...settings,
     fileReservedTime: 2 ** 31 - 1,
     gantryLocalReservedBytes: 0,
     cleanFileForciblyEnable: false,
+    gantryCheckBytesPerSecond: 0,
   };
   const store = await MessageStore.open(config, {
     fs,
@@ -61,6 +62,8 @@ export async function buildStore(
     isBatchTopic,
     isCompactionTopic,
     topicNames: () => topics.keys(),
+    // With self-repair, the durable mark tells the next start that it may trust the checksums that are written below.
+    repair: {},
   });
   let messages = 0;
   const nameless = new Set<string>();
@@ -82,6 +85,10 @@ export async function buildStore(
   const built = directory.reread();
   // If timers are in RocksDB, or older messages stay in the bucket, the broker builds the timer at its first start.
   if (!settings.timerRocksDBEnable && !plan.leavesOlder) await buildTimerInPlace(built, settings);
+  if (settings.gantrySelfRepair) {
+    const read = (offset: number, into: Uint8Array): Uint8Array => built.log.read(offset, into);
+    writeFirstSums(fs, root, { start: plan.from, end, fileSize: settings.mappedFileSizeCommitLog, read });
+  }
 
   if (nameless.size > 0) {
     logger.warn(

@@ -4,7 +4,8 @@ import { SeededRandom } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { checkStore, defaultSettings, StoreDirectory } from '../../offline/index.ts';
-import { RESTORE_STATE, refuseHalfChangedStore } from '../../store/index.ts';
+import { MessageStore, RESTORE_STATE, refuseHalfChangedStore } from '../../store/index.ts';
+import { flip } from '../../store/repair/rot.test.support.ts';
 import { newestManifest } from '../format/index.ts';
 import { BucketError } from '../target/index.ts';
 import { FILE_BYTES, logOn, Origin, ROOT } from './restore.test.support.ts';
@@ -32,6 +33,28 @@ test('a restore gives the same log, a sound store and the tables, and only reads
   assert.deepEqual([faults, lag], [[], 0]);
   assert.deepEqual(await origin.boundsOn(fs), [0, 100]);
   await assert.rejects(origin.restore(fs), /is in the way: a restore needs a new or empty directory/);
+});
+
+test('a restored log has checksums, by which its first start mends the head of a record in the newest file', async (t) => {
+  const origin = await Origin.start(t);
+  await origin.send(100);
+  await origin.upload();
+  const fs = origin.newDisk();
+  const { logEnd } = await origin.restore(fs);
+  const sumsOn = (disk: typeof fs): unknown[] =>
+    disk.list(`${ROOT}/commitlog`).map((name) => readWhole(disk, `${ROOT}/gantry/sums/${name}`)?.length);
+  assert.deepEqual(sumsOn(fs), Array(Math.ceil(logEnd / FILE_BYTES)).fill(16));
+
+  // No CRC of the record covers the producer's address.
+  const BORN_HOST_AT = 48;
+  flip(fs, `${ROOT}/commitlog/${fs.list(`${ROOT}/commitlog`).sort().at(-1)}`, BORN_HOST_AT);
+  const whole = logOn(origin.fs);
+  const padded = Buffer.concat([whole], logEnd);
+  const source = { name: 'the origin', read: async (at: number, length: number) => padded.subarray(at, at + length) };
+  const repair = { sources: async () => [source] };
+  const store = await MessageStore.open(origin.store.config, { fs, clock: origin.clock, repair });
+  await store.close();
+  assert.ok(logOn(fs).equals(whole));
 });
 
 test('after a kill or a power cut at any step, no broker starts on the half, and the next attempt ends it', async (t) => {

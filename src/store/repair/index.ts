@@ -1,5 +1,6 @@
 export { mendBlocks, mendRuns, removeSums, trustedEnd } from './at-start.ts';
 export { keyOf, type RepairFigures } from './damage-book.ts';
+export { writeFirstSums } from './first-sums.ts';
 export type { FindSources, LogSource } from './log-source.ts';
 export { Mender } from './mender.ts';
 export { SelfRepair } from './self-repair.ts';
