@@ -33,9 +33,9 @@ test('status, top and dead letters show what clients have done', async () => {
 });
 
 test('topics show tells how long a topic keeps its messages', async () => {
-  await gantry.run('topics create clicks --queues 1');
+  assert.match(await gantry.run('topics create clicks --queues 1'), /: topic clicks is created\n/);
   assert.doesNotMatch(await gantry.run('topics show clicks'), /KEEP/);
-  await gantry.run('topics set clicks --keep 2h');
+  assert.match(await gantry.run('topics set clicks --keep 2h'), /: topic clicks is saved\n/);
   assert.match(await gantry.run('topics show clicks'), /KEEP\n.* 2h\n$/);
   assert.equal((await gantry.json('topics show clicks'))[0].keep, '2h');
 });

@@ -46,7 +46,7 @@ export function printRows<Row>(
 export async function changeEach(
   { options }: Cluster,
   addresses: readonly string[],
-  done: string,
+  done: string | ((address: string) => string),
   change: (address: string) => Promise<unknown>,
 ): Promise<void> {
   const changed: string[] = [];
@@ -54,7 +54,7 @@ export async function changeEach(
     for (const address of addresses) {
       await change(address);
       changed.push(address);
-      if (!options.json) print(safeText(`${address}: ${done}`));
+      if (!options.json) print(safeText(`${address}: ${typeof done === 'string' ? done : done(address)}`));
     }
   } finally {
     if (options.json) printJson({ changed });

@@ -177,8 +177,12 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 }
 
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
-  await changeEach(cluster, await cluster.addresses(), `topic ${topic} is saved`, async (address) => {
-    const old = (await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic })) ?? NEW_TOPIC;
+  const createdAt = new Set<string>();
+  const done = (address: string): string => `topic ${topic} is ${createdAt.has(address) ? 'created' : 'saved'}`;
+  await changeEach(cluster, await cluster.addresses(), done, async (address) => {
+    const found = await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic });
+    if (found === undefined) createdAt.add(address);
+    const old = found ?? NEW_TOPIC;
     await cluster.ask(address, 'UPDATE_AND_CREATE_TOPIC', {
       topic,
       defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
