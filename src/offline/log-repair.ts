@@ -36,7 +36,7 @@ export function logObstacle(
   if (hitsBatchQueue(store, damage))
     return 'records of a batch queue cannot be replaced: restore the file from a copy, or export the sound messages';
   if (skipDamaged) return undefined;
-  return 'sound records lie behind the damage: restore the file from a copy, or give up the damaged messages with --skip-damaged';
+  return 'sound records follow the damage: restore the file from a copy, or give up the damaged messages with --skip-damaged';
 }
 
 /**
@@ -68,7 +68,7 @@ export function logSteps(store: StoreDirectory, { damage, end }: StoreReport): S
   };
   return [
     ...steps,
-    { text: `cut ${countOf(length, 'byte')} off the log at offset ${end}; no sound record lies behind`, run: cut },
+    { text: `cut ${countOf(length, 'byte')} off the log at offset ${end}; no sound record follows`, run: cut },
   ];
 }
 
@@ -118,7 +118,7 @@ function noteSteps({ fs, root }: StoreDirectory, removed: readonly string[]): St
   if (kept.length === noted.length) return [];
   const [path, content] = [folderNotePath(root), JSON.stringify({ ...note, files: Object.fromEntries(kept) })];
   return [
-    { text: `take the files behind the log's end out of ${path}`, run: (journal) => journal.replace(path, content) },
+    { text: `take the files after the log's end out of ${path}`, run: (journal) => journal.replace(path, content) },
   ];
 }
 

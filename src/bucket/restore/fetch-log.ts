@@ -166,7 +166,7 @@ export class LogFetch {
     const ways = [
       'put the objects back and run this again',
       start > from && `add --log-end ${start} for the log before the damage`,
-      nextFile < logEnd && `add --log-start ${nextFile} for the log behind the damage`,
+      nextFile < logEnd && `add --log-start ${nextFile} for the log after the damage`,
     ];
     return `${log.bucket.url} lacks a sound copy of ${countOf(count, 'piece')}; ${ways.filter(Boolean).join(', or ')}`;
   }

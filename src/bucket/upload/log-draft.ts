@@ -268,7 +268,7 @@ export class LogDraft {
       severity: 'warning',
       text: `The log from ${from} to ${minimum} left the disk before it was uploaded, so ${bucket.url} lacks it.`,
       advice:
-        'A restore begins behind this gap. Give the broker more disk, so that it outlasts an outage of the bucket.',
+        'A restore begins after this gap. Give the broker more disk, so that it outlasts an outage of the bucket.',
       forMs: 24 * 3_600_000,
     });
   }

@@ -110,7 +110,7 @@ export async function takeOver(
   const isFork = sharedEnd < head.end;
   if (isFork) {
     logger.warn(
-      `${bucket.url} has the log of an earlier master up to ${head.end}, and this log differs from it behind ` +
+      `${bucket.url} has the log of an earlier master up to ${head.end}, and this log differs from it after offset ` +
         `${sharedEnd}. The backup follows this log; the other messages stay in reach of ${manifestKey(head)}`,
     );
   }

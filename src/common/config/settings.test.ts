@@ -202,8 +202,8 @@ test('a remark behind a value is understood where the value cannot hold one, and
   assert.equal(settings.value('flushDiskType'), 'SYNC_FLUSH');
   assert.equal(settings.value('brokerName'), 'broker-a # master');
   assert.deepEqual(settings.warnings, [
-    'broker.conf: remarks behind a value, which RocketMQ does not understand: put them on lines of their own: fileReservedTime (line 1), flushDiskType (line 2)',
-    'broker.conf: the text behind # belongs to the value: put remarks on lines of their own: brokerName (line 3)',
+    'broker.conf: remarks after a value, which RocketMQ does not understand: put them on lines of their own: fileReservedTime (line 1), flushDiskType (line 2)',
+    'broker.conf: the text after # belongs to the value: put remarks on lines of their own: brokerName (line 3)',
   ]);
 });
 

@@ -354,12 +354,12 @@ export class DamageCheck {
     const what =
       behind.records === 0
         ? 'no sound record lies behind it'
-        : `${behind.records} sound records (${behind.bytes} bytes, stored ${time(behind.first)} to ${time(behind.last)}) lie behind it`;
+        : `${behind.records} sound records (${behind.bytes} bytes, stored ${time(behind.first)} to ${time(behind.last)}) follow it`;
     return new GantryError(
       'STORE_DAMAGED',
       `${describeRun(first)}, ${proof}${more}; ${what}. ` +
         `${tried}${changed}. Restore the file from a copy, or set gantryDamagedRecord=skip, which puts a marked record in its place and keeps ` +
-        `what lies behind it, or =cut, which cuts the log there, as RocketMQ does, and keeps the bytes in ${root}/gantry/cut`,
+        `what follows it, or =cut, which cuts the log there, as RocketMQ does, and keeps the bytes in ${root}/gantry/cut`,
     );
   }
 
@@ -376,8 +376,7 @@ export class DamageCheck {
     }
     const runs = survey.runs.filter((run) => run.end > run.start);
     if (survey.isOpen && this.#durable === undefined) runs.pop();
-    if (survey.isOpen)
-      logger.warn(`nothing sound stands behind offset ${survey.runs.at(-1)!.start}: the log ends there`);
+    if (survey.isOpen) logger.warn(`nothing sound follows offset ${survey.runs.at(-1)!.start}: the log ends there`);
     if (runs.length === 0) return;
     const propertyCrc = this.#propertyCrc;
     const times = new Map(survey.runs.map((run, i) => [run, survey.times[i]!]));

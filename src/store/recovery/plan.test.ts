@@ -152,20 +152,20 @@ const END: EndSurvey = {
 };
 const torn = { isCleanEnd: false };
 const CUTS: Array<[string, Partial<EndSurvey>, string]> = [
-  ['an orderly stop', {}, 'nothing behind it'],
-  ['a file that was made in advance', { lastFileBase: 3000 }, 'the files behind it'],
-  ['a torn end', torn, 'the bytes behind it'],
+  ['an orderly stop', {}, 'nothing after it'],
+  ['a file that was made in advance', { lastFileBase: 3000 }, 'the files after it'],
+  ['a torn end', torn, 'the bytes after it'],
   [
     'an index that was further than the log',
     { indexClaim: 2600 },
-    'nothing behind it; take back what was saved of the index',
+    'nothing after it; take back what was saved of the index',
   ],
   [
     'a lost end',
     { ...torn, queuesClaim: 2600 },
-    'the bytes behind it; take back what was saved of the queues and index',
+    'the bytes after it; take back what was saved of the queues and index',
   ],
-  ['a lost end that was confirmed', { ...torn, confirmClaim: 2600 }, 'the bytes behind it; lower the confirm offset'],
+  ['a lost end that was confirmed', { ...torn, confirmClaim: 2600 }, 'the bytes after it; lower the confirm offset'],
 ];
 for (const [name, change, text] of CUTS) {
   test(`what is cut: ${name}`, () => {

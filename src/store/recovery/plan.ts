@@ -166,7 +166,7 @@ export function describeScan({ scanFrom, dispatchFrom, reason }: ScanPlan): stri
 export function describeCut({ end, remove, lowersConfirm, takeBack }: CutPlan): string {
   const confirm = lowersConfirm ? '; lower the confirm offset' : '';
   const claims = takeBack === 'nothing' ? '' : `; take back what was saved of the ${takeBack}`;
-  return `end the log at offset ${end} and remove ${remove === 'nothing' ? '' : 'the '}${remove} behind it${confirm}${claims}`;
+  return `end the log at offset ${end} and remove ${remove === 'nothing' ? '' : 'the '}${remove} after it${confirm}${claims}`;
 }
 
 export function nameOf({ topic, queueId }: QueueName): string {

@@ -12,7 +12,7 @@ export function addReplay(program: Command, ends: Ends): void {
     .addHelpText(
       'after',
       `
-Dead letters stay where they are, and the next replay begins behind those that were sent.
+Dead letters stay where they are, and the next replay begins after those that were sent.
 A group that consumes in order, or that pops without retries, gets them only with --to.
 
 Examples:
