@@ -236,10 +236,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
         id: 'cold-read-failed',
         severity: 'error',
         text: `Old messages cannot be read from ${bucket.url}, and their consumers wait: ${errorText(error)}.`,
-        advice:
-          error instanceof BucketDamage
-            ? 'Put the object back from a copy, or move the groups behind it with "gantry reset".'
-            : 'They go on when the bucket answers. "gantry backup status" tells more.',
+        advice: readAdvice(error),
         forMs: READ_FINDING_MS,
       });
       throw error;
@@ -298,11 +295,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       // may still exist, and consumers must not skip them.
       if (store.watermarks.minimum > 0 && readStoreNote(fs, store.config.storePathRootDir) !== undefined) {
         this.#catalog = 'unknown';
-        throw new GantryError(
-          'BUCKET',
-          `${bucket.url} does not hold the backup that this store has had. Check gantryBucket and its mount; ` +
-            'to give the old messages up, remove gantry/bucket.json and its .bak from the store',
-        );
+        throw new MissingBackup('BUCKET', `${bucket.url} does not hold the backup that this store has had`);
       }
       this.#catalog = 'none';
       return;
@@ -473,3 +466,17 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
 /** Ends the background work without a finding, when the broker has stopped or is no longer the writer. */
 class Ended extends Error {}
+
+/** The bucket answers, but it is empty or holds the backup of another store. */
+class MissingBackup extends GantryError {}
+
+function readAdvice(error: unknown): string {
+  if (error instanceof BucketDamage)
+    return 'Put the object back from a copy, or move the groups past it with "gantry reset".';
+  if (!(error instanceof MissingBackup))
+    return 'They go on when the bucket answers. "gantry backup status" tells more.';
+  return (
+    'Check gantryBucket and its mount. To give the old messages up instead, give the master an empty prefix, and set ' +
+    'gantryBucketTakeOver to the number that "gantry doctor" then names.'
+  );
+}

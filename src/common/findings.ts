@@ -63,6 +63,11 @@ export class StandingFindings {
     this.#logger.info(`This is over: ${standing.finding.text}`, { finding: id });
   }
 
+  /** Removes a finding without logging that it is over. It is for a part that stops while the trouble remains. */
+  withdraw(id: string, subject = ''): void {
+    this.#byId.get(id)?.delete(subject);
+  }
+
   list(): StandingFinding[] {
     this.#dropEnded();
     return [...this.#byId.values()].flatMap((subjects) => [...subjects.values()].map(({ finding }) => finding));

@@ -5,11 +5,13 @@ import {
   epochOf,
   type Manifest,
   newestManifest,
+  noBackupText,
   type UploadStatus,
   verifyBucket,
   wholeFrom,
 } from '../bucket/index.ts';
 import { bytesText, countOf, durationText, errorText, timeText } from '../common/index.ts';
+import { nodeFileSystem } from '../io/index.ts';
 import { quietLogger } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import { figure, printRows } from './commands/cluster-command.ts';
@@ -118,8 +120,8 @@ async function withBucket(options: BucketOptions, act: (bucket: Bucket) => Promi
   }
 }
 
-function noBackup({ url }: Bucket): CommandFailure {
-  return new CommandFailure(`${url} holds no backup: it has no manifest`);
+function noBackup(bucket: Bucket): CommandFailure {
+  return new CommandFailure(noBackupText(bucket, nodeFileSystem));
 }
 
 function summaryOf({ url }: Bucket, manifest: Manifest): object {

@@ -1,9 +1,10 @@
 // Decides what a restore fetches: a range of the log, and the tables of one manifest. It changes nothing.
 
 import { type Clock, GantryError, type Logger, timeText } from '../../common/index.ts';
+import type { FileSystem } from '../../io/index.ts';
 import { planRecent } from '../cold/index.ts';
 import { BucketDamage, BucketLog, earlierManifests, type Manifest, type Piece, wholeFrom } from '../format/index.ts';
-import type { Bucket } from '../target/index.ts';
+import { type Bucket, noBackupText } from '../target/index.ts';
 import { readTables } from './read-tables.ts';
 
 export interface RestoreWishes {
@@ -34,9 +35,9 @@ export interface RestorePlan {
 export async function planRestore(
   bucket: Bucket,
   wishes: RestoreWishes,
-  { clock, logger }: { clock: Clock; logger: Logger },
+  { fs, clock, logger }: { fs: FileSystem; clock: Clock; logger: Logger },
 ): Promise<RestorePlan> {
-  const plan = await planWhole(bucket, wishes, logger);
+  const plan = await planWhole(bucket, wishes, fs, logger);
   // Refuse a time in the future: with a wrong time zone, the restore would include the very messages that were to be
   // left out. The manifest's time is allowed too, because the broker's clock may have been ahead.
   if (wishes.untilMs !== undefined && wishes.untilMs > Math.max(clock.now(), plan.newest.timeMs)) {
@@ -60,11 +61,12 @@ export async function planRestore(
 async function planWhole(
   bucket: Bucket,
   wishes: RestoreWishes,
+  fs: FileSystem,
   logger: Logger,
 ): Promise<Omit<RestorePlan, 'leavesOlder'>> {
   const passOver = (damage: BucketDamage): void => logger.warn(`${damage.message}; an earlier manifest is used`);
   const log = await BucketLog.open(bucket, passOver);
-  if (log === undefined) throw new GantryError('BUCKET', `${bucket.url} holds no backup: it has no manifest`);
+  if (log === undefined) throw new GantryError('BUCKET', noBackupText(bucket, fs));
   const { untilMs = Number.POSITIVE_INFINITY } = wishes;
   const endAtTime = wishes.untilMs === undefined ? undefined : await log.endAt(untilMs);
   const newest = log.manifest;

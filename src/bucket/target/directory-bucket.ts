@@ -217,6 +217,21 @@ export class DirectoryBucket implements Bucket {
   }
 }
 
+/** Returns the path of a bucket that is a directory. It goes by the address, so that it works on a wrapped bucket too. */
+export function directoryOfBucket({ url }: Bucket): string | undefined {
+  return url.startsWith('file://') ? url.slice('file://'.length) : undefined;
+}
+
+/** Says why a bucket without a manifest is of no use. A missing directory is listed as if it were empty. */
+export function noBackupText(bucket: Bucket, fs: FileSystem): string {
+  const directory = directoryOfBucket(bucket);
+  const isMissing = directory !== undefined && fs.stat(directory) === undefined;
+  const why = isMissing
+    ? 'the directory is missing; check the path, and that its disk is mounted'
+    : 'it has no manifest';
+  return `${bucket.url} holds no backup: ${why}`;
+}
+
 function faultOfDisk(error: unknown): 'full' | 'refusing' | 'away' {
   if (error instanceof GantryError && error.code === 'DISK_FULL') return 'full';
   const { code = '' } = ((error instanceof GantryError ? error.cause : error) ?? {}) as NodeJS.ErrnoException;

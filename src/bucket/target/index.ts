@@ -8,7 +8,7 @@ export {
   type ListedObject,
   listAll,
 } from './bucket.ts';
-export { DirectoryBucket } from './directory-bucket.ts';
+export { DirectoryBucket, directoryOfBucket, noBackupText } from './directory-bucket.ts';
 
 export { type BucketOperation, MemoryBucket, type SeededFaults } from './memory-bucket.ts';
 export { type BucketDependencies, openBucket } from './open-bucket.ts';

@@ -9,7 +9,7 @@ import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, nodeFileSystem, writeWhole } from '../../io/index.ts';
 import { checkContract, keysOf } from './contract.test.support.ts';
 import { MAX_REQUEST_MS } from './directory-bucket.ts';
-import { DirectoryBucket, faultOf, MemoryBucket, openBucket } from './index.ts';
+import { DirectoryBucket, faultOf, MemoryBucket, noBackupText, openBucket } from './index.ts';
 
 const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: {} };
 
@@ -30,6 +30,13 @@ test('a directory keeps the contract, in memory and on the real disk', async (t)
   t.after(() => rmSync(folder, { recursive: true }));
   await checkContract(openBucket(pathToFileURL(folder).href, {}, deps));
   assert.deepEqual(readdirSync(join(folder, '.partial')), []);
+});
+
+test('a directory that is missing is told from one that holds no backup', () => {
+  const { fs, open } = onMemoryDisk();
+  assert.match(noBackupText(open(), fs), /holds no backup: the directory is missing/);
+  fs.makeDirectory('/nfs/bucket');
+  assert.match(noBackupText(open(), fs), /holds no backup: it has no manifest/);
 });
 
 test('a listing of a directory is in the order of keys across pages and folders', async () => {

@@ -12,7 +12,7 @@ import {
   type Timer,
 } from '../../common/index.ts';
 import { epochOf, type Manifest } from '../format/index.ts';
-import { faultOf } from '../target/index.ts';
+import { directoryOfBucket, faultOf } from '../target/index.ts';
 import type { UploadDependencies } from './source.ts';
 import type { UploadStatus } from './status.ts';
 import { Refusal, takeOver } from './take-over.ts';
@@ -29,8 +29,11 @@ const FIRST_RETRY_MS = 500;
 /** A master that is not allowed to write tries again this many rounds later. */
 const REFUSED_ROUNDS = 4;
 
+const FINDINGS = ['backup-failing', 'backup-refused'];
+
 const ADVICE = {
   away: 'The broker keeps trying. Check the network and the server of the bucket.',
+  directoryAway: 'The broker keeps trying. Check that the directory exists, and that its disk is mounted and answers.',
   refusing: 'Check gantryBucket, its endpoint and region, and the credentials and their rights.',
   full: 'Make room in the bucket, or raise its quota.',
   missing: 'Check that the bucket exists.',
@@ -135,7 +138,7 @@ export class Uploader {
     this.#expireBelow = 0;
     tenure.timer?.cancel();
     for (const { reject } of tenure.waiting.splice(0)) reject(notMaster());
-    this.#clearFindings();
+    for (const id of FINDINGS) this.#deps.logger.findings?.withdraw(id);
   }
 
   /**
@@ -226,7 +229,7 @@ export class Uploader {
     this.#manifest = writer.manifest;
     tenure.completeMs = Math.max(tenure.completeMs, completeMs);
     tenure.failure = undefined;
-    this.#clearFindings();
+    for (const id of FINDINGS) clearFinding(logger, id);
     if (isFirst) logger.info(`the backup goes to ${bucket.url}, in epoch ${epochOf(writer.id)}`);
     const failure = writer.compacted.takeFailure();
     if (failure !== undefined && !reportBroken(logger, failure.error)) {
@@ -274,13 +277,11 @@ export class Uploader {
     // A short outage is reported only once the backup is further behind than its limit.
     if (fault !== 'away' || clock.now() - tenure.completeMs > config.gantryBucketMaxLagMillis) {
       const text = `The backup to ${bucket.url} fails: ${errorText(error)}.`;
-      raiseFinding(logger, { id: 'backup-failing', severity: 'warning', text, advice: ADVICE[fault ?? 'other'] });
+      const isDirectoryAway = fault === 'away' && directoryOfBucket(bucket) !== undefined;
+      const advice = ADVICE[isDirectoryAway ? 'directoryAway' : (fault ?? 'other')];
+      raiseFinding(logger, { id: 'backup-failing', severity: 'warning', text, advice });
     }
     return Math.min(this.#roundMs, FIRST_RETRY_MS * 2 ** (count - 1));
-  }
-
-  #clearFindings(): void {
-    for (const id of ['backup-failing', 'backup-refused']) clearFinding(this.#deps.logger, id);
   }
 }
 
