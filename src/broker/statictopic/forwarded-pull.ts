@@ -43,7 +43,8 @@ export function forwardPull(context: Context, request: Request, mapped: MappedPu
       minOffset: Number(ext['minOffset']),
       maxOffset: Number(ext['maxOffset']),
     });
-    // The part has ended and the next one isn't decided yet. Without this pause, a waiting client would ask again
+    // The client has read all of this part, and the offset at which the next part starts is not set yet.
+    // Without this pause, a waiting client would ask again
     // immediately.
     if (code === ResponseCode.PULL_NOT_FOUND && waits) await pause(context);
     const answer = { ...ext, ...place, offsetDelta: mapped.offsetDelta };

@@ -1,6 +1,7 @@
 // Compares the timer's files with its topic's messages in the CommitLog (docs/formats/timer.md). Each unit must point
-// to such a message and be in its slot's chain. Wheel and checkpoint must match the timer log. Re-enqueued units are
-// out of queue order, so records are looked up, mostly sequentially.
+// to such a message and be in its slot's chain. Wheel and checkpoint must match the timer log. Units mostly follow
+// the order of their messages, but a postponed message gets a new unit later. So each unit's record is read by its
+// offset, not in one pass over the CommitLog.
 
 import { javaHashUtf8, peekI64, viewOf } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
@@ -219,11 +220,12 @@ export class TimerCheck {
         },
       );
       if (stop >= log.end) break;
-      // This is the rest of a file that has no filler.
+      // The scan stopped near the end of a file, where no unit fits and the closing filler is missing.
       if (bad < 0) bad = stop;
       from = stop - (stop % log.fileSize) + log.fileSize;
     }
-    // If the units' end is not recorded, zeros must follow the last unit.
+    // If the checkpoint says where the timer log ends, invalid bytes before that end are a fault. Otherwise, zeros
+    // right after the last unit are just unused space.
     if (this.#flushPos <= log.end || (bad >= 0 && !this.#isBlank(bad, raw))) settle();
     else for (const position of this.#strays) if (position >= end) this.#strays.delete(position);
     this.#checkFillers(log, end, raw);
@@ -284,7 +286,8 @@ export class TimerCheck {
         prevPos === -1 || (slot.lastPos < 0 && prevPos >= 0 && prevPos < log.first) || this.#strays.has(prevPos);
       if (prevPos !== slot.lastPos && !isLoose)
         wrong = `the unit before it in the slot of ${slotTime} lies at ${slot.lastPos}; it says ${prevPos}`;
-      // A stop in the middle of a slot has ended the chain here, or the earlier file was removed.
+      // The chain begins at this unit. It is the slot's first, or the broker stopped while delivering the slot and
+      // unlinked the units already delivered, or the earlier units were in a file that has been removed.
       if (prevPos === -1 || slot.firstPos < 0) {
         slot.firstPos = position;
         slot.num = 0;

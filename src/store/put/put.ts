@@ -55,8 +55,8 @@ export class PutRequest extends RecordSource {
   /** The current time, if the caller knows it. With 0 the store asks the clock. */
   now = 0;
   /**
-   * Marks a message that the broker writes itself, with no sender waiting. Reads of old messages don't slow down for
-   * it.
+   * Marks a message that the broker writes itself, with no sender waiting. The store throttles reads of old messages
+   * while it writes clients' messages. A message with this flag does not trigger that.
    */
   isOwn = false;
   /** The result of `MessageStore.queuesOf` for `topic`. Without it, the store looks the queues up. */

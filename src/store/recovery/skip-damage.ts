@@ -6,9 +6,10 @@
 //   4 write the records and sync them             5 cut the index, and remove `skip.json` (`endSkip`)
 //
 // After a kill during 4, the next start finds damaged bytes again. It reads from `skip.json` which messages they held,
-// because the fields that identified them may be overwritten by then. It writes all records of `skip.json` again, since
-// no CRC would reveal a torn mark. After a kill later than step 4, the next start finds `skip.json` and only cuts the
-// index. RocketMQ never replaces a record.
+// because the fields that identified them may be overwritten by then. It checks every record that `skip.json` lists, and
+// rewrites any that differs. A half-written one can look sound, because the body's CRC does not cover the property
+// `gantryLost` that marks it as a replacement. After a kill later than step 4, the next start finds `skip.json` and
+// only cuts the index. RocketMQ never replaces a record.
 
 import { sameBytes } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably, writeWhole } from '../../io/index.ts';
@@ -24,8 +25,8 @@ const INDEX_TIME = 2;
 interface Saved {
   version: 1;
   /**
-   * The checkpoint before and after. If the present one is neither, another broker has run since, and nothing is
-   * written.
+   * The checkpoint's values before and after step 3. If the store's checkpoint matches neither, another broker has run
+   * since, and the saved records are ignored.
    */
   checkpoints: [number[], number[]];
   records: Placeholder[];
