@@ -83,7 +83,7 @@ describe('a damaged record that was durable refuses the start', () => {
   it('the last record of all', async () => {
     const { small, sent } = await stopped();
     flip(small, sent[30]!.wroteOffset + 90);
-    assert.match(await refusal(small), /no sound record lies behind it/);
+    assert.match(await refusal(small), /no sound record follows it/);
   });
 
   it('not what was written after the last time that it was known to be durable', async () => {

@@ -353,7 +353,7 @@ export class DamageCheck {
     const more = runs.length > 1 ? ` (the first of ${runs.length} damaged places)` : '';
     const what =
       behind.records === 0
-        ? 'no sound record lies behind it'
+        ? 'no sound record follows it'
         : `${behind.records} sound records (${behind.bytes} bytes, stored ${time(behind.first)} to ${time(behind.last)}) follow it`;
     return new GantryError(
       'STORE_DAMAGED',
