@@ -12,7 +12,7 @@ import { type BrokerOptions, withDefaults } from './broker-options.ts';
 import type { NameServerRegistration } from './register/name-server-registration.ts';
 import type { Replication } from './role/replication.ts';
 
-/** As in RocketMQ, the second port is this far below the first. */
+/** As in RocketMQ, a broker also listens on its "VIP" port, which is listenPort minus this number. */
 const VIP_PORT_OFFSET = 2;
 
 export class Broker {

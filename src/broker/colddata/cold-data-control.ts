@@ -20,7 +20,7 @@ import type { WaitingRequest } from '../longpolling/waiting-request.ts';
 const WINDOW_MS = 5000;
 /** A group that has read no cold data for this long is forgotten. */
 const RESIDE_MS = 60_000;
-/** As in RocketMQ, a waiting pull runs again at the first end of a window after it has waited this long. */
+/** As in RocketMQ, a held pull waits at least this long. It then runs again when the current window ends. */
 const HOLD_MS = 3000;
 const MAX_HELD = 10_000;
 /** RocketMQ marks automatically adapted thresholds with this text. */
