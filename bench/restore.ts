@@ -41,14 +41,18 @@ async function upload(store: MessageStore, bucket: Bucket): Promise<void> {
 /** Lets all reads share one line of that speed. */
 function throughNetwork(bucket: Bucket): Bucket {
   let freeAt = 0;
+  const carry = (length: number): Promise<void> => {
+    freeAt = Math.max(freeAt, performance.now()) + length / NETWORK_BYTES_PER_MS;
+    return delay(freeAt - performance.now());
+  };
   const get: Bucket['get'] = async (...request) => {
     const bytes = await bucket.get(...request);
-    freeAt = Math.max(freeAt, performance.now()) + bytes.length / NETWORK_BYTES_PER_MS;
-    await delay(freeAt - performance.now());
+    await carry(bytes.length);
     return bytes;
   };
+  const scan: Bucket['scan'] = (key, range, take) => bucket.scan(key, range, take).then(() => carry(range.length));
   const { url, counts } = bucket;
-  return { url, counts, get, list: bucket.list.bind(bucket), put: bucket.put, delete: bucket.delete, close() {} };
+  return { url, counts, get, scan, list: bucket.list.bind(bucket), put: bucket.put, delete: bucket.delete, close() {} };
 }
 
 async function downloadMs(bucket: Bucket): Promise<number> {
@@ -67,6 +71,8 @@ async function downloadMs(bucket: Bucket): Promise<number> {
 }
 
 async function compare(name: string, bucket: Bucket): Promise<void> {
+  // This fills the page cache, so that neither the download nor the restore waits for the bucket's disk.
+  if (name === 'directory') await downloadMs(bucket);
   const plainMs = await downloadMs(bucket);
   rmSync(join(base, 'download'));
   const root = join(base, 'restored');

@@ -25,16 +25,15 @@ import {
   ByteCache,
   Catalog,
   type ColdQueue,
-  FetchBuffers,
   followFork,
   forkIn,
   indexNextFile,
   type LookUpDependencies,
   QueueReads,
   queryKey,
-  readPieces,
   recordAt,
   type SectionDependencies,
+  SpareBuffer,
 } from './cold/index.ts';
 import { BucketDamage, type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
 import { type ExpiryDependencies, expire, nextExpired, sweep } from './repack/index.ts';
@@ -72,7 +71,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly name = 'the bucket, which does not have these bytes and their index yet';
   readonly #deps: ColdTierDependencies;
   readonly #cache: ByteCache;
-  readonly #buffers = new FetchBuffers();
+  readonly #indexBuffer = new SpareBuffer();
   readonly #sections: SectionDependencies;
   readonly #reads: QueueReads;
   readonly #seldom: SeldomWarning;
@@ -102,10 +101,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const { bucket, clock, logger, store } = deps;
     this.#deps = deps;
     this.#cache = new ByteCache(() => store.config.gantryColdCacheBytes);
-    this.#sections = { bucket, cache: this.#cache, readLog: (from, to, buffer) => this.#readLog(from, to, buffer) };
+    this.#sections = {
+      bucket,
+      cache: this.#cache,
+      readLog: async (from, to) => await (await this.#logWith(from, to)).read(from, to),
+      scanLog: async (from, to, take) => await (await this.#logWith(from, to)).scan(from, to, take),
+    };
     this.#reads = new QueueReads({
       ...this.#sections,
-      buffers: this.#buffers,
       pace: (bytes) => store.older.pace(bytes),
       maxRunBytes: () => store.config.maxTransferBytesOnMessageInMemory,
     });
@@ -267,13 +270,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return log;
   }
 
-  async #readLog(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
+  /** Returns the reader of the log, provided that it has [from, to). */
+  async #logWith(from: number, to: number): Promise<BucketLog> {
     const log = await this.#logUpTo(to);
     // `log.read` would throw REMOVED, which makes the store's readers skip the messages or retry immediately. They must
     // wait for a newer catalog instead, so the error gets another code.
     if (!log.has(from, to))
       throw new GantryError('BUCKET', `${log.bucket.url} no longer has the log from ${from} to ${to}`);
-    return await (buffer === undefined ? log.read(from, to) : readPieces(log, from, to, buffer));
+    return log;
   }
 
   // --- The catalog
@@ -380,7 +384,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       const deps = {
         logger,
         log,
-        buffers: this.#buffers,
+        buffer: this.#indexBuffer,
         token: this.#token,
         isBatch,
         hasLightQueues,

@@ -165,6 +165,7 @@ function forWriterOnly(bucket: Bucket, uploader: Uploader): Bucket {
     url: bucket.url,
     counts: bucket.counts,
     get: (...request) => bucket.get(...request),
+    scan: (...request) => bucket.scan(...request),
     list: (...request) => bucket.list(...request),
     put: (...request) => uploader.requireLatest().then(() => bucket.put(...request)),
     delete: (key) => bucket.delete(key),

@@ -90,7 +90,6 @@ test('records stay as they are while the memory of the cache is used again, howe
   // 109,871 is the hash of the tag `odd`.
   assert.deepEqual(bodiesOf(await read(0, 0, [109_871])), sentBodies(range(0, 8).map((i) => 2 * i + 1)));
 
-  // A long read of one piece is checked and moved within the buffer of its GET.
   const log = (await BucketLog.open(world.bucket))!;
   const short = await Promise.all([log.read(1000, MIB / 2), log.read(MIB / 2, MIB + 2000)]);
   assert.ok(Buffer.concat(short).equals(await log.read(1000, MIB + 2000)));

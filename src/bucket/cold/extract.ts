@@ -2,39 +2,78 @@
 // (windows.ts), back to back, in pages.
 
 import { assert, setBytes } from '../../common/index.ts';
-import { PAGE_BYTES, type Pages } from './buffers.ts';
 import { Units } from './section-format.ts';
+
+const PAGE_BYTES = 32 * 1024;
+/** These pages hold one window. */
+const MAX_SPARE_PAGES = (8 * 1024 * 1024) / PAGE_BYTES;
+
+/**
+ * The pages of extracts are used again. Node frees buffers that have lived for a while only at a full garbage
+ * collection, and starts one only after 64 MB of them have piled up. All pages have one size, so any fits any need.
+ */
+export class Pages {
+  readonly #spare: Uint8Array[] = [];
+
+  take(): Uint8Array {
+    return this.#spare.pop() ?? new Uint8Array(PAGE_BYTES);
+  }
+
+  giveBack(pages: readonly Uint8Array[]): void {
+    for (const page of pages) {
+      if (page.length === PAGE_BYTES && this.#spare.length < MAX_SPARE_PAGES) this.#spare.push(page);
+    }
+  }
+}
 
 export class Extract {
   readonly units: Units;
   readonly byteLength: number;
   /** Where each record begins in the pages, and where the last one ends. */
   readonly #starts: Uint32Array;
-  #pages: Uint8Array[];
+  #pages: Uint8Array[] = [];
+  /** The number of records that `fill` has completed. */
+  #filled = 0;
 
-  /**
-   * `window` has the records from `base` on, where `base` is a position like those of `Units.at`. The records are
-   * copied out of `window`.
-   */
-  constructor(units: Units, window: Uint8Array, base: number, pool: Pages) {
-    // The units are copied too, because a view of them would keep all units of the topic in memory.
+  /** The extract has no records until `fill` has been given its window. */
+  constructor(units: Units) {
+    // The units are copied, because a view of them would keep all units of the topic in memory.
     this.units = new Units(Buffer.from(units.bytes));
     const starts = new Uint32Array(units.length + 1);
     for (let i = 0; i < units.length; i++) starts[i + 1] = starts[i]! + units.size(i);
-    const pages = pool.take(starts[units.length]!);
-    const { buffer, byteOffset } = window;
-    for (let i = 0; i < units.length; i++) {
-      const shift = byteOffset + units.at(i) - base - starts[i]!;
-      for (let at = starts[i]!, end = starts[i + 1]!; at < end; ) {
+    this.#starts = starts;
+    this.byteLength = starts[units.length]! + units.bytes.length + starts.byteLength;
+  }
+
+  get isWhole(): boolean {
+    return this.#filled === this.units.length;
+  }
+
+  /**
+   * Copies this queue's bytes out of the next part of the window. The part begins at `base`, which is a position like
+   * those of `Units.at`. A record may reach over several parts.
+   */
+  fill(part: Uint8Array, base: number, pool: Pages): void {
+    const { units } = this;
+    const starts = this.#starts;
+    for (let i = this.#filled; i < units.length && units.at(i) < base + part.length; this.#filled = ++i) {
+      // Adding `shift` turns a position in the pages into one in the part.
+      const shift = units.at(i) - base - starts[i]!;
+      const end = Math.min(starts[i + 1]!, part.length - shift);
+      for (let at = Math.max(starts[i]!, -shift); at < end; ) {
         const inPage = at % PAGE_BYTES;
+        if (inPage === 0) {
+          // The last page is just long enough for the remainder, and is never used again.
+          const left = starts[units.length]! - at;
+          this.#pages.push(left < PAGE_BYTES ? new Uint8Array(left) : pool.take());
+        }
         const length = Math.min(end - at, PAGE_BYTES - inPage);
-        setBytes(pages[(at - inPage) / PAGE_BYTES]!, new Uint8Array(buffer, shift + at, length), inPage);
+        const bytes = new Uint8Array(part.buffer, part.byteOffset + shift + at, length);
+        setBytes(this.#pages[this.#pages.length - 1]!, bytes, inPage);
         at += length;
       }
+      if (end < starts[i + 1]!) return;
     }
-    this.#starts = starts;
-    this.#pages = pages;
-    this.byteLength = starts[units.length]! + units.bytes.length + starts.byteLength;
   }
 
   get hasPages(): boolean {

@@ -1,13 +1,12 @@
-export { FetchBuffers } from './buffers.ts';
 export { ByteCache } from './byte-cache.ts';
 export { Catalog, type Chain, type ColdQueue, emptyChain, packFolder } from './catalog.ts';
 export { followFork, forkIn } from './forks.ts';
 export { indexNextFile } from './indexer.ts';
 export { type LookUpDependencies, queryKey, recordAt } from './look-ups.ts';
-export { readPieces } from './piece-reads.ts';
 export { QueueReads } from './queue-reads.ts';
 export { planRecent, type RecentPlan } from './recent.ts';
 export { Section, type SectionDependencies } from './section.ts';
 export { SectionBuilder } from './section-builder.ts';
 export type { Units } from './section-format.ts';
+export { SpareBuffer } from './spare-buffer.ts';
 export { spanOf } from './windows.ts';

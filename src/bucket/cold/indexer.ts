@@ -19,29 +19,27 @@ import {
   topicSeeds,
 } from '../../store/index.ts';
 import { BucketDamage, type BucketLog, type Piece, withPauses } from '../format/index.ts';
-import type { FetchBuffers } from './buffers.ts';
 import type { Catalog } from './catalog.ts';
-import { readPieces } from './piece-reads.ts';
 import { SectionBuilder } from './section-builder.ts';
+import type { SpareBuffer } from './spare-buffer.ts';
 
 /** A section ends with the piece that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
-/**
- * The usual pace. Other work gets a turn after `records` records, and one GET fetches and checks at most `getBytes`.
- */
-const GENTLE = { records: 256, getBytes: 1024 * 1024 };
+const GET_BYTES = 2 * 1024 * 1024;
+/** The usual pace. Other work gets a turn after `records` records, and `gets` GETs are made at a time. */
+const GENTLE = { records: 256, gets: 1 };
 /**
  * The pace while another file is waiting to be indexed. The usual pace can be too slow for a busy broker or a distant
  * bucket.
  */
-const HURRIED = { records: 2048, getBytes: Number.POSITIVE_INFINITY };
+const HURRIED = { records: 2048, gets: 4 };
 /** A unit has six bytes for its queue offset. */
 const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
 
 export interface IndexerDependencies {
   readonly logger: Logger;
   readonly log: BucketLog;
-  readonly buffers: FetchBuffers;
+  readonly buffer: SpareBuffer;
   readonly token: string;
   readonly hasLightQueues: boolean;
   /** The start of the log on this broker's disk. */
@@ -88,11 +86,11 @@ class FileIndexer {
   }
 
   async run(): Promise<void> {
-    const { buffers, log, logger } = this.#deps;
+    const { log, logger } = this.#deps;
     const start = this.#draft.log.to;
     for await (const piece of log.pieces(start, this.#end)) {
       if (piece.start - this.#builder.from >= SECTION_BYTES) await this.#endSection(piece.start);
-      await buffers.lend(piece.stored, (buffer) => this.#scan(piece, buffer));
+      await this.#scan(piece);
       this.#builder.endPiece(piece.end);
     }
     // Expiry goes file by file, so a section ends with each file, even if it is empty.
@@ -111,43 +109,55 @@ class FileIndexer {
     await this.#deps.log.bucket.put(key, object);
   }
 
-  async #fetch({ start, stored }: Piece, buffer: Uint8Array): Promise<Uint8Array> {
-    const { log, logger, localMinimum } = this.#deps;
-    try {
-      const { getBytes } = this.#pace;
-      for (let at = 0; at < stored; at += getBytes) {
-        await readPieces(log, start + at, start + Math.min(stored, at + getBytes), buffer.subarray(at));
-      }
-      return buffer.subarray(0, stored);
-    } catch (error) {
-      // If the disk still has the file, that is the only sound copy, and throwing keeps the file from being removed. If
-      // the file has left the disk, its messages are lost either way, and indexing continues after the damaged piece.
-      if (!(error instanceof BucketDamage) || start >= localMinimum) throw error;
-      logger.error(
-        `${error.message}, and its file has left the disk: the messages from ${start} to ${start + stored} are lost`,
-      );
-      return new Uint8Array(0);
-    }
+  /** Fetches [from, to), which lies in one piece. Returns undefined if these bytes are lost. */
+  async #fetch(from: number, to: number, pieceEnd: number): Promise<Uint8Array | undefined> {
+    const { buffer, log, logger, localMinimum } = this.#deps;
+    const bytes = buffer.of(to - from);
+    const getBytes = Math.max(GET_BYTES, Math.ceil(bytes.length / this.#pace.gets));
+    const gets = Array.from({ length: Math.ceil(bytes.length / getBytes) }, (_, i) => {
+      const at = from + i * getBytes;
+      return log.read(at, Math.min(to, at + getBytes), bytes.subarray(at - from), { isUncached: true });
+    });
+    // All GETs must have ended before the buffer is used again, even if one has failed.
+    const failure = (await Promise.allSettled(gets)).find((outcome) => outcome.status === 'rejected');
+    if (failure === undefined) return bytes;
+    // If the disk still has the file, that is the only sound copy, and throwing keeps the file from being removed. If
+    // the file has left the disk, its messages are lost either way, and indexing continues after the damaged piece.
+    const error: unknown = failure.reason;
+    if (!(error instanceof BucketDamage) || from >= localMinimum) throw error;
+    logger.error(`${error.message}, and its file has left the disk: the messages from ${from} to ${pieceEnd} are lost`);
+    return undefined;
   }
 
-  async #scan(piece: Piece, buffer: Uint8Array): Promise<void> {
-    const bytes = await this.#fetch(piece, buffer);
+  /** Goes through a piece in parts. Each part begins with the first record that the part before did not hold whole. */
+  async #scan({ start, stored }: Piece): Promise<void> {
     const reader = this.#reader;
-    reader.setWindow(bytes, piece.start, bytes.length, this.#end);
-    while (reader.bytesLeft > 0) {
-      await this.#deps.pause();
-      if (this.#builder.isFull) await this.#endSection(reader.position);
-      this.#scanSome(bytes, piece.start);
+    const [end, partBytes] = [start + stored, this.#pace.gets * GET_BYTES];
+    for (let from = start, length = partBytes; from < end; from = reader.position) {
+      const to = Math.min(end, from + length);
+      const bytes = await this.#fetch(from, to, end);
+      if (bytes === undefined) return;
+      reader.setWindow(bytes, from, bytes.length, this.#end);
+      for (let goesOn = true; goesOn && reader.bytesLeft > 0; ) {
+        await this.#deps.pause();
+        if (this.#builder.isFull) await this.#endSection(reader.position);
+        goesOn = this.#scanSome(bytes, from, to === end);
+      }
+      // A record that is longer than a part, and the search for the record after damage, get the rest of the piece.
+      length = reader.position > from ? partBytes : stored;
     }
   }
 
-  #scanSome(bytes: Uint8Array, base: number): void {
+  /** Returns false if the next record must be read from a new part. */
+  #scanSome(bytes: Uint8Array, base: number, endsPiece: boolean): boolean {
     const reader = this.#reader;
     const { records } = this.#pace;
     for (let n = 0; n < records && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
       const found = reader.next(Verify.STRUCTURE, this.#record);
       if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
-      else if (found !== Found.FILE_END) {
+      else if (found === Found.FILE_END) break;
+      else if (!endsPiece) return false;
+      else {
         // These bytes were damaged before they were uploaded. The search for the next record begins one byte past their
         // start.
         this.#leftOut++;
@@ -155,6 +165,7 @@ class FileIndexer {
         reader.position = recordStarts(bytes.subarray(from - base), from).next().value ?? base + bytes.length;
       }
     }
+    return true;
   }
 
   #take(bytes: Uint8Array, start: number): void {

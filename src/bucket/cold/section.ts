@@ -2,12 +2,10 @@
 // a checksum.
 
 import { GantryError } from '../../common/index.ts';
-import { takeBlocks } from '../format/blocks.ts';
-import { BLOCK_BYTES, BucketDamage, getNeeded, objectBytes } from '../format/index.ts';
-import type { Bucket } from '../target/index.ts';
+import { firstBlock, scanBlocks } from '../format/index.ts';
+import type { Bucket, TakeBytes } from '../target/index.ts';
 import type { ByteCache } from './byte-cache.ts';
 import { type Chain, type ColdQueue, sectionKey } from './catalog.ts';
-import { readBlocks } from './piece-reads.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
   KEY_BYTES,
@@ -24,8 +22,10 @@ import {
 export interface SectionDependencies {
   readonly bucket: Bucket;
   readonly cache: ByteCache;
-  /** Reads the physical offsets [from, to) from the log's pieces. `buffer` is one of `FetchBuffers`. */
-  readLog(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array>;
+  /** Reads the physical offsets [from, to) from the log's pieces. */
+  readLog(from: number, to: number): Promise<Uint8Array>;
+  /** Works like `BucketLog.scan`. */
+  scanLog(from: number, to: number, take: TakeBytes): Promise<void>;
 }
 
 /**
@@ -96,16 +96,8 @@ export class Section {
 
   /** Fetches the first block of a section. Like all methods of this class, it throws BucketError and BucketDamage. */
   static open(deps: SectionDependencies, chain: Chain, number: number): Promise<Section> {
-    const { bucket, cache } = deps;
     const key = sectionKey(chain, number);
-    return cache.load(key, async () => {
-      const answer = await getNeeded(bucket, key, { start: 0, length: objectBytes(BLOCK_BYTES) });
-      const start = Buffer.alloc(Math.max(0, answer.length - (objectBytes(1) - 1)));
-      const fault =
-        start.length < 4 ? 'is cut' : takeBlocks(key, { start: 0, length: answer.length }, answer, 0, start);
-      if (fault !== undefined) throw new BucketDamage(bucket.url, key, fault);
-      return new Section(deps, key, number, start);
-    });
+    return deps.cache.load(key, async () => new Section(deps, key, number, await firstBlock(deps.bucket, key)));
   }
 
   /**
@@ -172,13 +164,18 @@ export class Section {
     return [...found];
   }
 
-  /**
-   * Fetches the bytes [from, to) of the records, counted like `Units.at`. They are not cached. If a buffer of
-   * `FetchBuffers` is given, the result is a part of it.
-   */
-  records(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
-    if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to, buffer);
-    return this.#fetch(this.#layout.records + from, this.#layout.records + to, buffer);
+  /** Hands the bytes [from, to) of the records to `take` as they arrive. Positions are counted like `Units.at`. */
+  scanRecords(from: number, to: number, take: TakeBytes): Promise<void> {
+    const isInLog = this.head.recordBytes === 0;
+    const base = isInLog ? this.head.from : this.#layout.records;
+    const shifted: TakeBytes = (bytes, at) => take(bytes, at - base);
+    return isInLog ? this.#deps.scanLog(base + from, base + to, shifted) : this.#scan(base + from, base + to, shifted);
+  }
+
+  /** Fetches the bytes [from, to) of the records. They are not cached. */
+  records(from: number, to: number): Promise<Uint8Array> {
+    if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to);
+    return this.#fetch(this.#layout.records + from, this.#layout.records + to);
   }
 
   record(units: Units, i: number): Promise<Uint8Array> {
@@ -191,7 +188,13 @@ export class Section {
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
-  #fetch(from: number, to: number, buffer?: Uint8Array): Promise<Uint8Array> {
-    return readBlocks(this.#deps.bucket, { key: this.key, stored: this.#layout.end }, from, to, buffer);
+  async #fetch(from: number, to: number): Promise<Uint8Array> {
+    const target = Buffer.allocUnsafeSlow(to - from);
+    await this.#scan(from, to, (bytes, at) => target.set(bytes, at - from));
+    return target;
+  }
+
+  #scan(from: number, to: number, take: TakeBytes): Promise<void> {
+    return scanBlocks(this.#deps.bucket, { key: this.key, stored: this.#layout.end }, from, to, take);
   }
 }

@@ -3,10 +3,10 @@
 // of its queues. Only the extracts are cached. So a topic that is a hundredth of the log needs a hundredth of the
 // memory, and queues that are read at different places don't push each other out of the cache.
 
-import { type FetchBuffers, Pages } from './buffers.ts';
+import { assert } from '../../common/index.ts';
 import type { ByteCache } from './byte-cache.ts';
 import type { ColdQueue } from './catalog.ts';
-import { Extract } from './extract.ts';
+import { Extract, Pages } from './extract.ts';
 import type { Section } from './section.ts';
 import type { Units } from './section-format.ts';
 
@@ -15,10 +15,12 @@ import type { Units } from './section-format.ts';
  */
 const MAX_DENSE_WINDOW_BYTES = 8 * 1024 * 1024;
 /**
- * At most this many bytes are fetched at the same time, unless one window is longer. Two windows fit with room to
- * spare.
+ * The extracts that are being fetched have at most this many bytes together, unless those of one window are longer. Two
+ * windows fit with room to spare.
  */
 const MAX_BYTES_IN_FLIGHT = 17 * 1024 * 1024;
+/** A fetch counts as at least this many bytes, which limits the number of GETs at a time. */
+const MIN_FETCH_BYTES = MAX_BYTES_IN_FLIGHT / 8;
 
 /** The records of a section that begin in [from, to), counted like `Units.at`. */
 export interface Window {
@@ -33,7 +35,7 @@ export function windowAt(section: Section, topic: readonly Units[], at: number):
   const number = windows.findIndex((end) => at < end);
   const [from, to] = [windows[number - 1] ?? 0, windows[number]!];
   const parts = Math.ceil((to - from) / MAX_DENSE_WINDOW_BYTES);
-  if (parts === 1 || bytesOf(topic.map((units) => units.within(from, to))) <= MAX_DENSE_WINDOW_BYTES / 2) {
+  if (parts === 1 || bytesOf(topic.map((units) => units.within(from, to))) <= MAX_DENSE_WINDOW_BYTES) {
     return { section, from, to };
   }
   const length = Math.ceil((to - from) / parts);
@@ -48,7 +50,6 @@ export function extractKey({ section, from, to }: Window, queue: ColdQueue): str
 
 export interface WindowsDependencies {
   readonly cache: ByteCache;
-  readonly buffers: FetchBuffers;
   /** Resolves when the budget for cold reads allows this many bytes. */
   pace(bytes: number): Promise<void>;
 }
@@ -109,26 +110,27 @@ export class Windows {
    * Makes the extracts of `wanted` and of those siblings that have none in the cache. Returns them by `ColdQueue.id`.
    */
   async #fetch(window: Window, wanted: ColdQueue, siblings: readonly ColdQueue[]): Promise<Map<number, Extract>> {
-    const { buffers, cache, pace } = this.#deps;
+    const { cache, pace } = this.#deps;
     const parts = (await window.section.unitsOf(siblings))
       .map((all, i) => ({ queue: siblings[i]!, units: all.within(window.from, window.to) }))
       .filter(({ queue, units }) => units.length > 0 && (queue === wanted || !cache.has(extractKey(window, queue))));
     const [from, to] = spanOf(parts.map(({ units }) => units));
-    await this.#admit(to - from);
+    const held = Math.max(MIN_FETCH_BYTES, bytesOf(parts.map(({ units }) => units)));
+    await this.#admit(held);
     try {
       await pace(to - from);
-      return await buffers.lend(to - from, async (buffer) => {
-        const bytes = await window.section.records(from, to, buffer);
-        const made = new Map<number, Extract>();
-        for (const { queue, units } of parts) {
-          const extract = new Extract(units, bytes, from, this.#pages);
-          made.set(queue.id, extract);
-          this.#keep(extractKey(window, queue), extract);
-        }
-        return made;
+      const extracts = parts.map(({ units }) => new Extract(units));
+      await window.section.scanRecords(from, to, (bytes, at) => {
+        for (const extract of extracts) extract.fill(bytes, at, this.#pages);
       });
+      assert(
+        extracts.every(({ isWhole }) => isWhole),
+        'a window lacks bytes of its records',
+      );
+      for (const [i, { queue }] of parts.entries()) this.#keep(extractKey(window, queue), extracts[i]!);
+      return new Map(parts.map(({ queue }, i) => [queue.id, extracts[i]!]));
     } finally {
-      this.#inFlight -= to - from;
+      this.#inFlight -= held;
       this.#startWaiting();
     }
   }

@@ -3,19 +3,13 @@
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
-import type { Bucket } from '../target/index.ts';
-import { blockRange, takeBlocks } from './blocks.ts';
-import { BucketDamage, getNeeded } from './damage.ts';
+import type { Bucket, ScanOptions, TakeBytes } from '../target/index.ts';
+import { scanBlocks } from './blocks.ts';
+import { BucketDamage } from './damage.ts';
 import { newestManifest } from './find-manifest.ts';
 import { LogIndex } from './log-index.ts';
 import type { Manifest, Piece } from './manifest.ts';
 import { epochOf, manifestKey, pieceKey } from './names.ts';
-
-/**
- * From this length on, a read within one piece returns a part of the GET's own buffer, which is only slightly longer
- * than the result.
- */
-const IN_PLACE_BYTES = 1024 * 1024;
 
 /** Returns the physical offset up to which two manifests of one bucket describe the same log. */
 export function sharedEnd(older: Manifest, newer: Manifest): number {
@@ -73,20 +67,38 @@ export class BucketLog {
   }
 
   /**
-   * Returns the bytes [from, to) of the log, with one GET for each piece that they touch. A filler (the padding that
-   * ends a file) reads as zeros after its first eight bytes. `into` is used for the result if it is given. `scratch` is
-   * offered to the GETs, which saves them an allocation (see `Bucket.get`). It must not overlap `into`.
+   * Returns the bytes [from, to) of the log. A filler (the padding that ends a file) reads as zeros after its first
+   * eight bytes. `into` is used for the result if it is given.
+   * @throws as `scan`
+   */
+  async read(from: number, to: number, into?: Uint8Array, options?: ScanOptions): Promise<Uint8Array> {
+    this.#require(from, to);
+    const target = into?.subarray(0, to - from) ?? Buffer.allocUnsafe(to - from);
+    let filled = 0;
+    const take: TakeBytes = (bytes, at) => {
+      target.fill(0, filled, at - from).set(bytes, at - from);
+      filled = at - from + bytes.length;
+    };
+    await this.scan(from, to, take, options);
+    return target.fill(0, filled);
+  }
+
+  /**
+   * Hands the bytes [from, to) of the log to `take`, in order and each once, with one GET for each piece that they
+   * touch. The zeros of fillers are left out.
    * @throws BucketError, BucketDamage, and GantryError REMOVED if the bucket does not have the range (any more).
    */
-  async read(from: number, to: number, into?: Uint8Array, scratch?: Uint8Array): Promise<Uint8Array> {
+  async scan(from: number, to: number, take: TakeBytes, options?: ScanOptions): Promise<void> {
+    let next = from;
+    const takeNext: TakeBytes = (bytes, at) => {
+      next = at + bytes.length;
+      take(bytes, at);
+    };
     for (let missed = ''; ; ) {
       const manifest = this.#manifest;
-      if (!this.has(from, to)) {
-        const has = `${this.bucket.url} has the log from ${manifest.start} to ${manifest.end}`;
-        throw new GantryError('REMOVED', `${has}${manifest.gaps.length > 0 ? ' with gaps' : ''}, not ${from} to ${to}`);
-      }
+      this.#require(from, to);
       try {
-        return await this.#readWith(manifest, from, to, into, scratch);
+        return await this.#scanWith(manifest, next, to, takeNext, options);
       } catch (error) {
         // The writer removes pieces that it has merged, so a missing piece is looked up in a newer manifest. If that
         // manifest names the same piece, the piece is really lost.
@@ -116,36 +128,27 @@ export class BucketLog {
     return piece.start + at;
   }
 
-  async #readWith(
-    manifest: Manifest,
-    from: number,
-    to: number,
-    into: Uint8Array | undefined,
-    scratch: Uint8Array | undefined,
-  ): Promise<Uint8Array> {
-    const { url } = this.bucket;
-    let target = into?.subarray(0, to - from);
+  #require(from: number, to: number): void {
+    if (this.has(from, to)) return;
+    const { start, end, gaps } = this.#manifest;
+    const has = `${this.bucket.url} has the log from ${start} to ${end}${gaps.length > 0 ? ' with gaps' : ''}`;
+    throw new GantryError('REMOVED', `${has}, not ${from} to ${to}`);
+  }
+
+  async #scanWith(manifest: Manifest, from: number, to: number, take: TakeBytes, options?: ScanOptions): Promise<void> {
     let at = from;
     for await (const piece of this.#index.pieces(manifest.log, from, to)) {
-      if (piece.start > at) break;
-      const end = Math.min(to, piece.end);
-      const storedEnd = Math.max(at, Math.min(end, piece.start + piece.stored));
+      const { start, stored } = piece;
+      if (start > at) break;
+      const storedEnd = Math.min(to, start + stored);
       if (storedEnd > at) {
-        const key = pieceKey(piece, manifest.fileSize);
-        const range = blockRange(at - piece.start, storedEnd - piece.start, piece.stored);
-        const answer = await getNeeded(this.bucket, key, range, target && scratch);
-        // The answer can serve as its own target: `takeBlocks` checks a block before moving it, and overwrites only
-        // bytes that it no longer needs.
-        if (at === from && storedEnd === to && to - from >= IN_PLACE_BYTES) target ??= answer.subarray(0, to - from);
-        target ??= Buffer.allocUnsafe(to - from);
-        const fault = takeBlocks(key, range, answer, at - piece.start, target.subarray(at - from, storedEnd - from));
-        if (fault !== undefined) throw new BucketDamage(url, key, fault);
+        const object = { key: pieceKey(piece, manifest.fileSize), stored };
+        const takeInLog: TakeBytes = (bytes, inPiece) => take(bytes, start + inPiece);
+        await scanBlocks(this.bucket, object, at - start, storedEnd - start, takeInLog, options);
       }
-      target ??= Buffer.allocUnsafe(to - from);
-      target.fill(0, storedEnd - from, end - from);
-      at = end;
+      at = Math.min(to, piece.end);
     }
-    if (at < to) throw new BucketDamage(url, manifestKey(manifest), `names no piece for the physical offset ${at}`);
-    return target ?? Buffer.alloc(0);
+    if (at >= to) return;
+    throw new BucketDamage(this.bucket.url, manifestKey(manifest), `names no piece for the physical offset ${at}`);
   }
 }

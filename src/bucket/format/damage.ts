@@ -16,14 +16,14 @@ export class BucketDamage extends GantryError {
 }
 
 /** Fetches an object that must be there. @throws BucketDamage if it is not, and BucketError. */
-export async function getNeeded(
-  bucket: Bucket,
-  key: string,
-  range?: ByteRange,
-  into?: Uint8Array,
-): Promise<Uint8Array> {
+export function getNeeded(bucket: Bucket, key: string, range?: ByteRange): Promise<Uint8Array> {
+  return needed(bucket, key, bucket.get(key, range));
+}
+
+/** Waits for a request for an object that must be there. */
+export async function needed<T>(bucket: Bucket, key: string, request: Promise<T>): Promise<T> {
   try {
-    return await bucket.get(key, range, into);
+    return await request;
   } catch (error) {
     throw faultOf(error) === 'missing' ? new BucketDamage(bucket.url, key, 'is missing', true) : error;
   }

@@ -1,4 +1,4 @@
-export { addSums, BLOCK_BYTES, objectBytes } from './blocks.ts';
+export { addSums, BLOCK_BYTES, firstBlock, objectBytes, scanBlocks } from './blocks.ts';
 export { BucketLog, sharedEnd } from './bucket-log.ts';
 export { COMPACTED_LIST, type CompactedQueue, readCompactedList, readCompactedQueue } from './compacted.ts';
 export { BucketDamage, getNeeded } from './damage.ts';

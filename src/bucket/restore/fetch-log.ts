@@ -3,14 +3,14 @@
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
-import { BucketDamage, objectBytes, type Piece, sharedEnd } from '../format/index.ts';
+import { BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
 import { later } from '../target/directory-files.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 
 /**
- * One connection to S3 delivers less than 100 MB/s, so several lanes fetch in parallel. Each lane has two buffers for a
- * piece, 16 MiB in all.
+ * One connection to S3 delivers less than 100 MB/s, so several lanes fetch in parallel. Each lane has a buffer for a
+ * piece.
  */
 const LANES = 8;
 /** After this many bytes the files are synced, and a later attempt need not fetch them again. */
@@ -82,17 +82,16 @@ export class LogFetch {
     const { log, from, end } = this.#plan;
     const first = this.#work.state!.fetched;
     // New buffers for each piece would cause a full garbage collection every few pieces.
-    let [buffer, scratch] = [new Uint8Array(0), new Uint8Array(0)];
+    let buffer = new Uint8Array(0);
     for (let next = await pieces.next(); !next.done && this.#failure === undefined; next = await pieces.next()) {
       const piece = next.value;
       const [start, stop] = [Math.max(piece.start, first), Math.min(piece.end, end)];
       const length = Math.min(piece.start + piece.stored, end) - start;
       if (piece.stored > buffer.length) {
         buffer = Buffer.allocUnsafeSlow(Math.ceil(piece.stored / BUFFER_STEP_BYTES) * BUFFER_STEP_BYTES);
-        scratch = Buffer.allocUnsafeSlow(objectBytes(buffer.length));
       }
       try {
-        if (length > 0) await this.#write(start, await log.read(start, start + length, buffer, scratch));
+        if (length > 0) await this.#write(start, await log.read(start, start + length, buffer));
         this.#wrote(start, stop);
       } catch (error) {
         if (!(error instanceof BucketDamage)) throw error;

@@ -14,7 +14,6 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
   const { clock, logger } = deps;
   const seldom = new SeldomWarning(clock, logger);
   let hasAnswered = false;
-  let hasRetried = false;
   const patiently = async <T>(request: () => Promise<T>): Promise<T> => {
     const giveUpAt = clock.monotonic() + patienceMs;
     for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(MAX_PAUSE_MS, 2 * pauseMs)) {
@@ -24,7 +23,6 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
         return answer;
       } catch (error) {
         if (faultOf(error) !== 'away' || !hasAnswered || clock.monotonic() >= giveUpAt) throw error;
-        hasRetried = true;
         seldom.warn('away', `${errorText(error)}; this is tried again for ${durationText(patienceMs)}`);
         await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
       }
@@ -34,8 +32,8 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
   return {
     url: bucket.url,
     counts: bucket.counts,
-    // A GET that has timed out may still write to its buffer, so after a retry the callers' buffers are not used.
-    get: (key, range, into) => patiently(() => bucket.get(key, range, hasRetried ? undefined : into)),
+    get: (...request) => patiently(() => bucket.get(...request)),
+    scan: (...request) => patiently(() => bucket.scan(...request)),
     list: (prefix, options) => patiently(() => bucket.list(prefix, options)),
     put: refuse,
     delete: refuse,

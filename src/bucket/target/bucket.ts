@@ -49,6 +49,14 @@ export interface ByteRange {
   readonly length: number;
 }
 
+/** Receives bytes and their position. The bytes are valid only during the call. */
+export type TakeBytes = (bytes: Uint8Array, at: number) => void;
+
+export interface ScanOptions {
+  /** Reads from the bucket's disk itself where that is possible, and not from this machine's page cache. */
+  readonly isUncached?: boolean;
+}
+
 export interface PutOptions {
   /** Does not overwrite an existing object. Of two simultaneous puts with this option, only one wins. */
   readonly ifAbsent?: boolean;
@@ -77,14 +85,14 @@ export interface Bucket {
   /** Names the bucket and prefix for people. It holds no secret. */
   readonly url: string;
   readonly counts: Readonly<BucketCounts>;
+  /** Returns an object or a part of it. A range that reaches past the end gives fewer bytes, or none. */
+  get(key: string, range?: ByteRange): Promise<Uint8Array>;
   /**
-   * Returns an object or a part of it. A range that reaches past the end gives fewer bytes, or none.
-   *
-   * `into` saves an allocation: if the bytes fit, a target may read them into the start of `into` and return that part.
-   * The caller must always use the result, not `into`. After a failure other than `missing`, the request may still
-   * write to `into`.
+   * Hands a range to `take` as it arrives, so that a long GET needs no buffer of its length. The parts come in order,
+   * but after a broken answer they begin again, and a server may send more than the range. `take` must not throw, and
+   * is not called once the promise has settled.
    */
-  get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array>;
+  scan(key: string, range: ByteRange, take: TakeBytes, options?: ScanOptions): Promise<void>;
   /**
    * Stores an object, which may be given in parts. The bytes must not change until the promise settles. The result is
    * false if `ifAbsent` found an object. That object may be the caller's own, stored by an attempt whose answer was

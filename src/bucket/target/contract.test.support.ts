@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { type Bucket, listAll } from './bucket.ts';
+import { alignedBytes } from './direct-io.ts';
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
@@ -9,6 +10,24 @@ export async function keysOf(bucket: Bucket, prefix = '', after?: string): Promi
   const keys: string[] = [];
   for await (const { key } of listAll(bucket, prefix, after)) keys.push(key);
   return keys;
+}
+
+/** Returns what a scan delivers. */
+async function scanned(
+  bucket: Bucket,
+  key: string,
+  start: number,
+  length: number,
+  isUncached = false,
+): Promise<Buffer> {
+  const parts: Array<[Buffer, number]> = [];
+  await bucket.scan(key, { start, length }, (bytes, at) => parts.push([Buffer.from(bytes), at]), { isUncached });
+  let next = start;
+  for (const [bytes, at] of parts) {
+    assert.equal(at, next);
+    next += bytes.length;
+  }
+  return Buffer.concat(parts.map(([bytes]) => bytes));
 }
 
 /** The bucket must be empty. */
@@ -21,10 +40,9 @@ export async function checkContract(bucket: Bucket): Promise<void> {
   assert.equal(text(await bucket.get('log/1', { start: 2, length: 3 })), '234');
   assert.equal(text(await bucket.get('log/1', { start: 8, length: 30 })), '89');
   assert.equal(text(await bucket.get('log/1', { start: 10, length: 1 })), '');
-  const into = Buffer.alloc(8, '.');
-  assert.equal(text(await bucket.get('log/1', { start: 7, length: 5 }, into.subarray(1, 6))), '789');
-  assert.equal(text(await bucket.get('log/1', { start: 0, length: 9 }, into.subarray(1, 6))), '012345678');
-  assert.match(text(into), /^\.(789|\.{3})\.{4}$/);
+  assert.equal(text(await scanned(bucket, 'log/1', 7, 5)), '789');
+  assert.equal(text(await scanned(bucket, 'log/1', 10, 1)), '');
+  await assert.rejects(scanned(bucket, 'log/0', 0, 1), { code: 'BUCKET', fault: 'missing' });
 
   assert.equal(await bucket.put('log/1', Buffer.from('other'), { ifAbsent: true }), false);
   assert.equal(text(await bucket.get('log/1')), '0123456789');
@@ -38,9 +56,13 @@ export async function checkContract(bucket: Bucket): Promise<void> {
   assert.equal(text(await bucket.get('log/2')), '');
 
   const odd = 'topics/%RETRY%a|b+c=d/0';
-  const large = Buffer.alloc(700_000, 'large');
+  const large = alignedBytes(1_200_000).fill('large');
   await bucket.put(odd, large);
   assert.ok(large.equals(await bucket.get(odd)));
+  for (const isUncached of [false, true]) {
+    assert.ok(large.subarray(4097).equals(await scanned(bucket, odd, 4097, 2_000_000, isUncached)));
+    assert.ok(large.subarray(3, 8195).equals(await scanned(bucket, odd, 3, 8192, isUncached)));
+  }
   await bucket.put('log/3', Buffer.from('3'));
   await bucket.put('manifest', Buffer.from('m'));
   assert.deepEqual(await keysOf(bucket), ['log/1', 'log/2', 'log/3', 'manifest', odd]);

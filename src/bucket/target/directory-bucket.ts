@@ -16,6 +16,8 @@ import {
   type PutOptions,
   pageOf,
   partsOf,
+  type ScanOptions,
+  type TakeBytes,
   zeroCounts,
 } from './bucket.ts';
 import { type DirectoryFiles, directoryFilesOf } from './directory-files.ts';
@@ -59,14 +61,26 @@ export class DirectoryBucket implements Bucket {
     this.#files = directoryFilesOf(deps.fs);
   }
 
-  get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array> {
+  get(key: string, range?: ByteRange): Promise<Uint8Array> {
     this.counts.gets++;
     return this.#request('read', key, async () => {
       const { start = 0, length = Number.POSITIVE_INFINITY } = range ?? {};
-      const bytes = await this.#files.read(this.#pathOf(key), start, length, into);
+      const bytes = await this.#files.read(this.#pathOf(key), start, length);
       if (bytes === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
       this.counts.bytesRead += bytes.length;
       return bytes;
+    });
+  }
+
+  scan(key: string, range: ByteRange, take: TakeBytes, options: ScanOptions = {}): Promise<void> {
+    this.counts.gets++;
+    return this.#request('read', key, async (isGivenUp) => {
+      const takeInTime: TakeBytes = (bytes, at) => {
+        this.counts.bytesRead += bytes.length;
+        if (!isGivenUp()) take(bytes, at);
+      };
+      const isThere = await this.#files.scan(this.#pathOf(key), range, takeInTime, options);
+      if (!isThere) throw new BucketError('missing', `${this.url}/${key} is missing`);
     });
   }
 

@@ -4,17 +4,18 @@
 
 import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { type Done, type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import type { ByteRange, ScanOptions, TakeBytes } from './bucket.ts';
+import { alignedBytes, scanDirectly, writeDirectly } from './direct-io.ts';
 
 export interface DirectoryFiles {
   /** Returns undefined if there is nothing at that path. */
   stat(path: string): Promise<{ size: number; isDirectory: boolean; modifiedMs: number } | undefined>;
   /** Returns an empty list if the folder does not exist. */
   list(folder: string): Promise<string[]>;
-  /**
-   * Returns undefined if there is no such file, and fewer bytes than requested at the end of the file. `Bucket.get`
-   * explains `into`.
-   */
-  read(path: string, start: number, length: number, into?: Uint8Array): Promise<Uint8Array | undefined>;
+  /** Returns undefined if there is no such file, and fewer bytes than requested at the end of the file. */
+  read(path: string, start: number, length: number): Promise<Uint8Array | undefined>;
+  /** Works like `Bucket.scan`. Returns false if there is no such file. */
+  scan(path: string, range: ByteRange, take: TakeBytes, options: ScanOptions): Promise<boolean>;
   /** Makes a new file whose content is durable. */
   write(path: string, parts: readonly Uint8Array[]): Promise<void>;
   rename(from: string, to: string): Promise<void>;
@@ -27,10 +28,12 @@ export interface DirectoryFiles {
 }
 
 /**
- * One write holds a thread, and with it a core, until the system has copied its bytes. So a piece is written in several
- * smaller writes.
+ * A read or write through the page cache holds a thread, and with it a core, until the system has copied its bytes. So
+ * a piece is moved in parts of this size.
  */
-const MAX_WRITE_BYTES = 1024 * 1024;
+const PART_BYTES = 1024 * 1024;
+/** The buffers of scans that have ended. The references are weak, so that an idle broker gives the memory back. */
+const spareBuffers: Array<WeakRef<Uint8Array>> = [];
 
 export function directoryFilesOf(fs: FileSystem): DirectoryFiles {
   return fs === nodeFileSystem ? MACHINE_FILES : filesOn(fs);
@@ -48,14 +51,11 @@ const MACHINE_FILES: DirectoryFiles = {
     return found && { size: found.size, isDirectory: found.isDirectory(), modifiedMs: found.mtimeMs };
   },
   list: async (folder) => (await readdir(folder).catch(unlessMissing)) ?? [],
-  async read(path, start, length, into) {
+  async read(path, start, length) {
     const file = await open(path, 'r').catch(unlessMissing);
     if (file === undefined) return undefined;
     try {
-      const bytes =
-        into !== undefined && length <= into.length
-          ? into.subarray(0, length)
-          : Buffer.allocUnsafeSlow(Math.max(0, Math.min((await file.stat()).size - start, length)));
+      const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min((await file.stat()).size - start, length)));
       let filled = 0;
       for (let got = -1; got !== 0 && filled < bytes.length; filled += got) {
         got = (await file.read(bytes, filled, bytes.length - filled, start + filled)).bytesRead;
@@ -65,14 +65,33 @@ const MACHINE_FILES: DirectoryFiles = {
       await file.close();
     }
   },
+  async scan(path, { start, length }, take, { isUncached }) {
+    const file = await open(path, 'r').catch(unlessMissing);
+    if (file === undefined) return false;
+    const buffer = spareBuffers.pop()?.deref() ?? alignedBytes(PART_BYTES);
+    try {
+      const end = start + length;
+      let at = isUncached ? await scanDirectly(path, start, end, buffer, take) : start;
+      for (let got = -1; got !== 0 && at < end; at += got) {
+        got = (await file.read(buffer, 0, Math.min(buffer.length, end - at), at)).bytesRead;
+        take(buffer.subarray(0, got), at);
+      }
+      return true;
+    } finally {
+      spareBuffers.push(new WeakRef(buffer));
+      await file.close();
+    }
+  },
   async write(path, parts) {
     // A backup holds the users' passwords, so only its owner and group may read it.
     const file = await open(path, 'wx', 0o660);
     try {
+      let position = 0;
       for (const part of parts) {
-        for (let at = 0; at < part.length; ) {
-          at += (await file.write(part, at, Math.min(part.length - at, MAX_WRITE_BYTES))).bytesWritten;
+        for (let at = position === 0 ? await writeDirectly(path, part) : 0; at < part.length; ) {
+          at += (await file.write(part, at, Math.min(part.length - at, PART_BYTES), position + at)).bytesWritten;
         }
+        position += part.length;
       }
       await file.datasync();
     } finally {
@@ -114,6 +133,11 @@ function filesOn(fs: FileSystem): DirectoryFiles {
       } finally {
         file.close();
       }
+    },
+    async scan(path, { start, length }, take) {
+      const bytes = await this.read(path, start, length);
+      if (bytes !== undefined) take(bytes, start);
+      return bytes !== undefined;
     },
     async write(path, parts) {
       const file = fs.open(path, 'create');

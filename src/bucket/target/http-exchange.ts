@@ -3,6 +3,7 @@
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingHttpHeaders } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { bytesText, type Clock, durationText } from '../../common/index.ts';
+import type { TakeBytes } from './bucket.ts';
 
 export interface HttpServer {
   readonly isTls: boolean;
@@ -16,14 +17,19 @@ export interface HttpRequest {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: readonly Uint8Array[];
   readonly maxAnswerBytes: number;
-  /** The body of a partial answer (206) is read into this buffer, if its length is announced and fits. */
-  readonly into?: Uint8Array | undefined;
+  /** May return a function that gets the body of an answer as it arrives. The answer's own `body` is then empty. */
+  readonly receiverFor?: ((head: HttpHead) => TakeBytes | undefined) | undefined;
 }
 
-export interface HttpAnswer {
+export interface HttpHead {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
+}
+
+export interface HttpAnswer extends HttpHead {
   readonly body: Buffer;
+  /** The length of the body as it was received. */
+  readonly size: number;
 }
 
 /**
@@ -44,7 +50,7 @@ export class HttpConnections {
   }
 
   /** Rejects if no whole answer comes. The body is no longer read once the promise has settled. */
-  exchange({ method, path, headers, body, maxAnswerBytes, into }: HttpRequest): Promise<HttpAnswer> {
+  exchange({ method, path, headers, body, maxAnswerBytes, receiverFor }: HttpRequest): Promise<HttpAnswer> {
     const { isTls, hostname, port } = this.#server;
     return new Promise((resolve, reject) => {
       const send = isTls ? httpsRequest : httpRequest;
@@ -67,14 +73,17 @@ export class HttpConnections {
         const announced = Number(response.headers['content-length']);
         response.on('error', () => fail(new Error('the connection broke in the middle of the answer')));
         if (announced > maxAnswerBytes) return tooLarge();
+        const head = { status: response.statusCode ?? 0, headers: response.headers };
+        const receive = receiverFor?.(head);
         // With a known length, each chunk is copied into place as it arrives, so memory holds the object only once.
-        const whole = announced >= 0 ? bufferFor(announced, response.statusCode === 206 ? into : undefined) : undefined;
+        const whole = receive === undefined && announced >= 0 ? Buffer.allocUnsafeSlow(announced) : undefined;
         const chunks: Buffer[] = [];
         let size = 0;
         response.on('data', (chunk: Buffer) => {
-          // The next attempt may have begun, and the buffer belongs to it.
+          // The next attempt may have begun, and the receiver belongs to it.
           if (hasFailed) return;
-          if (whole === undefined) chunks.push(chunk);
+          if (receive !== undefined) receive(chunk, size);
+          else if (whole === undefined) chunks.push(chunk);
           else chunk.copy(whole, size);
           size += chunk.length;
           moved += chunk.length;
@@ -85,7 +94,7 @@ export class HttpConnections {
           // A server may refuse before it has read the body.
           if (!request.writableEnded) request.destroy();
           const bytes = whole?.subarray(0, size) ?? Buffer.concat(chunks);
-          resolve({ status: response.statusCode ?? 0, headers: response.headers, body: bytes });
+          resolve({ ...head, body: bytes, size });
         });
       });
       writeSlices(request, slicesOf(body), (bytes) => {
@@ -99,12 +108,7 @@ export class HttpConnections {
   }
 }
 
-function bufferFor(length: number, into: Uint8Array | undefined): Buffer {
-  if (into === undefined || into.length < length) return Buffer.allocUnsafeSlow(length);
-  return Buffer.from(into.buffer, into.byteOffset, length);
-}
-
-function* slicesOf(parts: readonly Uint8Array[]): Generator<Uint8Array> {
+export function* slicesOf(parts: readonly Uint8Array[]): Generator<Uint8Array> {
   for (const part of parts) {
     for (let at = 0; at < part.length; at += SLICE_BYTES) yield part.subarray(at, at + SLICE_BYTES);
   }

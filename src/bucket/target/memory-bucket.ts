@@ -15,6 +15,7 @@ import {
   type PutOptions,
   pageOf,
   partsOf,
+  type TakeBytes,
   zeroCounts,
 } from './bucket.ts';
 
@@ -31,6 +32,8 @@ export interface SeededFaults {
   readonly arrivesLate?: number;
 }
 
+/** Like the parts that a network brings, these end in the middle of blocks and records. */
+const PART_BYTES = 50_001;
 const COUNT_OF = { get: 'gets', put: 'puts', list: 'lists', delete: 'deletes' } as const;
 
 export class MemoryBucket implements Bucket {
@@ -51,16 +54,24 @@ export class MemoryBucket implements Bucket {
     this.objects = objects;
   }
 
-  get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array> {
+  get(key: string, range?: ByteRange): Promise<Uint8Array> {
     return this.#request('get', key, () => {
       const whole = this.objects.get(key);
       if (whole === undefined) throw new BucketError('missing', `${this.url}/${key} is missing`);
       const bytes = range === undefined ? whole : whole.subarray(range.start, range.start + range.length);
       this.counts.bytesRead += bytes.length;
-      if (into === undefined || into.length < bytes.length) return Buffer.from(bytes);
-      into.set(bytes);
-      return into.subarray(0, bytes.length);
+      return Buffer.from(bytes);
     });
+  }
+
+  async scan(key: string, range: ByteRange, take: TakeBytes): Promise<void> {
+    const bytes = await this.get(key, range);
+    for (let at = 0; at < bytes.length; at += PART_BYTES) {
+      const part = bytes.subarray(at, at + PART_BYTES);
+      take(part, range.start + at);
+      // Other targets use their buffers again, so a reader that keeps a part must fail here too.
+      part.fill(0);
+    }
   }
 
   put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {

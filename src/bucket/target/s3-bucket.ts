@@ -11,6 +11,7 @@ import {
   type ListPage,
   type PutOptions,
   partsOf,
+  type TakeBytes,
   zeroCounts,
 } from './bucket.ts';
 import { type BucketAccess, type S3Address, s3AddressOf } from './s3-address.ts';
@@ -33,9 +34,14 @@ export class S3Bucket implements Bucket {
     this.#deps = deps;
   }
 
-  async get(key: string, range?: ByteRange, into?: Uint8Array): Promise<Uint8Array> {
+  async get(key: string, range?: ByteRange): Promise<Uint8Array> {
     checkKey(this.url, key);
-    return (await this.#loaded()).get(key, range, into);
+    return (await this.#loaded()).get(key, range);
+  }
+
+  async scan(key: string, range: ByteRange, take: TakeBytes): Promise<void> {
+    checkKey(this.url, key);
+    return (await this.#loaded()).scan(key, range, take);
   }
 
   async put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {

@@ -1,9 +1,9 @@
 // The four requests of a bucket in S3's protocol, signed with Signature Version 4. This module and its two libraries
 // are loaded by the first request (s3-bucket.ts).
 
-import { subtle } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import aws4 from 'aws4';
-import { errorText, type Random } from '../../common/index.ts';
+import { type Clock, errorText, loopShare, type Random } from '../../common/index.ts';
 import {
   type BucketCounts,
   BucketError,
@@ -11,8 +11,9 @@ import {
   type ListOptions,
   type ListPage,
   MAX_PAGE_OBJECTS,
+  type TakeBytes,
 } from './bucket.ts';
-import { type HttpAnswer, HttpConnections } from './http-exchange.ts';
+import { type HttpAnswer, HttpConnections, type HttpHead, type HttpRequest, slicesOf } from './http-exchange.ts';
 import type { S3Address } from './s3-address.ts';
 import { failureOf, listPageOf } from './s3-answers.ts';
 import { type CredentialsDependencies, CredentialsSource, type S3Credentials } from './s3-credentials.ts';
@@ -28,7 +29,7 @@ interface Call<T> {
   readonly query?: Record<string, string>;
   readonly headers?: Record<string, string>;
   readonly body?: readonly Uint8Array[];
-  readonly into?: Uint8Array | undefined;
+  readonly receiverFor?: HttpRequest['receiverFor'];
   /** Returns undefined for an answer that is a failure. `code` is S3's name for an error. */
   read(answer: HttpAnswer, code: string): T | undefined;
 }
@@ -63,16 +64,32 @@ export class S3Client {
     this.#connections = new HttpConnections(address, deps.clock);
   }
 
-  async get(key: string, range: ByteRange | undefined, into: Uint8Array | undefined): Promise<Uint8Array> {
+  async get(key: string, range: ByteRange | undefined): Promise<Uint8Array> {
     const bytes = await this.#call({
       kind: 'gets',
       key,
-      into,
-      headers: range === undefined ? {} : { Range: `bytes=${range.start}-${range.start + range.length - 1}` },
+      headers: range === undefined ? {} : rangeHeader(range),
       read: (answer) => (range !== undefined ? partOf(answer, range) : answer.status === 200 ? answer.body : undefined),
     });
     this.#counts.bytesRead += bytes.length;
     return bytes;
+  }
+
+  async scan(key: string, range: ByteRange, take: TakeBytes): Promise<void> {
+    await this.#call({
+      kind: 'gets',
+      key,
+      headers: rangeHeader(range),
+      receiverFor: (head) => {
+        const start = startOfBody(head, range);
+        if (start === undefined) return undefined;
+        return (bytes, at) => {
+          this.#counts.bytesRead += bytes.length;
+          take(bytes, start + at);
+        };
+      },
+      read: (answer) => partOf(answer, range),
+    });
   }
 
   async put(key: string, body: readonly Uint8Array[], ifAbsent: boolean): Promise<boolean> {
@@ -131,7 +148,7 @@ export class S3Client {
         'Content-Length': `${size}`,
         'Content-Type': 'application/octet-stream',
         // TLS protects the body already, and a hash would cost a pass over it.
-        'X-Amz-Content-Sha256': this.#address.isTls ? 'UNSIGNED-PAYLOAD' : await sha256Of(body),
+        'X-Amz-Content-Sha256': this.#address.isTls ? 'UNSIGNED-PAYLOAD' : await sha256Of(body, this.#deps.clock),
         ...(ifAbsent ? this.#address.ifAbsent : {}),
       },
       read: ({ status }, code) => {
@@ -196,7 +213,7 @@ export class S3Client {
         ...signed,
         body: call.body ?? [],
         maxAnswerBytes,
-        into: call.into,
+        receiverFor: call.receiverFor,
       });
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException;
@@ -240,17 +257,37 @@ export class S3Client {
   }
 }
 
-function partOf({ status, headers, body }: HttpAnswer, { start, length }: ByteRange): Uint8Array | undefined {
-  // A server may ignore the range and send the whole object.
-  if (status === 200) return body.subarray(start, start + length);
-  if (status === 416) return new Uint8Array(0);
-  const [, first, last] = /^bytes (\d+)-(\d+)\//.exec(headers['content-range'] ?? '') ?? [];
-  const isWhole = Number(first) === start && Number(last) - start + 1 === body.length && body.length <= length;
-  return status === 206 && isWhole ? body : undefined;
+function rangeHeader({ start, length }: ByteRange): Record<string, string> {
+  return { Range: `bytes=${start}-${start + length - 1}` };
 }
 
-/** The hash is computed off the event loop. */
-async function sha256Of(parts: readonly Uint8Array[]): Promise<string> {
-  const digest = await subtle.digest('SHA-256', parts.length === 1 ? parts[0]! : Buffer.concat(parts));
-  return Buffer.from(digest).toString('hex');
+function contentRange({ headers }: HttpHead): { first: number; last: number } {
+  const [, first, last] = /^bytes (\d+)-(\d+)\//.exec(headers['content-range'] ?? '') ?? [];
+  return { first: Number(first), last: Number(last) };
+}
+
+/** Returns where in the object the body of an answer begins, or undefined if it is not an answer to `range`. */
+function startOfBody(head: HttpHead, { start }: ByteRange): number | undefined {
+  // A server may ignore the range and send the whole object.
+  if (head.status === 200) return 0;
+  return head.status === 206 && contentRange(head).first === start ? start : undefined;
+}
+
+/** Returns the wanted part of the body, or undefined if the answer is not a whole answer to `range`. */
+function partOf(answer: HttpAnswer, { start, length }: ByteRange): Uint8Array | undefined {
+  const { status, body, size } = answer;
+  if (status === 200) return body.subarray(start, start + length);
+  if (status === 416) return new Uint8Array(0);
+  const { first, last } = contentRange(answer);
+  return status === 206 && first === start && last - start + 1 === size && size <= length ? body : undefined;
+}
+
+/** Hashes in steps. Node could do it in a thread, but would first copy the whole body. */
+async function sha256Of(parts: readonly Uint8Array[], clock: Clock): Promise<string> {
+  const [hash, share] = [createHash('sha256'), loopShare(clock)];
+  for (const slice of slicesOf(parts)) {
+    hash.update(slice);
+    await share();
+  }
+  return hash.digest('hex');
 }

@@ -86,7 +86,7 @@ export class CompactedCopier {
     let count = 0;
     for (const { topic, queueId } of compacted?.queues() ?? []) {
       const parts: Array<CompactedQueue['parts'][number]> = [];
-      for await (const bytes of compacted!.records(topic, queueId, sizes.pieceBytes / 2)) {
+      for await (const bytes of compacted!.records(topic, queueId, sizes.pieceBytes / 4)) {
         const name = String(count++);
         await bucket.put(`${folder}/${name}`, bytes);
         this.#check();

@@ -1,7 +1,7 @@
 // Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
 // the pieces that were uploaded since.
 
-import { crc32, crc32On, type GantryError, raiseFinding } from '../../common/index.ts';
+import { crc32, crc32On, type GantryError, loopShare, raiseFinding } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
   addSums,
@@ -15,12 +15,12 @@ import {
   pieceKey,
   withPauses,
 } from '../format/index.ts';
+import { alignedBytes } from '../target/index.ts';
 import { cutInSteps } from './cut-piece.ts';
-import { loopShare } from './loop-share.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
 
-/** Together with the piece that is being read, the pieces under way take 32 MiB of memory. */
-const MAX_PUTS_AT_ONCE = 3;
+/** This many pieces are read or sent at a time. They take 32 MiB of memory. */
+const MAX_PIECES_AT_ONCE = 2;
 /** Bytes this near the end of the log were written moments ago. Older ones may have been damaged on the disk. */
 const FRESH_BYTES = 64 * 1024 * 1024;
 
@@ -151,7 +151,6 @@ export class LogDraft {
       let [at, small] = [this.end, this.#small];
       for (let limit = limitAt(at); limit > at && failure === undefined; limit = limitAt(at)) {
         const prepared = await this.#prepare(at, limit, small);
-        if (sent.length >= MAX_PUTS_AT_ONCE) await takeOldest();
         this.#check();
         const put = this.#deps.bucket.put(prepared.key, prepared.object);
         sent.push({
@@ -162,6 +161,7 @@ export class LogDraft {
           ),
         });
         [at, small] = [prepared.piece.end, prepared.small];
+        if (sent.length >= MAX_PIECES_AT_ONCE) await takeOldest();
       }
     } finally {
       while (sent.length > 0) await takeOldest();
@@ -248,7 +248,7 @@ export class LogDraft {
   #bufferFor(length: number): Uint8Array {
     const { pieceBytes, smallBytes } = this.#sizes;
     if (length > pieceBytes || length < smallBytes) return Buffer.allocUnsafe(objectBytes(length));
-    return this.#spareBuffers.pop() ?? Buffer.allocUnsafeSlow(objectBytes(pieceBytes));
+    return this.#spareBuffers.pop() ?? alignedBytes(objectBytes(pieceBytes));
   }
 
   /** Skips the files that were removed from the disk before their upload, and notes the gap. */

@@ -43,7 +43,9 @@ export interface UploadSizes {
 const READ_BYTES = 1024 * 1024;
 
 export const DEFAULT_SIZES: UploadSizes = {
-  pieceBytes: 8 * 1024 * 1024,
+  // A reader of one topic needs a GET for each piece. If a hundredth of the messages are its own, and they have 1 KiB,
+  // this size brings it more than 100 of them.
+  pieceBytes: 16 * 1024 * 1024,
   smallBytes: 1024 * 1024,
   smallPieces: 32,
   pageEntries: 64,

@@ -1,13 +1,13 @@
-// Shares the event loop between the upload and the rest of the broker.
+// Shares the event loop between a long task and the rest of the broker.
 
-import type { Clock } from '../../common/index.ts';
+import type { Clock } from './clock.ts';
 
-/** The shortest time slice. In a broker that has time to spare, a send waits about this long for the upload. */
+/** The shortest time slice. In a broker that has time to spare, a send waits about this long for the task. */
 const MIN_SLICE_MS = 0.1;
 
 /**
  * Returns a function to await between the steps of a long task. It yields to the event loop whenever the task has used
- * up its time slice. The next slice is as long as the other work took during that pause. With short slices only, the
+ * up its time slice. The next slice is as long as the other work took during that pause. With short slices only, an
  * upload would fall behind a busy broker, which appends a lot in every turn.
  */
 export function loopShare(clock: Clock): () => Promise<void> | undefined {
