@@ -13,10 +13,18 @@ export interface S3Failure {
   readonly isAboutCredentials: boolean;
 }
 
-const parser = new XMLParser({ parseTagValue: false, removeNSPrefix: true, isArray: (name) => name === 'Contents' });
+const parser = new XMLParser({
+  parseTagValue: false,
+  removeNSPrefix: true,
+  // This also decodes characters that are given by their number. MinIO writes an apostrophe as `&#39;`.
+  htmlEntities: true,
+  isArray: (name) => name === 'Contents',
+});
 
 const FULL = /Quota|StorageFull|InsufficientStorage|CapExceeded/i;
 const TRY_LATER = /^(RequestTimeout|ConditionalRequestConflict|OperationAborted|SlowDown|IncompleteBody|BadDigest)$/;
+/** Matches what servers in Go, and nginx, answer to plain HTTP on a port for TLS. Neither answers in S3's XML. */
+const WANTS_TLS = /HTTP request (to an|was sent to) HTTPS/;
 const MAX_MESSAGE_LENGTH = 200;
 
 /** Returns the element `root`, or undefined if the body is not such XML. S3 never declares entities of its own. */
@@ -50,6 +58,7 @@ export function failureOf({ status, headers, body }: HttpAnswer, secrets: readon
   const parts = [`HTTP ${status}`, code && ` ${code}`, message && ` (${message})`];
   if (isMisplaced && region !== '') parts.push(`; the bucket is in the region ${region}`);
   if (code === 'RequestTimeTooSkewed') parts.push("; set this machine's clock");
+  if (status === 400 && WANTS_TLS.test(body.toString())) parts.push('; the endpoint must begin with https://');
   const fault = faultOfAnswer(status, code);
   const isAboutCredentials = fault === 'refusing' && (status === 401 || status === 403 || code.includes('Token'));
   return { fault, code, text: parts.join(''), isAboutCredentials };

@@ -74,7 +74,17 @@ test("only S3's own word makes an object missing, and each refusal is told apart
     [(response) => refuse(response, 404, 'NoSuchBucket'), 'refusing', /NoSuchBucket/],
     [(response) => refuse(response, 507, 'XMinioStorageFull'), 'full', /507/],
     [(response) => refuse(response, 403, 'QuotaExceeded'), 'full', /Quota/],
-    [(response) => refuse(response, 403, 'RequestTimeTooSkewed'), 'refusing', /set this machine's clock/],
+    [(response) => refuse(response, 400, 'XMinioAdminBucketQuotaExceeded'), 'full', /Quota/],
+    [
+      (response) => refuse(response, 403, 'RequestTimeTooSkewed', 'Not the server&#39;s time'),
+      'refusing',
+      /\(Not the server's time\); set this machine's clock/,
+    ],
+    [
+      (response) => response.writeHead(400).end('Client sent an HTTP request to an HTTPS server.\n'),
+      'refusing',
+      /HTTP 400; the endpoint must begin with https/,
+    ],
     [(response) => refuse(response, 403, 'Denied', 'not made-up-secret'), 'refusing', /\(not \*\*\*\).*environment/],
     [
       (response) => response.writeHead(301, { Location: s3.endpoint, 'x-amz-bucket-region': 'eu-west-1' }).end(),
