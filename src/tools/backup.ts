@@ -64,7 +64,10 @@ export function verifyBackup(options: BucketOptions): Promise<void> {
     }
     await nameFurtherBackups(bucket, 'verify', options);
     if (problemCount === 0) return;
-    const advice = 'while the broker has its log, a new prefix in gantryBucket gives it a sound backup';
+    // A broker reads old messages only from the prefix in its settings, so a new one would cut it off from them.
+    const advice =
+      "put the objects back from a copy or from the bucket's versions. A new prefix in gantryBucket gives the broker " +
+      'a sound backup too, but only of what is on its disk';
     throw new CommandFailure(`the backup has ${countOf(problemCount, 'fault')}; ${advice}`);
   });
 }
