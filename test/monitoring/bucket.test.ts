@@ -43,6 +43,6 @@ test('a full bucket shows in doctor and metrics with its cause, until it has roo
   Object.assign(server.disk!, { reportedBytes: 1000e9, reportedUsedFraction: 0.25 });
   assert.match(
     await new Gantry(server.namesrvAddress).run('capacity --rate 1MiB'),
-    /\nbucket +file:\/\/\/bucket holds \d+ B, and is 0 B behind\nuploads +84\.4 GiB a day\nrequests +[\d,]+ PUT and LIST/,
+    /\nbucket +file:\/\/\/bucket holds \d+ B of the log, and is 0 B behind\nuploads +84\.4 GiB a day\nrequests +[\d,]+ PUT and LIST/,
   );
 });

@@ -78,6 +78,14 @@ test('capacity tells when the disk is full, and which retention fits', async () 
   assert.match(await gantry.run('capacity --rate 10MB --copies 3'), /3 copies .* TiB.*\nfull +in 1\d h/s);
 });
 
+test('capacity counts on gantryLocalReservedBytes if the log reaches it before its hours are over', async (t) => {
+  Object.assign(broker.disk!, { reportedBytes: 1000e9, reportedUsedFraction: 0.25 });
+  await gantry.run(`config set gantryLocalReservedBytes ${100 * 1024 ** 3}`);
+  t.after(() => gantry.run('config set gantryLocalReservedBytes 0'));
+  assert.match(await gantry.run('capacity --rate 10MB'), /to keep 100\.0 GiB of the log .*\nfull +never/s);
+  assert.match(await gantry.run('capacity --rate 1KB --hours 72'), /to keep 72 hours/);
+});
+
 test('wrong input is refused in one line', async () => {
   assert.match(await gantry.run('reset g t --to yesterday', 2), /^gantry: .*must look like.*\n$/);
   assert.match(await gantry.run('status --cluster \x1b[2J', 1), /no broker in the cluster \\u001b/);

@@ -33,6 +33,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
     disk: diskState(context),
     retention: {
       hours: store.config.fileReservedTime,
+      ...(store.config.gantryLocalReservedBytes > 0 && { bytes: store.config.gantryLocalReservedBytes }),
       removedFiles: retention.counts.files,
       forcedFiles: retention.counts.forcedFiles,
       obstacle: retention.obstacle,

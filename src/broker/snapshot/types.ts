@@ -99,6 +99,8 @@ export interface DiskState {
 
 export interface RetentionState {
   readonly hours: number;
+  /** The value of `gantryLocalReservedBytes`. It is absent if the log has no such limit. */
+  readonly bytes?: number | undefined;
   readonly removedFiles: number;
   readonly forcedFiles: number;
   /** Why an expired file is still there. */

@@ -19,6 +19,8 @@ export interface Forecast {
   /** For how long the rate was measured. It is undefined if the rate was assumed. */
   readonly measuredMs: number | undefined;
   readonly hours: number;
+  /** The value of `gantryLocalReservedBytes`, if the log reaches it in less than `hours`. */
+  readonly keptBytes?: number | undefined;
   readonly copies: number;
   /** One copy of the store grows to `neededBytes`, and the disk has room for `roomBytes`. */
   readonly neededBytes: number;
@@ -39,7 +41,7 @@ export interface Forecast {
 
 interface BucketForecast {
   readonly url: string;
-  /** The bytes of the log in the bucket, and how many it gains in a day. Queues and index are not uploaded. */
+  /** The bytes of the log in the bucket, and how many it gains in a day. The cold tier's objects are not counted. */
   readonly bytes: number;
   readonly bytesPerDay: number;
   readonly behindBytes: number;
@@ -79,17 +81,19 @@ export function addCapacity(program: Command, ends: Ends): void {
 }
 
 export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Forecast | undefined {
-  const { disk, log, totals } = broker;
+  const { disk, log, retention, totals } = broker;
   if (disk?.totalBytes === undefined) return undefined;
-  const { hours = broker.retention.hours, copies = 1 + broker.replication.replicas.length } = assumed;
+  const { hours = retention.hours, copies = 1 + broker.replication.replicas.length } = assumed;
   const withDerived = 1 + (DERIVED_BYTES_PER_MESSAGE * totals.messagesIn) / Math.max(1, totals.bytesIn);
   const { perMs, measuredMs } = assumed.rate === undefined ? measuredRate(broker) : { perMs: assumed.rate / 1000 };
   const bytesPerDay = perMs * DAY_MS * withDerived;
   const limit = Math.min(disk.forcedAt ?? 1, disk.fullAt);
   const { freeBytes, share, disks } = spaceOf(log, { ...disk, totalBytes: disk.totalBytes }, limit);
   const roomBytes = Math.max(0, freeBytes + (log.watermarks.wrote - log.watermarks.minimum) * share * withDerived);
+  const ofHours = (bytesPerDay * hours) / 24;
+  const ofBytes = (retention.bytes ?? Number.POSITIVE_INFINITY) * withDerived;
   // A file is removed only when its last message has expired.
-  const neededBytes = (bytesPerDay * hours) / 24 + log.fileBytes;
+  const neededBytes = Math.min(ofHours, ofBytes) + log.fileBytes;
   const fills = bytesPerDay > 0 && neededBytes > roomBytes;
   const daysUntilFull = freeBytes <= 0 ? 0 : fills ? freeBytes / bytesPerDay : undefined;
   const hoursThatFit =
@@ -99,6 +103,7 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
     bytesPerDay,
     measuredMs,
     hours,
+    ...(ofBytes < ofHours && { keptBytes: retention.bytes }),
     copies,
     neededBytes,
     roomBytes,
@@ -154,13 +159,17 @@ function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: n
 }
 
 function forecastText(forecast: Forecast): string {
-  const { bytesPerDay, copies, daysUntilFull: days, hoursThatFit, measuredMs, neededBytes } = forecast;
+  const { bytesPerDay, copies, daysUntilFull: days, hoursThatFit, keptBytes, measuredMs, neededBytes } = forecast;
+  const kept =
+    keptBytes === undefined
+      ? `${forecast.hours} hours`
+      : `${bytesText(keptBytes)} of the log (gantryLocalReservedBytes)`;
   const source = measuredMs === undefined ? 'assumed' : `measured over ${durationText(measuredMs)}`;
   const when = days ? `in ${durationText(days * DAY_MS)}` : 'now';
   const remedy = hoursThatFit ? `add space, or set fileReservedTime to ${hoursThatFit} or less` : 'add space';
   return facts([
     ['growth', `${bytesText(bytesPerDay)} a day, ${source}`],
-    ['needs', `${bytesText(neededBytes)} to keep ${forecast.hours} hours`],
+    ['needs', `${bytesText(neededBytes)} to keep ${kept}`],
     [`${copies} copies`, copies > 1 ? `${bytesText(copies * neededBytes)} on all disks together` : undefined],
     [
       'room',
@@ -178,7 +187,7 @@ function forecastText(forecast: Forecast): string {
 function bucketFacts(bucket: BucketForecast): Array<[string, string]> {
   const { url, bytes, bytesPerDay, behindBytes, writesPerDay, readsPerDay } = bucket;
   return [
-    ['bucket', `${url} holds ${bytesText(bytes)}, and is ${bytesText(behindBytes)} behind`],
+    ['bucket', `${url} holds ${bytesText(bytes)} of the log, and is ${bytesText(behindBytes)} behind`],
     ['uploads', `${bytesText(bytesPerDay)} a day`],
     ['requests', `${countText(writesPerDay)} PUT and LIST, ${countText(readsPerDay)} GET a day, as since the start`],
   ];
