@@ -2,7 +2,7 @@
 
 import { existsSync, readdirSync, rmdirSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
-import { type Bucket, openBucket, type Restored, restoreStore } from '../../bucket/index.ts';
+import { type Bucket, openBucket, type Restored, readStoreNote, restoreStore } from '../../bucket/index.ts';
 import {
   bytesText,
   countOf,
@@ -24,6 +24,7 @@ import { brokerSettings } from '../server-settings.ts';
 import { lockStore } from '../store-lock.ts';
 import { givenSettings } from './open.ts';
 import { printSettings } from './output.ts';
+import { repackedTopicsText } from './repacked-topics.ts';
 
 interface RestoreCommandOptions {
   from?: string;
@@ -62,6 +63,8 @@ export async function restore(directory: string, options: RestoreCommandOptions)
     );
     bar.end();
     if (!options.json) printRestored(root, bucket, restored);
+    const repacked = await repackedTopicsText(bucket, readStoreNote(nodeFileSystem, root)?.storeId);
+    if (repacked !== undefined) logger.warn(repacked);
     const further = await furtherBackupsText(
       bucket,
       (folder) =>
