@@ -68,7 +68,9 @@ export class AutoSwitchHAService extends HAService {
       // The first epoch covers what was stored before elections were turned on. Otherwise a Java slave could not copy
       // that part.
       const startOffset = this.lastEpoch < 0 ? minimum : committed;
-      if (masterEpoch > this.lastEpoch) this.#epochs.begin({ epoch: masterEpoch, startOffset }, minimum);
+      // Epochs stay as long as the bucket has their bytes. A Java slave follows only a master that knows its epoch.
+      const oldest = this.store.older.minimum;
+      if (masterEpoch > this.lastEpoch) this.#epochs.begin({ epoch: masterEpoch, startOffset }, oldest);
       this.#state = new SyncState({ ...this.#options, masterEpoch, brokerId, onAnswer: () => this.update() }, set);
       this.update();
       if (!wasMaster) await this.store.replication.settle();

@@ -111,8 +111,11 @@ export class DefaultHAService extends HAService {
     return this.store.config.brokerRole !== 'SLAVE';
   }
 
-  protected override isInSync(slave: SlaveFeed): boolean {
-    return this.store.watermarks.wrote - slave.reported < this.store.config.haMaxGapNotInSync;
+  protected override isInSync({ reported }: SlaveFeed): boolean {
+    const { minimum, wrote } = this.store.watermarks;
+    // The disk may hold less than haMaxGapNotInSync. An empty slave reports 0, and needs nothing from the bucket.
+    const needsBucket = reported > 0 && reported < minimum;
+    return !needsBucket && wrote - reported < this.store.config.haMaxGapNotInSync;
   }
 
   protected override update(): void {

@@ -80,7 +80,7 @@ export class EpochFile {
     return this.#epochs.find(({ startOffset }) => startOffset > offset)?.startOffset ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Adds an epoch, and drops those that ended before the log's first byte. */
+  /** Adds an epoch, and drops those that ended before the first byte that can still be read. */
   begin(epoch: Epoch, logMinimum: number): void {
     // A slave saves an epoch before its bytes, so it may know of epochs that its log has never reached.
     const all = [...this.#epochs.filter(({ startOffset }) => startOffset <= epoch.startOffset), epoch];

@@ -7,7 +7,7 @@ import type { EpochFile } from './epochs.ts';
 import { Follower, type FollowerOptions, type Objection } from './follower.ts';
 import { type HAListener, type HANetwork, type HASocket, tcpNetwork } from './network.ts';
 import type { HARuntimeInfo } from './runtime-info.ts';
-import { SlaveFeed } from './slave-feed.ts';
+import { type ReadOlder, SlaveFeed } from './slave-feed.ts';
 
 const TICK_MS = 100;
 const MAX_CONNECTIONS = 64;
@@ -19,6 +19,8 @@ export interface HAOptions {
   logger: Logger;
   /** The default is TCP. */
   network?: HANetwork | undefined;
+  /** Without this, a slave gets only what the master has on disk. */
+  readOlder?: ReadOlder | undefined;
 }
 
 export abstract class HAService {
@@ -38,9 +40,9 @@ export abstract class HAService {
   #isClosed = false;
 
   protected constructor(options: HAOptions, epochs?: EpochFile) {
-    const { store, clock, logger, network = tcpNetwork } = options;
+    const { store, clock, logger, network = tcpNetwork, readOlder } = options;
     this.store = store;
-    this.#options = { store, clock, logger, network };
+    this.#options = { store, clock, logger, network, readOlder };
     this.#epochs = epochs;
     this.#seldom = new SeldomWarning(clock, logger);
     this.#timer = clock.every(TICK_MS, () => this.tick());
@@ -166,7 +168,9 @@ export abstract class HAService {
     this.slaves = [...this.slaves, slave];
     this.#refusal = undefined;
     earlier?.closed('it has connected again');
-    this.#options.logger.info(`the slave ${slave.address} gets the log from offset ${slave.next}`);
+    const { minimum } = this.store.watermarks;
+    const source = slave.next < minimum ? `, and up to ${minimum} from the bucket` : '';
+    this.#options.logger.info(`the slave ${slave.address} gets the log from offset ${slave.next}${source}`);
     this.update();
   }
 

@@ -9,4 +9,5 @@ export {
 } from './network.ts';
 export { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 export type { HARuntimeInfo } from './runtime-info.ts';
+export type { ReadOlder } from './slave-feed.ts';
 export type { SyncStateSet } from './sync-state.ts';

@@ -2,8 +2,11 @@
 // RocketMQ calls this DefaultHAConnection and AutoSwitchHAConnection.
 //
 // One read of the log or one write to the socket runs at a time, so a slow slave holds a single buffer.
+//
+// What has left the master's disk comes from the bucket, one piece at a time, and is sent in the same frames. If the
+// bucket fails, the connection ends, and the slave connects again until it gets its bytes.
 
-import { type Clock, GantryError, viewOf } from '../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger, reportBroken, viewOf } from '../common/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import type { EpochFile } from './epochs.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -26,9 +29,18 @@ const WRITE_FRAMES = 32;
 /** `#credit` grows no further than this. */
 const MAX_CREDIT_BYTES = 64 * 1024 * 1024;
 
+/**
+ * Returns bytes of the master's log that have left its disk. They begin at `offset`, lie in one file, and are at least
+ * one. The result is undefined if any byte between `offset` and the log on disk is gone for good. It rejects if the
+ * bytes cannot be read now.
+ */
+export type ReadOlder = (offset: number) => Promise<Uint8Array | undefined>;
+
 export interface FeedOptions {
   store: MessageStore;
   clock: Clock;
+  logger: Logger;
+  readOlder?: ReadOlder | undefined;
   /** This exists only with elections. */
   epochs: EpochFile | undefined;
   /** Called when the transfer begins, and for each report. */
@@ -57,6 +69,8 @@ export class SlaveFeed implements HAReceiver {
   #view = viewOf(this.#buffer);
   /** The value that haTransferBatchSize had when the bytes in the buffer were read. */
   #frameBytes = 0;
+  /** The bytes from `next` on that `readOlder` has returned, and that are not sent yet. */
+  #older: Uint8Array | undefined;
   #isBusy = false;
   #isClosed = false;
   #readAt: number;
@@ -133,13 +147,43 @@ export class SlaveFeed implements HAReceiver {
   }
 
   #begin(offset: number): void {
-    const { config, watermarks } = this.#options.store;
-    const { minimum, committed } = watermarks;
+    const { store, readOlder } = this.#options;
+    const { minimum, committed } = store.watermarks;
     if (this.#isBusy) return;
     if (offset > committed) return this.#refuse(offset, divergedText(offset, committed));
-    if (offset > 0 && offset < minimum) {
-      return this.#refuse(offset, `it is too far behind: it asks for ${offset}, and this log begins at ${minimum}`);
-    }
+    if (offset === 0 || offset >= minimum) return this.#accept(offset);
+    if (readOlder === undefined) return this.#refuse(offset, this.#behindText(offset));
+    this.#isBusy = true;
+    this.#beginOlder(readOlder, offset).catch((error: unknown) => this.#failedOlder(offset, error));
+  }
+
+  /**
+   * Nothing is sent before the bucket has answered, not even a heartbeat. The slave would take that for a refusal, and
+   * conclude that the bytes are gone.
+   */
+  async #beginOlder(readOlder: ReadOlder, offset: number): Promise<void> {
+    const older = await readOlder(offset);
+    if (this.#isClosed) return;
+    if (older === undefined) return this.#refuse(offset, this.#behindText(offset));
+    this.#older = older;
+    this.#isBusy = false;
+    this.#accept(offset);
+  }
+
+  #failedOlder(offset: number, error: unknown): void {
+    reportBroken(this.#options.logger, error);
+    this.closed(`it must wait for the log from ${offset} on, which only the bucket has: ${errorText(error)}`, true);
+  }
+
+  #behindText(offset: number): string {
+    const { store, readOlder } = this.#options;
+    const text = `it is too far behind: it asks for ${offset}, and this log begins at ${store.watermarks.minimum}`;
+    return readOlder === undefined ? text : `${text}; the bucket does not have all that lies between`;
+  }
+
+  #accept(offset: number): void {
+    const { config, watermarks } = this.#options.store;
+    const { minimum, committed } = watermarks;
     const lastFile = committed - (committed % config.mappedFileSizeCommitLog);
     // An empty slave normally gets only the last file. But if this broker is a slave itself, the peer is a master that
     // copies its log back, and it gets the whole log.
@@ -171,8 +215,8 @@ export class SlaveFeed implements HAReceiver {
   /** Sends what is new in the log, unless a read or a write is running. */
   send(): void {
     if (this.#isBusy || this.#isClosed || this.next < 0) return;
-    const { store, epochs } = this.#options;
-    const { committed } = store.watermarks;
+    const { store, epochs, readOlder } = this.#options;
+    const { minimum, committed } = store.watermarks;
     const { haFlowControlEnable, maxHaTransferByteInSecond } = store.config;
     this.#frameBytes = store.config.haTransferBatchSize;
     let length = Math.min(committed - this.next, this.#buffer.length - this.#headroom, WRITE_FRAMES * this.#frameBytes);
@@ -185,8 +229,22 @@ export class SlaveFeed implements HAReceiver {
     if (this.#credit >= length) this.#credit -= length;
     this.#isBusy = true;
     const target = this.#buffer.subarray(this.#headroom, this.#headroom + length);
+    if (this.next < minimum && readOlder !== undefined) {
+      this.#sendOlder(readOlder, target, isPaced).catch((error: unknown) => this.#failedOlder(this.next, error));
+      return;
+    }
     const copied = store.readRaw(this.next, target, this.#read, isPaced);
     if (copied >= 0) this.#writeFrames(copied);
+  }
+
+  async #sendOlder(readOlder: ReadOlder, target: Uint8Array, isPaced: boolean): Promise<void> {
+    const older = this.#older ?? (await readOlder(this.next));
+    if (older === undefined) return this.closed(this.#behindText(this.next), true);
+    const length = Math.min(target.length, older.length);
+    target.set(older.subarray(0, length));
+    this.#older = length < older.length ? older.subarray(length) : undefined;
+    if (isPaced) await this.#options.store.older.pace(length);
+    if (!this.#isClosed) this.#writeFrames(length);
   }
 
   readonly #read = (error: GantryError | undefined, length: number): void => {

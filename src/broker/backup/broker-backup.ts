@@ -3,10 +3,12 @@
 import { type Bucket, BucketLog, ColdTier, openBucket, Uploader } from '../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../common/config/index.ts';
 import { errorText, type Timer, withWallTime } from '../../common/index.ts';
+import type { ReadOlder } from '../../ha/index.ts';
 import { keepOf } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { BrokerTables, type TableDependencies } from './broker-tables.ts';
 import { compactedSource } from './compacted-source.ts';
+import { olderLog } from './older-log.ts';
 import { SlaveNote } from './slave-note.ts';
 
 export type BackupDependencies = TableDependencies &
@@ -35,6 +37,7 @@ export class BrokerBackup {
   readonly uploader: Uploader;
   readonly cold: ColdTier;
   readonly slaveNote: SlaveNote;
+  readonly readOlder: ReadOlder;
   readonly #deps: BackupDependencies;
   readonly #noteTimer: Timer;
   #isClosed = false;
@@ -78,6 +81,8 @@ export class BrokerBackup {
       isOfGroup: ({ cluster, brokerName }) => cluster === config.brokerClusterName && brokerName === config.brokerName,
       keepMs: (topic) => keepOf(topics.select(topic)?.attributes ?? new Map())?.ms,
     });
+    const localMinimum = (): number => store.watermarks.minimum;
+    this.readOlder = olderLog({ uploader: this.uploader, localMinimum, log: () => this.log() });
     const isSlave = (): boolean => role.isSlave && !this.#isClosed;
     this.slaveNote = new SlaveNote({ fs, logger, store, url: this.bucket.url, isSlave, log: () => this.log() });
     this.#noteTimer = peerClock.every(store.config.cleanResourceInterval, () => void this.slaveNote.look());

@@ -26,7 +26,7 @@ import { Rounds } from './rounds.ts';
 
 type Dependencies = Pick<
   BrokerContext,
-  'config' | 'fs' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'brokerAddress'
+  'backup' | 'config' | 'fs' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'brokerAddress'
 >;
 type Answer = Pick<RemotingResponse, 'ext' | 'body'>;
 
@@ -86,6 +86,7 @@ export class ReplicasManager implements Elector {
       clock,
       logger,
       fs,
+      readOlder: deps.backup?.readOlder,
       alterSyncStateSet: (...wish) => this.#alter(...wish),
       electsUnclean: () => this.#electsUnclean(),
     });

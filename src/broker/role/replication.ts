@@ -26,7 +26,7 @@ import { ReplicasManager } from './replicas-manager.ts';
 import { pause, Rounds } from './rounds.ts';
 import { watchRoute } from './route-watch.ts';
 
-export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'fs' | 'settings'>;
+export type ReplicationDependencies = CopyBackDependencies & Pick<BrokerContext, 'backup' | 'fs' | 'settings'>;
 
 /** While a slave has no master, it registers with the name servers at this interval, plus 1 ms for each topic. */
 const FIND_MASTER_MS = 1000;
@@ -64,7 +64,8 @@ export class Replication {
     this.#registration = registration;
     this.#replicas = store.config.enableControllerMode ? new ReplicasManager(deps, client, network) : undefined;
     const fixed = { store, network, clock, logger, enableSlaveActingMaster, masterForks: () => this.#masterForks() };
-    this.ha = this.#replicas?.ha ?? new DefaultHAService({ ...fixed, leadsLater: true });
+    this.ha =
+      this.#replicas?.ha ?? new DefaultHAService({ ...fixed, readOlder: deps.backup?.readOlder, leadsLater: true });
     if (this.ha instanceof DefaultHAService && !role.isSlave)
       this.#copyBack = new CopyBack(deps, this.ha, registration);
     if (enableSlaveActingMaster || config.lockInStrictMode) this.#group = new MemberGroup(deps, registration, this);

@@ -1,0 +1,68 @@
+// Gives a master the part of its own log that has left its disk, for a slave that still lacks it.
+//
+// A slave appends these bytes to its log, so they must be of the same history as the master's disk. The bucket may hold
+// another one: that of an earlier master, of a later one, or of another store. So only a manifest that this master has
+// written is used. Before it wrote its first one, it compared the two logs, replaced what differed, and marked with a
+// gap the place where it could not tell (bucket/upload/take-over.ts).
+
+import type { BucketLog, Manifest, Uploader } from '../../bucket/index.ts';
+import { GantryError } from '../../common/index.ts';
+import type { ReadOlder } from '../../ha/index.ts';
+
+export interface OlderLogDependencies {
+  readonly uploader: Pick<Uploader, 'manifest' | 'status'>;
+  /** Returns the physical offset at which the log on disk begins. */
+  localMinimum(): number;
+  /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
+  log(): Promise<BucketLog | undefined>;
+}
+
+/** This is the usual length of a piece, so that a piece takes one GET. */
+const MAX_READ_BYTES = 8 * 1024 * 1024;
+/** A slave needs one read at a time. But it connects again if the bucket hangs, and its earlier read is still there. */
+const MAX_READS = 8;
+
+export function olderLog(deps: OlderLogDependencies): ReadOlder {
+  let reads = 0;
+  return async (offset) => {
+    if (reads >= MAX_READS) throw new GantryError('BUCKET', `the bucket has not answered ${MAX_READS} earlier reads`);
+    reads++;
+    try {
+      return await readPiece(deps, offset);
+    } finally {
+      reads--;
+    }
+  };
+}
+
+async function readPiece(deps: OlderLogDependencies, offset: number): Promise<Uint8Array | undefined> {
+  // A slave serves its log only to a master that copies it back, and has no manifest of its own.
+  if (deps.uploader.status.state === 'standby') return undefined;
+  const log = await deps.log();
+  requireOwn(deps, log);
+  if (!leadsTo(log.manifest, offset, deps.localMinimum())) return undefined;
+  let end = offset + 1;
+  for await (const piece of log.pieces(offset, offset + 1)) end = Math.min(piece.end, offset + MAX_READ_BYTES);
+  const bytes = await log.read(offset, end);
+  // The reader may have switched to a newer manifest meanwhile.
+  requireOwn(deps, log);
+  return bytes;
+}
+
+/** @throws GantryError BUCKET */
+function requireOwn({ uploader }: OlderLogDependencies, log: BucketLog | undefined): asserts log is BucketLog {
+  if (log !== undefined && log.manifest.writer === uploader.manifest?.writer) return;
+  const { url, problem } = uploader.status;
+  throw new GantryError(
+    'BUCKET',
+    `this master does not write the backup in ${url}${problem ? `: ${problem}` : ' yet'}`,
+  );
+}
+
+/**
+ * Returns whether the bucket has all of the log from `offset` to the disk's first byte. An empty gap counts too, even
+ * right before that byte, because it separates two histories.
+ */
+function leadsTo({ start, end, gaps }: Manifest, offset: number, localMinimum: number): boolean {
+  return start <= offset && end >= localMinimum && gaps.every(([from, to]) => to <= offset || from > localMinimum);
+}
