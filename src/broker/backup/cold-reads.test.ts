@@ -192,7 +192,7 @@ async function checkFailover(
     }
     await group.until(async () => {
       const { backup, store } = master().context;
-      // A replica can't catch up once its master has removed the files that it lacks.
+      // A DLedger follower would drop its log if its leader removed the files that it lacks.
       if (brokers.some(({ context }) => context.store.watermarks.dispatched !== store.watermarks.wrote)) return false;
       await backup!.uploader.uploadNow().catch(() => {});
       await backup!.cold.look();
