@@ -1,4 +1,6 @@
-// A restore against a plain download of the same objects into a file: node dist/bench/restore.js [--mib 512] [--size 1024]
+// A restore against a plain download of the same objects into a file:
+//
+//   node dist/bench/restore.js [--mib 512] [--size 1024] [--runs 1] [--only directory|seaweed|network]
 //
 // Both come from a directory, and from SeaweedFS on the loopback if `weed` is on the PATH. Such a bucket is as fast as
 // the processor allows, so the last row limits both to a network's speed.
@@ -21,8 +23,16 @@ import { hasCommand } from '../test/interop/toolchain.ts';
 import type { FillOrder } from './store-shapes.ts';
 
 const { values } = parseArgs({
-  options: { mib: { type: 'string', default: '512' }, size: { type: 'string', default: '1024' } },
+  options: {
+    mib: { type: 'string', default: '512' },
+    size: { type: 'string', default: '1024' },
+    runs: { type: 'string', default: '1' },
+    only: { type: 'string' },
+  },
 });
+const ROWS = ['directory', 'seaweed', 'network'];
+const rows = ROWS.filter((row) => row === (values.only ?? row));
+if (rows.length === 0) throw new Error(`--only takes one of ${ROWS.join(', ')}`);
 const LANES = 8;
 const NETWORK_BYTES_PER_MS = 100_000;
 const base = mkdtempSync(join(tmpdir(), 'gantry-restore-'));
@@ -90,7 +100,10 @@ async function compare(name: string, bucket: Bucket): Promise<void> {
 }
 
 const ports = new Ports('22000-22999');
-const s3 = hasCommand('weed') ? await startSeaweed('weed', join(base, 'seaweed'), () => ports.take()) : undefined;
+const s3 =
+  rows.includes('seaweed') && hasCommand('weed')
+    ? await startSeaweed('weed', join(base, 'seaweed'), () => ports.take())
+    : undefined;
 try {
   const dir = join(base, 'store');
   const shape = { bytes: Number(values.mib) * 1024 ** 2, bodyBytes: Number(values.size), topics: 4, queues: 8 };
@@ -104,10 +117,13 @@ try {
   await store.close();
   rmSync(dir, { recursive: true });
 
-  await compare('directory', directory);
-  if (seaweed === undefined) console.log('SeaweedFS: skipped, since weed is not on the PATH');
-  else await compare('SeaweedFS', seaweed);
-  await compare('directory at 100 MB/s', throughNetwork(directory));
+  if (rows.includes('seaweed') && seaweed === undefined)
+    console.log('SeaweedFS: skipped, since weed is not on the PATH');
+  for (let run = 0; run < Number(values.runs); run++) {
+    if (rows.includes('directory')) await compare('directory', directory);
+    if (seaweed !== undefined) await compare('SeaweedFS', seaweed);
+    if (rows.includes('network')) await compare('directory at 100 MB/s', throughNetwork(directory));
+  }
   seaweed?.close();
 } finally {
   clearInterval(stayAlive);
