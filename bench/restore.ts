@@ -77,14 +77,15 @@ async function downloadMs(bucket: Bucket): Promise<number> {
   await Promise.all(Array.from({ length: LANES }, lane));
   await file.datasync();
   await file.close();
-  return performance.now() - start;
+  const tookMs = performance.now() - start;
+  rmSync(join(base, 'download'));
+  return tookMs;
 }
 
 async function compare(name: string, bucket: Bucket): Promise<void> {
   // This fills the page cache, so that neither the download nor the restore waits for the bucket's disk.
   if (name === 'directory') await downloadMs(bucket);
   const plainMs = await downloadMs(bucket);
-  rmSync(join(base, 'download'));
   const root = join(base, 'restored');
   mkdirSync(root);
   const before = process.cpuUsage();

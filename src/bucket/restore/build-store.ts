@@ -1,8 +1,9 @@
 // Turns the restored log and tables into an ordinary store. Queues, index and checkpoint are built by a start of the
 // store itself, which saves its progress. A Java broker could not build the timer's files, so they are built here too.
 
-import { type Clock, errorText, GantryError, type Logger, silentLogger } from '../../common/index.ts';
+import { type Clock, GantryError, type Logger, silentLogger, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
+import { BLANK_BYTES, isFillerAt, Verify } from '../../message/index.ts';
 import { buildTimerInPlace, continueBatchQueues, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
 import { isInternalTopic } from '../../protocol/index.ts';
 import { isLightQueue, MessageStore, writeFirstSums } from '../../store/index.ts';
@@ -30,11 +31,15 @@ const MAX_NAMED = 10;
 /** These warnings of the store's start are normal here: expired queues, missing queues, and the restore's own file. */
 const EXPECTED = ['messages are gone from the log', 'they are built from the log', KEEPS_JAVA_OUT];
 
-/** The store is closed and durable on return. @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED */
+/**
+ * The log already has checksums up to the physical offset `summed`. The store is closed and durable on return.
+ * @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED
+ */
 export async function buildStore(
   deps: BuildDependencies,
   settings: StoreSettings,
   plan: RestorePlan,
+  summed: number,
 ): Promise<BuiltStore> {
   const { fs, clock, logger } = deps;
   const root = settings.storePathRootDir;
@@ -62,7 +67,7 @@ export async function buildStore(
     isBatchTopic,
     isCompactionTopic,
     topicNames: () => topics.keys(),
-    // With self-repair, the durable mark tells the next start that it may trust the checksums that are written below.
+    // With self-repair, the durable mark tells the next start that it may trust the log's checksums.
     repair: {},
   });
   let messages = 0;
@@ -79,15 +84,19 @@ export async function buildStore(
   const { end, damage } = store.recovery;
   await store.close();
   if (fs.stat(`${root}/abort`) !== undefined) throw new GantryError('IO', `${root} could not be closed in order`);
-  if (end < plan.end) logger.warn(`the log ends at ${end} and not at ${plan.end}: ${errorText(damage)}`);
 
   await continueBatchQueues(deps, settings, plan.from, expired);
   const built = directory.reread();
+  // If no file follows a filler, the log ends before that filler, and nothing is lost.
+  if (end < plan.end && !isFillerAt(viewOf(built.log.read(end, new Uint8Array(BLANK_BYTES))), 0)) {
+    logger.warn(`the log ends at ${end} and not at ${plan.end}: ${damage ?? 'there are zeros in place of a record'}`);
+  }
   // If timers are in RocksDB, or older messages stay in the bucket, the broker builds the timer at its first start.
   if (!settings.timerRocksDBEnable && !plan.leavesOlder) await buildTimerInPlace(built, settings);
-  if (settings.gantrySelfRepair) {
-    const read = (offset: number, into: Uint8Array): Uint8Array => built.log.read(offset, into);
-    writeFirstSums(fs, root, { start: plan.from, end, fileSize: settings.mappedFileSizeCommitLog, read });
+  // The checksums end at the first damaged record. If the start has replaced it, the rest of the log needs them too.
+  if (settings.gantrySelfRepair && summed < end) {
+    const read = async (offset: number, into: Uint8Array): Promise<boolean> => built.log.read(offset, into).length > 0;
+    await writeFirstSums(fs, root, { start: plan.from, end, fileSize: plan.newest.fileSize, read }, Verify.STRUCTURE);
   }
 
   if (nameless.size > 0) {

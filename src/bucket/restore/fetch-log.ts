@@ -1,22 +1,22 @@
-// Fetches the log into its files, several pieces at a time.
+// Fetches the log into its files, several ranges at a time. A range is a piece, or a part of a long one.
 
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
-import { BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
+import { BLOCK_BYTES, BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
 import { later } from '../target/directory-files.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 
 /**
- * One connection to S3 delivers less than 100 MB/s, so several lanes fetch in parallel. Each lane has a buffer for a
- * piece.
+ * One connection to S3 delivers less than 100 MB/s, so several lanes fetch in parallel. Each lane has one buffer for a
+ * range, which makes 40 MiB in all.
  */
-const LANES = 8;
+const LANES = 10;
+/** This is a multiple of a piece's blocks, so that no block is fetched twice. */
+export const RANGE_BYTES: number = 128 * BLOCK_BYTES;
 /** After this many bytes the files are synced, and a later attempt need not fetch them again. */
 export const SAVE_EVERY_BYTES: number = 64 * 1024 ** 2;
-/** Pieces differ slightly in length. A lane's buffers are rounded up to this, so that they seldom have to grow. */
-const BUFFER_STEP_BYTES = 64 * 1024;
 const MAX_OPEN_FILES = 64;
 const MAX_NAMED = 100;
 
@@ -24,10 +24,21 @@ export interface FetchDependencies {
   readonly fs: FileSystem;
   readonly logger: Logger;
   readonly saveEveryBytes: number;
+  readonly rangeBytes: number;
   readonly progress: (done: number, total: number) => void;
 }
 
+/** The physical offsets of a part of a piece. From `storedEnd` to `end` lie the zeros of a filler. */
+interface Range {
+  readonly piece: Piece;
+  readonly start: number;
+  readonly storedEnd: number;
+  readonly end: number;
+}
+
 export class LogFetch {
+  /** Whether all lanes have ended. */
+  isOver = false;
   readonly #plan: RestorePlan;
   readonly #work: WorkDirectory;
   readonly #deps: FetchDependencies;
@@ -38,10 +49,14 @@ export class LogFetch {
   readonly #ahead = new Map<number, number>();
   /** The log is written without a hole up to here. */
   #written: number;
+  /** Lets a `readBack` that waits look at `#written` again. */
+  #wake = (): void => {};
   #doneBytes: number;
   #saving: Promise<void> | undefined;
   #failure: { error: unknown } | undefined;
   #damage: { count: number; start: number; end: number } | undefined;
+  /** A piece counts once, however many of its ranges are damaged. */
+  readonly #damaged = new WeakSet<Piece>();
 
   constructor(plan: RestorePlan, work: WorkDirectory, deps: FetchDependencies) {
     this.#plan = plan;
@@ -52,20 +67,24 @@ export class LogFetch {
     this.#doneBytes = this.#written - plan.from;
   }
 
-  /** The log is durable on return. @throws BucketError, BucketDamage, GantryError BUCKET, REMOVED, IO, DISK_FULL */
-  async run(): Promise<void> {
+  /**
+   * Runs `follow` beside the fetch, and waits for it too. It may call `readBack`. The log is durable on return.
+   * @throws BucketError, BucketDamage, GantryError BUCKET, REMOVED, IO, DISK_FULL, and what `follow` throws
+   */
+  async run(follow: () => Promise<void>): Promise<void> {
     const { log, newest, from, end } = this.#plan;
-    const pieces = log.pieces(this.#written, end);
-    try {
-      // Create a file even for an empty log, which would otherwise begin at 0.
-      if (from === end && from > 0) this.#fileAt(from);
-      await Promise.all(Array.from({ length: LANES }, () => this.#lane(pieces).catch(this.#fail)));
-      await this.#saving;
-      // Don't sync again after a disk failure: a second sync could report success for bytes that are lost.
-      if (!isOfDisk(this.#failure?.error)) await this.#save();
-    } finally {
-      for (const file of this.#files.values()) file.close();
-    }
+    const ranges = rangesOf(log.pieces(this.#written, end), this.#written, end, this.#deps.rangeBytes);
+    // Create a file even for an empty log, which would otherwise begin at 0.
+    if (from === end && from > 0) this.#fileAt(from);
+    const following = follow().catch(this.#fail);
+    await Promise.all(Array.from({ length: LANES }, () => this.#lane(ranges).catch(this.#fail)));
+    this.isOver = true;
+    this.#wake();
+    await this.#saving;
+    // Don't sync again after a disk failure: a second sync could report success for bytes that are lost.
+    if (!isOfDisk(this.#failure?.error)) await this.#save().catch(this.#fail);
+    await following;
+    for (const file of this.#files.values()) file.close();
     if (this.#failure !== undefined) throw this.#failure.error;
     if (sharedEnd(newest, log.manifest) < end) {
       throw new GantryError('BUCKET', `the log in ${log.bucket.url} was cut while it was being fetched`);
@@ -74,31 +93,46 @@ export class LogFetch {
     if (this.#written < end) throw new GantryError('BUCKET', `${log.bucket.url} has no piece at ${this.#written}`);
   }
 
+  /**
+   * Waits until a range of one file is written, and reads it. Returns false if the fetch has failed. Only one call may
+   * wait at a time. @throws GantryError IO
+   */
+  readonly readBack = async (offset: number, into: Uint8Array): Promise<boolean> => {
+    while (!this.isOver && this.#written < offset + into.length) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
+    if (this.#failure !== undefined || (this.isOver && this.#written < this.#plan.end)) return false;
+    const position = offset % this.#fileSize;
+    const file = this.#deps.fs.open(this.#work.pathOfLogFile(offset - position), 'read');
+    try {
+      return file.readSync(into, 0, into.length, position) === into.length;
+    } finally {
+      file.close();
+    }
+  };
+
   readonly #fail = (error: unknown): void => {
     if (this.#failure === undefined || isOfDisk(error)) this.#failure = { error };
   };
 
-  async #lane(pieces: AsyncGenerator<Piece>): Promise<void> {
-    const { log, from, end } = this.#plan;
-    const first = this.#work.state!.fetched;
-    // New buffers for each piece would cause a full garbage collection every few pieces.
-    let buffer = new Uint8Array(0);
-    for (let next = await pieces.next(); !next.done && this.#failure === undefined; next = await pieces.next()) {
-      const piece = next.value;
-      const [start, stop] = [Math.max(piece.start, first), Math.min(piece.end, end)];
-      const length = Math.min(piece.start + piece.stored, end) - start;
-      if (piece.stored > buffer.length) {
-        buffer = Buffer.allocUnsafeSlow(Math.ceil(piece.stored / BUFFER_STEP_BYTES) * BUFFER_STEP_BYTES);
-      }
+  async #lane(ranges: AsyncGenerator<Range>): Promise<void> {
+    const { log, from, end: logEnd } = this.#plan;
+    const { rangeBytes, progress } = this.#deps;
+    // A new buffer for each range would cause a full garbage collection every few ranges.
+    const buffer = Buffer.allocUnsafeSlow(Math.min(rangeBytes, this.#fileSize));
+    for (let next = await ranges.next(); !next.done && this.#failure === undefined; next = await ranges.next()) {
+      const { piece, start, storedEnd, end } = next.value;
       try {
-        if (length > 0) await this.#write(start, await log.read(start, start + length, buffer));
-        this.#wrote(start, stop);
+        if (storedEnd > start) await this.#write(start, await log.read(start, storedEnd, buffer));
+        this.#wrote(start, end);
       } catch (error) {
         if (!(error instanceof BucketDamage)) throw error;
         this.#noteDamage(piece, error);
       }
-      this.#doneBytes += stop - start;
-      this.#deps.progress(this.#doneBytes, end - from);
+      this.#doneBytes += end - start;
+      progress(this.#doneBytes, logEnd - from);
       if (this.#files.size > MAX_OPEN_FILES) await this.#saving;
     }
   }
@@ -128,6 +162,7 @@ export class LogFetch {
       this.#ahead.delete(this.#written);
       this.#written = next;
     }
+    this.#wake();
     const unsaved = this.#written - this.#work.state!.fetched;
     if (unsaved < this.#deps.saveEveryBytes && this.#files.size < MAX_OPEN_FILES) return;
     if (this.#failure !== undefined) return;
@@ -153,7 +188,10 @@ export class LogFetch {
     this.#work.note({ fetched });
   }
 
-  #noteDamage({ start, end }: Piece, damage: BucketDamage): void {
+  #noteDamage(piece: Piece, damage: BucketDamage): void {
+    if (this.#damaged.has(piece)) return;
+    this.#damaged.add(piece);
+    const { start, end } = piece;
     const known = this.#damage ?? { count: 0, start, end };
     this.#damage = { count: known.count + 1, start: Math.min(known.start, start), end: Math.max(known.end, end) };
     if (known.count < MAX_NAMED) this.#deps.logger.error(damage.message);
@@ -168,6 +206,18 @@ export class LogFetch {
       nextFile < logEnd && `add --log-start ${nextFile} for the log after the damage`,
     ];
     return `${log.bucket.url} lacks a sound copy of ${countOf(count, 'piece')}; ${ways.filter(Boolean).join(', or ')}`;
+  }
+}
+
+/** Divides the part [from, to) of these pieces into ranges of at most `bytes` stored bytes. */
+async function* rangesOf(pieces: AsyncIterable<Piece>, from: number, to: number, bytes: number): AsyncGenerator<Range> {
+  for await (const piece of pieces) {
+    const [pieceEnd, lastStored] = [Math.min(piece.end, to), Math.min(piece.start + piece.stored, to)];
+    for (let start = Math.max(piece.start, from), end = start; start < pieceEnd; start = end) {
+      const storedEnd = Math.min(lastStored, start - ((start - piece.start) % bytes) + bytes);
+      end = storedEnd < lastStored ? storedEnd : pieceEnd;
+      yield { piece, start, storedEnd, end };
+    }
   }
 }
 

@@ -119,6 +119,14 @@ export class Origin {
   }
 }
 
+/** Returns the files with the log's checksums. */
+export function sumsOn(fs: MemoryFileSystem): Buffer[] {
+  return fs
+    .list(`${ROOT}/commitlog`)
+    .sort()
+    .map((name) => Buffer.from(readWhole(fs, `${ROOT}/gantry/sums/${name}`) ?? []));
+}
+
 /** Returns the log from the physical offset `from` on, without the zeros at its end. */
 export function logOn(fs: MemoryFileSystem, from = 0): Buffer {
   const names = fs.list(`${ROOT}/commitlog`).sort();

@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SeededRandom } from '../../common/index.ts';
+import { crc32On, SeededRandom } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { checkStore, defaultSettings, StoreDirectory } from '../../offline/index.ts';
-import { MessageStore, RESTORE_STATE, refuseHalfChangedStore } from '../../store/index.ts';
+import { MessageStore, RESTORE_STATE, refuseHalfChangedStore, segmentName } from '../../store/index.ts';
 import { flip } from '../../store/repair/rot.test.support.ts';
-import { newestManifest } from '../format/index.ts';
+import { Rest } from '../../store/repair/sum-table.ts';
+import { addSums, atOnce, newestManifest } from '../format/index.ts';
 import { BucketError } from '../target/index.ts';
-import { FILE_BYTES, logOn, Origin, ROOT } from './restore.test.support.ts';
+import { FILE_BYTES, logOn, Origin, ROOT, sumsOn } from './restore.test.support.ts';
 
 const OFFSETS = 'config/consumerOffset.json';
 const textOf = (...file: Parameters<typeof readWhole>): string => Buffer.from(readWhole(...file)!).toString();
@@ -41,9 +42,10 @@ test('a restored log has checksums, by which its first start mends the head of a
   await origin.upload();
   const fs = origin.newDisk();
   const { logEnd } = await origin.restore(fs);
-  const sumsOn = (disk: typeof fs): unknown[] =>
-    disk.list(`${ROOT}/commitlog`).map((name) => readWhole(disk, `${ROOT}/gantry/sums/${name}`)?.length);
-  assert.deepEqual(sumsOn(fs), Array(Math.ceil(logEnd / FILE_BYTES)).fill(16));
+  assert.deepEqual(
+    sumsOn(fs).map(({ length }) => length),
+    Array(Math.ceil(logEnd / FILE_BYTES)).fill(16),
+  );
 
   // No CRC of the record covers the producer's address.
   const BORN_HOST_AT = 48;
@@ -62,13 +64,15 @@ test('after a kill or a power cut at any step, no broker starts on the half, and
   await origin.send(40);
   await origin.upload();
   const whole = logOn(origin.fs);
+  const undisturbed = origin.newDisk();
+  await origin.restore(undisturbed);
   let resumed = 0;
   for (let steps = 0, hasEnded = false; !hasEnded; steps++) {
     const fs = origin.newDisk();
     fs.tearsInterrupted = true;
     fs.powerOffAfter(steps);
     let isOver = false;
-    origin.restore(fs, { saveEveryBytes: 1 }).then(
+    origin.restore(fs, { saveEveryBytes: 1, rangeBytes: 3000 }).then(
       () => (hasEnded = true),
       () => (isOver = true),
     );
@@ -91,6 +95,7 @@ test('after a kill or a power cut at any step, no broker starts on the half, and
     }
     refuseHalfChangedStore(left, ROOT);
     assert.ok(logOn(left).equals(whole), `the log after ${steps} steps`);
+    assert.deepEqual(sumsOn(left), sumsOn(undisturbed), `the checksums after ${steps} steps`);
     assert.deepEqual(await origin.boundsOn(left), [0, 40], `the queue after ${steps} steps`);
   }
   assert.ok(resumed > 10);
@@ -125,6 +130,86 @@ test('a restore outlasts a short outage, and after a long one fetches only the r
   assert.ok(logOn(fs).equals(logOn(origin.fs)));
 });
 
+test('an attempt with another point in time gives the same log and checksums as a first one', async (t) => {
+  const origin = await Origin.start(t);
+  const { bucket, clock } = origin;
+  await origin.send(50);
+  const earlier = clock.now();
+  await origin.send(100);
+  const later = clock.now();
+  await origin.send(50);
+  await origin.upload();
+  const lost = origin.keys('log/').at(-10);
+  for (const untilMs of [earlier, later]) {
+    const [fs, fresh] = [origin.newDisk(), origin.newDisk()];
+    bucket.before = (_, key) => (key === lost ? Promise.reject(new BucketError('away', 'away')) : undefined);
+    await assert.rejects(origin.restore(fs, { rangeBytes: 1500 }), { fault: 'away' });
+    bucket.before = undefined;
+    assert.ok((await origin.restore(fs, { untilMs })).resumedBytes > FILE_BYTES);
+    await origin.restore(fresh, { untilMs });
+    assert.deepEqual([logOn(fs), sumsOn(fs)], [logOn(fresh), sumsOn(fresh)]);
+  }
+});
+
+test('the log is read back once for checks and checksums, and once for queues and index', async (t) => {
+  const origin = await Origin.start(t);
+  await origin.send(200);
+  await origin.upload();
+  const fs = origin.newDisk();
+  const open = fs.open.bind(fs);
+  let wholeReads = 0;
+  t.mock.method(fs, 'open', (...how: Parameters<typeof open>) => {
+    const file = open(...how);
+    if (how[0] !== `${ROOT}/commitlog/${segmentName(FILE_BYTES)}`) return file;
+    const readSync = file.readSync.bind(file);
+    file.readSync = (...what) => {
+      if (what[2] === FILE_BYTES) wholeReads++;
+      return readSync(...what);
+    };
+    return file;
+  });
+  await origin.restore(fs);
+  assert.equal(wholeReads, 2);
+});
+
+test('a record that was uploaded damaged is refused, or is replaced and the rest gets checksums', async (t) => {
+  const origin = await Origin.start(t);
+  await origin.send(100);
+  await origin.upload();
+  // The piece's own checksums are made anew, so only the record's CRC shows the damage.
+  const key = origin.keys('log/')[6]!;
+  const object = origin.bucket.objects.get(key)!;
+  object[300]! ^= 1;
+  atOnce(addSums(key, object, object.length - 4));
+  const fs = origin.newDisk();
+  for (const _attempt of [1, 2]) {
+    await assert.rejects(origin.restore(fs), { code: 'STORE_DAMAGED', message: /the body CRC is wrong/ });
+  }
+  const skipping = origin.newDisk();
+  const { logEnd } = await origin.restore(skipping, {
+    settings: { ...origin.store.config, gantryDamagedRecord: 'skip' },
+  });
+  const log = Buffer.concat([logOn(skipping)], logEnd);
+  for (const [i, entry] of sumsOn(skipping).entries()) {
+    const used = entry.readUInt32BE(0);
+    assert.ok(used > Math.min(FILE_BYTES, logEnd - i * FILE_BYTES) - 600);
+    assert.equal(entry.readUInt32BE(4), crc32On(0, log.subarray(i * FILE_BYTES, i * FILE_BYTES + used)));
+  }
+});
+
+test('a log that ends with the filler of a file is whole, and its last file has checksums', async (t) => {
+  const origin = await Origin.start(t);
+  await origin.send(100);
+  await origin.upload();
+  const fs = origin.newDisk();
+  await origin.restore(fs, { logEnd: 2 * FILE_BYTES });
+  assert.deepEqual(
+    sumsOn(fs).map((entry) => entry.readUInt32BE(8)),
+    [Rest.ZEROS, Rest.OPEN],
+  );
+  assert.doesNotMatch(origin.logger.texts('warn').join(), /the log ends at/);
+});
+
 test('missing, cut and altered pieces are all named, and the log before or behind them can be had', async (t) => {
   const origin = await Origin.start(t);
   const { objects } = origin.bucket;
@@ -135,7 +220,9 @@ test('missing, cut and altered pieces are all named, and the log before or behin
   objects.set(cut, objects.get(cut)!.subarray(0, 100));
   objects.get(altered)![300]! ^= 1;
   const [before, behind] = [origin.newDisk(), origin.newDisk()];
-  const { message } = await origin.restore(before).then(assert.fail as () => never, (error: Error) => error);
+  const { message } = await origin
+    .restore(before, { rangeBytes: 1500 })
+    .then(assert.fail as () => never, (error: Error) => error);
   assert.deepEqual(
     origin.logger
       .texts('error')

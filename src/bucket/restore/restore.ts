@@ -1,17 +1,19 @@
 // Makes a store out of a bucket, and never changes the bucket.
 //
-//   plan ──► write the tables ──► fetch the log ──► build queues, index and timer ──► let brokers in
+//   plan ──► write the tables ──┬─► fetch the log ─────────────┬─► build queues, index and timer ──► let brokers in
+//                               └─► check and sum its records ─┘
 //
 // Every attempt makes a new plan from the newest manifest, and keeps what an earlier one has done as far as it fits.
 // So an attempt may be killed at any step, and the next may even ask for another point in time.
 
-import { bytesText, type Clock, crc32, GantryError, type Logger } from '../../common/index.ts';
+import { bytesText, type Clock, crc32, GantryError, type Logger, silentLogger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
+import { checkAhead } from '../../store/index.ts';
 import { epochOf, manifestKey, wholeFrom } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { type BuiltStore, buildStore } from './build-store.ts';
-import { LogFetch, SAVE_EVERY_BYTES } from './fetch-log.ts';
+import { LogFetch, RANGE_BYTES, SAVE_EVERY_BYTES } from './fetch-log.ts';
 import { patientReader } from './patient-bucket.ts';
 import { planRestore, type RestorePlan, type RestoreWishes } from './plan.ts';
 import { settingsFor } from './settings.ts';
@@ -24,6 +26,7 @@ export interface RestoreOptions extends RestoreWishes {
   readonly settings?: Partial<StoreSettings> | undefined;
   readonly patienceMs?: number;
   readonly saveEveryBytes?: number;
+  readonly rangeBytes?: number;
 }
 
 export interface RestoreDependencies {
@@ -86,12 +89,22 @@ export async function restoreStore(
     work.begin(plan, recipe);
     for (const name of await writeTables(deps, root, plan)) logger.warn(`the unknown table ${name} is left out`);
     await writeCompacted(fs, settings.store, plan);
-    const saveEveryBytes = options.saveEveryBytes ?? SAVE_EVERY_BYTES;
-    await new LogFetch(plan, work, { fs, logger, progress, saveEveryBytes }).run();
-    work.note({ step: 'building' });
+    const { saveEveryBytes = SAVE_EVERY_BYTES, rangeBytes = RANGE_BYTES } = options;
+    const fetch = new LogFetch(plan, work, { fs, logger, progress, saveEveryBytes, rangeBytes });
+    let summed = from;
+    await fetch.run(async () => {
+      // Without checksums to make, the records are left to the store's start.
+      if (!settings.store.gantrySelfRepair) return;
+      // The check reads the files from `from` on in every attempt, so it keeps no state that a kill could spoil. Its
+      // progress is shown only when that of the fetch has ended.
+      const afterFetch = { ...silentLogger, info: (text: string) => (fetch.isOver ? logger.info(text) : undefined) };
+      const log = { start: from, end, fileSize: newest.fileSize, read: fetch.readBack };
+      summed = await checkAhead({ fs, clock, logger: afterFetch }, settings.store, log);
+    });
+    work.note({ step: 'building', summed });
   }
   const fetchedAt = clock.monotonic();
-  const built = await buildStore(deps, settings.store, plan);
+  const built = await buildStore(deps, settings.store, plan, work.state?.summed ?? from);
   work.finish();
   return {
     cluster: newest.cluster,

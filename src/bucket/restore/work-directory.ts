@@ -29,6 +29,8 @@ export interface RestoreState {
   readonly from: number;
   /** The log is durable from `from` to here. */
   readonly fetched: number;
+  /** The log has durable checksums from `from` to here. It is set when the step `building` begins. */
+  readonly summed?: number;
   /** The folders of the log. */
   readonly folders: string;
   /**
@@ -131,7 +133,7 @@ export class WorkDirectory {
   }
 
   /** Saves the state. Whatever `change` describes must already be durable. */
-  note(change: Partial<Pick<RestoreState, 'step' | 'fetched'>>): void {
+  note(change: Partial<Pick<RestoreState, 'step' | 'fetched' | 'summed'>>): void {
     this.#save({ ...this.#state!, ...change });
   }
 

@@ -9,6 +9,7 @@ import { dropQueueBounds, type QueueBeginning } from './queue-bounds.ts';
 /**
  * Notes that the log is durable and confirmed up to `end`. So the start dispatches all of it, and treats a bad record
  * as damage, not as a torn end. A queue for which the log has no message gets its first offset from `beginnings`.
+ * The start also trusts the log's checksums, so the store must have none but those that are made from this log.
  * @throws GantryError IO, DISK_FULL
  */
 export function seedStore(
@@ -23,6 +24,7 @@ export function seedStore(
   try {
     checkpoint.confirmPhyOffset = end;
     checkpoint.mark!.raise({ flushed: end, newest: clock.now() });
+    checkpoint.mark!.keepsSums = true;
     checkpoint.flush(true);
     dropQueueBounds({ fs, root, checkpoint, deleted: DeletedTopics.load(fs, root, silentLogger) }, beginnings);
   } finally {

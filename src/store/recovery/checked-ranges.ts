@@ -1,9 +1,12 @@
 // Remembers in `<root>/gantry/checked.json` which parts of the log a start has checked for damage. The check comes
 // before every other change on disk, and can take minutes. Without this note, a start that is killed meanwhile would
 // begin it again each time. Only a slow check writes the file, and the end of the recovery removes it.
+// A restore writes it too, for the records that it has checked before the first start (check-ahead.ts).
 
 import { GantryError } from '../../common/index.ts';
 import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import type { Verify } from '../../message/index.ts';
+import type { StoreCheckpoint } from '../checkpoint/index.ts';
 
 /** A range reaches from the start of one sound record or file to the start of a later sound record. */
 type Range = [from: number, to: number];
@@ -18,8 +21,9 @@ export class CheckedRanges {
   /** Whether an earlier start has left ranges. */
   readonly isResumed: boolean;
 
-  /** `key` changes when the log gets new records or is checked in another way. A note with another key is ignored. */
-  constructor(fs: FileSystem, root: string, key: string) {
+  /** A note is ignored if the log has got new records since, or if it was checked in another way. */
+  constructor(fs: FileSystem, root: string, checkpoint: StoreCheckpoint, verify: Verify) {
+    const key = `${checkpoint.physicMsgTimestamp} ${verify}`;
     this.#fs = fs;
     this.#folder = `${root}/gantry`;
     this.#path = `${this.#folder}/checked.json`;

@@ -21,6 +21,7 @@ import { keyOf, mendBlocks, mendRuns } from '../repair/index.ts';
 import { bytesAt, type DamagedRun, damagedRun, nextSound, recordLike } from '../scan/resync.ts';
 import { type ScanResult, scanLog, scanProgress } from '../scan/scan-log.ts';
 import { segmentAt } from '../segment/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 import { CheckedRanges } from './checked-ranges.ts';
 import { type Placeholder, placeholdersFor } from './placeholders.ts';
 import type { StartPlan } from './plan.ts';
@@ -48,8 +49,13 @@ interface DamageMap {
   isOpen: boolean;
 }
 
+/** Returns how thoroughly a start checks each record. */
+export function verifyOf(config: MessageStoreConfig): Verify {
+  const crc = config.forceVerifyPropCRC ? Verify.PROPERTY_CRC : Verify.BODY_CRC;
+  return !config.checkCRCOnRecover ? Verify.STRUCTURE : crc;
+}
+
 export class DamageCheck {
-  /** How thoroughly this check and the scan of the start check each record. */
   readonly verify: Verify;
   readonly #input: FoundStore;
   readonly #plan: StartPlan;
@@ -75,13 +81,11 @@ export class DamageCheck {
   readonly skipped: Array<{ offset: number; bytes: number; records: number }> = [];
 
   constructor(input: FoundStore, plan: StartPlan) {
-    const { config } = input;
-    const crc = config.forceVerifyPropCRC ? Verify.PROPERTY_CRC : Verify.BODY_CRC;
-    this.verify = !config.checkCRCOnRecover ? Verify.STRUCTURE : crc;
+    this.verify = verifyOf(input.config);
     this.#input = input;
     this.#plan = plan;
     this.#durable = input.durable;
-    this.#noted = new CheckedRanges(input.fs, input.root, `${input.checkpoint.physicMsgTimestamp} ${this.verify}`);
+    this.#noted = new CheckedRanges(input.fs, input.root, input.checkpoint, this.verify);
     this.#planned = plannedSkip(input.fs, input.root, input.checkpoint);
     this.replacedFrom = this.#planned[0]?.start ?? Number.POSITIVE_INFINITY;
   }

@@ -1,48 +1,76 @@
-// Makes the checksums of a log that has none, but whose bytes are known to be right: one that was just restored.
+// Makes the checksums of a log that has none, but whose bytes are known to be right: one that is being restored.
 // Otherwise the first background pass would make them, and would accept any damage to a head that had happened by then.
 
 import type { FileSystem } from '../../io/index.ts';
-import { BLANK_BYTES, RecordView, Verify } from '../../message/index.ts';
+import { BLANK_BYTES, RecordView, type Verify } from '../../message/index.ts';
+import { finished } from '../cut/keep-aside.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';
-import { BLOCK_BYTES, Rest, SumTable } from './sum-table.ts';
+import { BLOCK_BYTES, Rest, SumTable, sumsFolder } from './sum-table.ts';
 
 const WINDOW_BYTES = 16 * BLOCK_BYTES;
 
-/** The log of a store that is closed. */
+/** The log of a store that is closed. Its bytes may still be arriving. */
 export interface ClosedLog {
-  /** The physical offsets of its first file and of its end. Everything between them must be durable. */
+  /** The physical offsets of its first file and of its end. */
   readonly start: number;
   readonly end: number;
   readonly fileSize: number;
-  /** Fills `into` with the bytes from a physical offset on. The range is within one file. */
-  read(offset: number, into: Uint8Array): unknown;
+  /**
+   * Fills `into` with the bytes from a physical offset on, as soon as they are there. The range is within one file.
+   * The result is false if they will not come.
+   */
+  read(offset: number, into: Uint8Array): Promise<boolean>;
 }
 
 /**
- * The unused end of each file must be zeros. The next start trusts all these sums only if the store was last opened
- * with self-repair, which its durable mark records. The rest of a file gets no sums after a frame that is not sound.
+ * Sums the log up to its first frame that is not sound, and returns the start and the end of the last record before
+ * that. The sums are durable on return. The log must be made durable before they are used, and the unused end of each
+ * file must be zeros. A start trusts the sums only if the durable mark has `keepsSums`.
  * @throws GantryError IO, DISK_FULL
  */
-export function writeFirstSums(fs: FileSystem, root: string, log: ClosedLog): void {
+export async function writeFirstSums(
+  fs: FileSystem,
+  root: string,
+  log: ClosedLog,
+  verify: Verify,
+): Promise<{ lastRecord: number; end: number }> {
   const sums = new SumTable(fs, root, log.fileSize);
   const [reader, record] = [new LogReader(), new RecordView()];
   let buffer = new Uint8Array(Math.min(WINDOW_BYTES, log.fileSize));
-  for (let base = log.start; base < log.end; base += log.fileSize) {
-    const fileEnd = base + log.fileSize;
+  let [lastRecord, at] = [log.start, log.start];
+  while (at < log.end) {
+    const from = at;
+    const fileEnd = from - (from % log.fileSize) + log.fileSize;
     const stop = Math.min(fileEnd, log.end);
-    for (let from = base, at = base; from < stop; from = at) {
-      const bytes = buffer.subarray(0, Math.min(buffer.length, stop - from));
-      log.read(from, bytes);
-      reader.setWindow(bytes, from, bytes.length, fileEnd);
-      let found = reader.next(Verify.STRUCTURE, record);
-      for (; found === Found.RECORD; found = reader.next(Verify.STRUCTURE, record)) at = reader.position;
-      if (found === Found.FILE_END) at += BLANK_BYTES;
-      sums.extend(from, bytes.subarray(0, at - from));
-      if (found === Found.FILE_END) sums.endFile(at, Rest.ZEROS);
-      if (found !== Found.TOO_FEW_BYTES || at + reader.wantedBytes > stop) break;
-      if (reader.wantedBytes > buffer.length) buffer = new Uint8Array(reader.wantedBytes);
-      else if (at === from) break;
+    const bytes = buffer.subarray(0, Math.min(buffer.length, stop - from));
+    if (!(await log.read(from, bytes))) break;
+    reader.setWindow(bytes, from, bytes.length, fileEnd);
+    let found = reader.next(verify, record);
+    for (; found === Found.RECORD; found = reader.next(verify, record)) {
+      lastRecord = at;
+      at = reader.position;
     }
-    sums.save(fileEnd);
+    // A filler that no file follows gets no sum, because the next record is appended in its place.
+    const endsFile = found === Found.FILE_END && fileEnd < log.end;
+    sums.extend(from, bytes.subarray(0, at - from + (endsFile ? BLANK_BYTES : 0)));
+    if (endsFile) {
+      sums.endFile(at + BLANK_BYTES, Rest.ZEROS);
+      sums.save(fileEnd);
+      at = fileEnd;
+    } else if (found !== Found.TOO_FEW_BYTES || at + reader.wantedBytes > stop) break;
+    else if (reader.wantedBytes > buffer.length) buffer = new Uint8Array(reader.wantedBytes);
+    else if (at === from) break;
   }
+  sums.save(at);
+  await syncFolder(fs, sumsFolder(root));
+  return { lastRecord, end: at };
+}
+
+async function syncFolder(fs: FileSystem, folder: string): Promise<void> {
+  if (fs.stat(folder) === undefined) return;
+  for (const name of fs.list(folder)) {
+    const file = fs.open(`${folder}/${name}`, 'write');
+    await finished((done) => file.sync(done)).finally(() => file.close());
+  }
+  fs.syncDirectory(folder);
 }
