@@ -33,7 +33,7 @@ import {
   queryKey,
   recordAt,
   type SectionDependencies,
-  SpareBuffer,
+  SpareBuffers,
 } from './cold/index.ts';
 import { BucketDamage, type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
 import { type ExpiryDependencies, expire, nextExpired, sweep } from './repack/index.ts';
@@ -71,7 +71,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly name = 'the bucket, which does not have these bytes and their index yet';
   readonly #deps: ColdTierDependencies;
   readonly #cache: ByteCache;
-  readonly #indexBuffer = new SpareBuffer();
+  readonly #buffers = new SpareBuffers();
   readonly #sections: SectionDependencies;
   readonly #reads: QueueReads;
   readonly #seldom: SeldomWarning;
@@ -384,7 +384,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       const deps = {
         logger,
         log,
-        buffer: this.#indexBuffer,
+        buffers: this.#buffers,
         token: this.#token,
         isBatch,
         hasLightQueues,

@@ -8,5 +8,5 @@ export { planRecent, type RecentPlan } from './recent.ts';
 export { Section, type SectionDependencies } from './section.ts';
 export { SectionBuilder } from './section-builder.ts';
 export type { Units } from './section-format.ts';
-export { SpareBuffer } from './spare-buffer.ts';
+export { SpareBuffers } from './spare-buffers.ts';
 export { spanOf } from './windows.ts';

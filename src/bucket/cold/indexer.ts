@@ -21,7 +21,7 @@ import {
 import { BucketDamage, type BucketLog, type Piece, withPauses } from '../format/index.ts';
 import type { Catalog } from './catalog.ts';
 import { SectionBuilder } from './section-builder.ts';
-import type { SpareBuffer } from './spare-buffer.ts';
+import type { SpareBuffers } from './spare-buffers.ts';
 
 /** A section ends with the piece that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
@@ -39,7 +39,7 @@ const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
 export interface IndexerDependencies {
   readonly logger: Logger;
   readonly log: BucketLog;
-  readonly buffer: SpareBuffer;
+  readonly buffers: SpareBuffers;
   readonly token: string;
   readonly hasLightQueues: boolean;
   /** The start of the log on this broker's disk. */
@@ -82,7 +82,7 @@ class FileIndexer {
     this.#draft = draft;
     this.#end = draft.log.to + deps.log.manifest.fileSize;
     this.#pace = deps.log.manifest.end < this.#end + deps.log.manifest.fileSize ? GENTLE : HURRIED;
-    this.#builder = new SectionBuilder(draft.log.to, false);
+    this.#builder = new SectionBuilder(draft.log.to, false, deps.buffers);
   }
 
   async run(): Promise<void> {
@@ -105,14 +105,14 @@ class FileIndexer {
     const draft = this.#draft;
     const steps = this.#builder.finishInSteps(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
     const [key, object] = await withPauses(steps, () => (this.#pace === GENTLE ? this.#deps.pause() : undefined));
-    this.#builder = new SectionBuilder(to, false);
+    this.#builder = new SectionBuilder(to, false, this.#deps.buffers);
     await this.#deps.log.bucket.put(key, object);
   }
 
   /** Fetches [from, to), which lies in one piece. Returns undefined if these bytes are lost. */
   async #fetch(from: number, to: number, pieceEnd: number): Promise<Uint8Array | undefined> {
-    const { buffer, log, logger, localMinimum } = this.#deps;
-    const bytes = buffer.of(to - from);
+    const { buffers, log, logger, localMinimum } = this.#deps;
+    const bytes = buffers.of('log', to - from);
     const getBytes = Math.max(GET_BYTES, Math.ceil(bytes.length / this.#pace.gets));
     const gets = Array.from({ length: Math.ceil(bytes.length / getBytes) }, (_, i) => {
       const at = from + i * getBytes;

@@ -18,6 +18,7 @@ import {
   UnitField,
   WIDE,
 } from './section-format.ts';
+import { SpareBuffers } from './spare-buffers.ts';
 
 /** A section ends once it has this many units or keys. That bounds the memory for making and reading it. */
 const MAX_UNITS = 128 * 1024;
@@ -33,15 +34,20 @@ const SPACE = 0x20;
 
 /** A list of bytes that grows at its end. */
 class Pile {
-  bytes: Buffer = Buffer.allocUnsafeSlow(1024);
+  bytes: Buffer = Buffer.alloc(0);
   view: DataView = viewOf(this.bytes);
   length = 0;
+  readonly #allocate: (length: number) => Buffer;
+
+  constructor(buffers: SpareBuffers, purpose: string) {
+    this.#allocate = (length) => buffers.of(purpose, length);
+  }
 
   /** Makes room for this many bytes, and returns where they begin. */
   grow(count: number): number {
     if (this.length + count > this.bytes.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.ceil(1.5 * (this.length + count)));
-      this.bytes.copy(larger, 0, 0, this.length);
+      const larger = this.#allocate(Math.ceil(1.5 * (this.length + count)));
+      if (larger.buffer !== this.bytes.buffer) this.bytes.copy(larger, 0, 0, this.length);
       this.bytes = larger;
       this.view = viewOf(larger);
     }
@@ -61,11 +67,12 @@ interface Run {
 export class SectionBuilder {
   readonly from: number;
   readonly #holdsRecords: boolean;
-  readonly #units = new Pile();
+  readonly #buffers: SpareBuffers;
+  readonly #units: Pile;
   /** For each unit, the number of its run. */
-  readonly #owners = new Pile();
-  readonly #keys = new Pile();
-  readonly #records = new Pile();
+  readonly #owners: Pile;
+  readonly #keys: Pile;
+  readonly #records: Pile;
   /** The key is the queue's id. */
   readonly #runs = new Map<number, Run>();
   readonly #windows: number[] = [];
@@ -73,8 +80,16 @@ export class SectionBuilder {
   #oldest = MAX_WIDE;
   #newest = 0;
 
-  /** With `holdsRecords` the records go into the section. Otherwise they stay in the log's pieces. */
-  constructor(from: number, holdsRecords: boolean) {
+  /**
+   * With `holdsRecords` the records go into the section. Otherwise they stay in the log's pieces. Builders that follow
+   * one another may share `buffers`. The object of one is then valid until the next has finished.
+   */
+  constructor(from: number, holdsRecords: boolean, buffers: SpareBuffers = new SpareBuffers()) {
+    this.#buffers = buffers;
+    this.#units = new Pile(buffers, 'units');
+    this.#owners = new Pile(buffers, 'owners');
+    this.#keys = new Pile(buffers, 'keys');
+    this.#records = new Pile(buffers, 'records');
     this.from = from;
     this.#holdsRecords = holdsRecords;
   }
@@ -194,7 +209,7 @@ export class SectionBuilder {
     };
     const json = Buffer.from(JSON.stringify(head));
     const layout = layoutOf(head, json.length);
-    const object = Buffer.alloc(objectBytes(layout.end));
+    const object = this.#buffers.of('section', objectBytes(layout.end)).fill(0);
     object.writeUInt32BE(json.length, 0);
     json.copy(object, 4);
     this.#writeDirectory(object.subarray(layout.directory), queues, endOf);

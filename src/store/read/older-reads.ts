@@ -15,7 +15,6 @@ import {
   guarded,
   javaHashUtf8,
   type Logger,
-  peekI64,
   queueOffset,
   viewOf,
 } from '../../common/index.ts';
@@ -327,7 +326,10 @@ export class OlderReads {
 }
 
 function positionOf(record: Uint8Array): number {
-  return peekI64(viewOf(record), PHYSICAL_OFFSET_AT);
+  // A DataView for each record would cost more than reading the bytes one by one.
+  let position = 0;
+  for (let at = PHYSICAL_OFFSET_AT; at < PHYSICAL_OFFSET_AT + 8; at++) position = position * 256 + record[at]!;
+  return position;
 }
 
 function isSameRead(a: GetRequest, b: GetRequest): boolean {
