@@ -17,6 +17,7 @@ import {
   raiseFinding,
   reportBroken,
   SeldomWarning,
+  spareTime,
   type Timer,
 } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
@@ -27,6 +28,7 @@ import {
   type ColdQueue,
   followFork,
   forkIn,
+  type IndexerDependencies,
   indexNextFile,
   type LookUpDependencies,
   QueueReads,
@@ -47,6 +49,8 @@ const REFRESH_MS = 60_000;
 const MIN_REFRESH_MS = 1000;
 /** A failed read stays in `gantry doctor` for this long. */
 const READ_FINDING_MS = 60_000;
+/** `gantry restore --recent` must fetch all of the log that has no index, so no more than this may wait for one. */
+const MAX_UNINDEXED_BYTES = 16 * 1024 ** 3;
 /** These bytes of a record include its timestamps and its sender, which is enough to distinguish two logs. */
 const COMPARED_BYTES = 64;
 
@@ -363,7 +367,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   /** Does one thing that is due. Returns false if there was none. */
   async #step(): Promise<boolean> {
-    const { bucket, logger, store, uploader } = this.#deps;
+    const { bucket, store, uploader } = this.#deps;
     const [catalog, manifest] = [this.#catalog, uploader.manifest];
     if (typeof catalog === 'string' || manifest === undefined) return false;
     const deletedBelow = (topic: string): number => store.deletedBelow(topic);
@@ -377,27 +381,37 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       await sweep(bucket, catalog, this.#pause);
       return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
     }
-    if (manifest.end >= catalog.log.to + manifest.fileSize) {
-      const log = await this.#logUpTo(0);
-      const [hasLightQueues, localMinimum] = [store.config.enableMultiDispatch, store.watermarks.minimum];
-      const isBatch = (topic: string): boolean => store.replication.hasBatchQueues(topic);
-      const deps = {
-        logger,
-        log,
-        buffers: this.#buffers,
-        token: this.#token,
-        isBatch,
-        hasLightQueues,
-        localMinimum,
-        deletedBelow,
-        pause: this.#pause,
-      };
-      return await this.#change(catalog, (draft) => indexNextFile(deps, draft));
-    }
+    const fileEnd = catalog.log.to + manifest.fileSize;
+    if (manifest.end >= fileEnd) return await this.#indexNext(catalog, fileEnd);
     const isDeleted = (topic: string): boolean =>
       catalog.queuesOf(topic).some(({ last }) => last < deletedBelow(topic));
     if ([...catalog.packs.keys()].some(isDeleted)) return await this.#change(catalog, async () => {});
     return await this.#expireNext(catalog, manifest);
+  }
+
+  /**
+   * Nothing needs the index of a file before that file has to leave the disk. So indexing gives way to the sends, until
+   * the log that waits for it takes half of the space that the log may have.
+   */
+  async #indexNext(catalog: Catalog, fileEnd: number): Promise<true> {
+    const { clock, logger, store } = this.#deps;
+    const urgentAt = fileEnd + Math.min(MAX_UNINDEXED_BYTES, store.retention.capacityBytes() / 2);
+    const share = spareTime(clock, () => store.watermarks.wrote >= urgentAt);
+    const deps: IndexerDependencies = {
+      logger,
+      log: await this.#logUpTo(0),
+      buffers: this.#buffers,
+      token: this.#token,
+      hasLightQueues: store.config.enableMultiDispatch,
+      localMinimum: store.watermarks.minimum,
+      isBatch: (topic) => store.replication.hasBatchQueues(topic),
+      deletedBelow: (topic) => store.deletedBelow(topic),
+      pause: async () => {
+        await share();
+        this.#requireWriter();
+      },
+    };
+    return await this.#change(catalog, (draft) => indexNextFile(deps, draft));
   }
 
   async #expireNext(catalog: Catalog, { fileSize }: Manifest): Promise<boolean> {
@@ -443,10 +457,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   /** Gives other work a turn, and ends this work if the broker has stopped or is no longer the writer. */
   readonly #pause = async (): Promise<void> => {
-    const { clock, uploader } = this.#deps;
-    await new Promise<void>((resolve) => clock.soon(resolve));
-    if (this.#isStopped || !uploader.isWriter || uploader.manifest?.writer !== this.#seenBy) throw new Ended();
+    await new Promise<void>((resolve) => this.#deps.clock.soon(resolve));
+    this.#requireWriter();
   };
+
+  #requireWriter(): void {
+    const { uploader } = this.#deps;
+    if (this.#isStopped || !uploader.isWriter || uploader.manifest?.writer !== this.#seenBy) throw new Ended();
+  }
 
   #failed(error: unknown): void {
     const { bucket, logger } = this.#deps;

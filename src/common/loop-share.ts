@@ -21,3 +21,26 @@ export function loopShare(clock: Clock): () => Promise<void> | undefined {
     });
   };
 }
+
+/** A turn of the event loop that is shorter than this had next to nothing to do. */
+const IDLE_TURN_MS = 0.1;
+/** Even in a loop that is never idle, a task gets one step in this time. */
+const MAX_WAIT_MS = 20;
+
+/**
+ * Works like `loopShare` while `isUrgent` is true. Otherwise the task waits for an idle turn before each step, so that
+ * it uses only the time that other work leaves.
+ */
+export function spareTime(clock: Clock, isUrgent: () => boolean): () => Promise<void> | undefined {
+  const share = loopShare(clock);
+  const idleTurn = async (): Promise<void> => {
+    const endMs = clock.monotonic() + MAX_WAIT_MS;
+    for (let isBusy = true; isBusy; ) {
+      const pausedMs = clock.monotonic();
+      await new Promise<void>((resolve) => clock.soon(resolve));
+      const nowMs = clock.monotonic();
+      isBusy = nowMs - pausedMs >= IDLE_TURN_MS && nowMs < endMs;
+    }
+  };
+  return () => (isUrgent() ? share() : idleTurn());
+}

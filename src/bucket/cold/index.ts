@@ -1,7 +1,7 @@
 export { ByteCache } from './byte-cache.ts';
 export { Catalog, type Chain, type ColdQueue, emptyChain, packFolder } from './catalog.ts';
 export { followFork, forkIn } from './forks.ts';
-export { indexNextFile } from './indexer.ts';
+export { type IndexerDependencies, indexNextFile } from './indexer.ts';
 export { type LookUpDependencies, queryKey, recordAt } from './look-ups.ts';
 export { QueueReads } from './queue-reads.ts';
 export { planRecent, type RecentPlan } from './recent.ts';

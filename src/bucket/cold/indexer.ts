@@ -26,13 +26,10 @@ import type { SpareBuffers } from './spare-buffers.ts';
 /** A section ends with the piece that brings it to this length. Each section costs a reader two GETs. */
 const SECTION_BYTES = 128 * 1024 * 1024;
 const GET_BYTES = 2 * 1024 * 1024;
-/** The usual pace. Other work gets a turn after `records` records, and `gets` GETs are made at a time. */
-const GENTLE = { records: 256, gets: 1 };
-/**
- * The pace while another file is waiting to be indexed. The usual pace can be too slow for a busy broker or a distant
- * bucket.
- */
-const HURRIED = { records: 2048, gets: 4 };
+/** While another file is waiting, this many GETs are made at a time. One alone can be too slow for a distant bucket. */
+const HURRIED_GETS = 4;
+/** Other work may get a turn after this many records. */
+const STEP_RECORDS = 256;
 /** A unit has six bytes for its queue offset. */
 const MAX_QUEUE_OFFSET = 2 ** 48 - 2 ** 16;
 
@@ -47,7 +44,7 @@ export interface IndexerDependencies {
   deletedBelow(topic: string): number;
   isBatch(topic: string): boolean;
   /** Gives other work a turn. It rejects if the work must end. */
-  pause(): Promise<void>;
+  readonly pause: () => Promise<void>;
 }
 
 interface Topic {
@@ -69,7 +66,7 @@ class FileIndexer {
   readonly #deps: IndexerDependencies;
   readonly #draft: Catalog;
   readonly #end: number;
-  readonly #pace: typeof GENTLE;
+  readonly #gets: number;
   readonly #reader = new LogReader();
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
@@ -81,7 +78,7 @@ class FileIndexer {
     this.#deps = deps;
     this.#draft = draft;
     this.#end = draft.log.to + deps.log.manifest.fileSize;
-    this.#pace = deps.log.manifest.end < this.#end + deps.log.manifest.fileSize ? GENTLE : HURRIED;
+    this.#gets = deps.log.manifest.end < this.#end + deps.log.manifest.fileSize ? 1 : HURRIED_GETS;
     this.#builder = new SectionBuilder(draft.log.to, false, deps.buffers);
   }
 
@@ -104,7 +101,7 @@ class FileIndexer {
   async #endSection(to: number): Promise<void> {
     const draft = this.#draft;
     const steps = this.#builder.finishInSteps(draft.log, this.#deps.token, to, [...draft.queues()], ({ end }) => end);
-    const [key, object] = await withPauses(steps, () => (this.#pace === GENTLE ? this.#deps.pause() : undefined));
+    const [key, object] = await withPauses(steps, this.#deps.pause);
     this.#builder = new SectionBuilder(to, false, this.#deps.buffers);
     await this.#deps.log.bucket.put(key, object);
   }
@@ -113,7 +110,7 @@ class FileIndexer {
   async #fetch(from: number, to: number, pieceEnd: number): Promise<Uint8Array | undefined> {
     const { buffers, log, logger, localMinimum } = this.#deps;
     const bytes = buffers.of('log', to - from);
-    const getBytes = Math.max(GET_BYTES, Math.ceil(bytes.length / this.#pace.gets));
+    const getBytes = Math.max(GET_BYTES, Math.ceil(bytes.length / this.#gets));
     const gets = Array.from({ length: Math.ceil(bytes.length / getBytes) }, (_, i) => {
       const at = from + i * getBytes;
       return log.read(at, Math.min(to, at + getBytes), bytes.subarray(at - from), { isUncached: true });
@@ -132,7 +129,7 @@ class FileIndexer {
   /** Goes through a piece in parts. Each part begins with the first record that the part before did not hold whole. */
   async #scan({ start, stored }: Piece): Promise<void> {
     const reader = this.#reader;
-    const [end, partBytes] = [start + stored, this.#pace.gets * GET_BYTES];
+    const [end, partBytes] = [start + stored, this.#gets * GET_BYTES];
     for (let from = start, length = partBytes; from < end; from = reader.position) {
       const to = Math.min(end, from + length);
       const bytes = await this.#fetch(from, to, end);
@@ -151,8 +148,7 @@ class FileIndexer {
   /** Returns false if the next record must be read from a new part. */
   #scanSome(bytes: Uint8Array, base: number, endsPiece: boolean): boolean {
     const reader = this.#reader;
-    const { records } = this.#pace;
-    for (let n = 0; n < records && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
+    for (let n = 0; n < STEP_RECORDS && reader.bytesLeft > 0 && !this.#builder.isFull; n++) {
       const found = reader.next(Verify.STRUCTURE, this.#record);
       if (found === Found.RECORD) this.#take(bytes, this.#record.physicalOffset - base);
       else if (found === Found.FILE_END) break;

@@ -169,6 +169,15 @@ export class DiskGuard {
     return part > expired || this.#writeFault !== undefined ? DiskLevel.EXPIRED : DiskLevel.ROOM;
   }
 
+  /** Returns about how many more bytes this store can write before files are removed by force, or 0 if that is unknown. */
+  roomBytes(): number {
+    const { config, fs, root, folders } = this.#deps;
+    const { path, used } = decidingDisk(fs, root, folders);
+    if (used < 0) return 0;
+    const bytes = Math.max(0, this.limits().forced - used) * Math.max(0, fs.partitionBytes(path));
+    return bytes / Math.max(1, config.replicasPerDiskPartition);
+  }
+
   limits(): ReturnType<typeof diskLimits> {
     return diskLimits(this.#deps.config);
   }

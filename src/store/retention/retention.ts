@@ -128,6 +128,12 @@ export class Retention {
     this.#look();
   }
 
+  /** Returns about how long the log can become before its oldest file must go for lack of space. */
+  capacityBytes(): number {
+    const { config, disk, log } = this.#deps;
+    return Math.min(config.gantryLocalReservedBytes || Infinity, log.committed - log.minimum + disk.roomBytes());
+  }
+
   /**
    * Adds a floor, which keeps the files that it needs until the disk is too full. With `readsOlder`, its owner can also
    * read from a source of older messages. A file that such a source holds may then leave the disk, and the floor keeps
