@@ -74,6 +74,8 @@ export class HttpConnections {
         response.on('error', () => fail(new Error('the connection broke in the middle of the answer')));
         if (announced > maxAnswerBytes) return tooLarge();
         const head = { status: response.statusCode ?? 0, headers: response.headers };
+        // MinIO closes the connection after it has refused a body, without saying so. The next request on it would fail.
+        if (head.status >= 300 && body.length > 0) request.shouldKeepAlive = false;
         const receive = receiverFor?.(head);
         // With a known length, each chunk is copied into place as it arrives, so memory holds the object only once.
         const whole = receive === undefined && announced >= 0 ? Buffer.allocUnsafeSlow(announced) : undefined;

@@ -43,6 +43,7 @@ const KINDS = {
 
 /** The longest pauses before the second and third attempt. The caller handles longer outages. */
 const PAUSES_MS = [200, 800];
+const UNKNOWN_AUTHORITY = /SELF_SIGNED|UNABLE_TO_VERIFY|UNABLE_TO_GET_ISSUER/;
 const SHA256_OF_NOTHING = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
 
 export class S3Client {
@@ -218,7 +219,9 @@ export class S3Client {
     } catch (error) {
       const { code = '' } = error as NodeJS.ErrnoException;
       const isAboutTls = /CERT|SELF_SIGNED|UNABLE_TO_VERIFY|ERR_SSL|EPROTO/.test(code);
-      return failed(isAboutTls ? 'refusing' : 'away', `${this.#address.host}: ${errorText(error).trim() || code}`);
+      const why = `${this.#address.host}: ${errorText(error).trim() || code}`;
+      const advice = UNKNOWN_AUTHORITY.test(code) ? '; name its certificate authority in NODE_EXTRA_CA_CERTS' : '';
+      return failed(isAboutTls ? 'refusing' : 'away', why + advice);
     }
     const secrets = [credentials.secretAccessKey, credentials.sessionToken ?? credentials.secretAccessKey];
     const failure = answer.status >= 300 ? failureOf(answer, secrets) : undefined;

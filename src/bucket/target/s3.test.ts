@@ -58,6 +58,18 @@ test('a 503 and a broken answer are tried again, and a third failure is told', a
   assert.equal(bucket.counts.failures, 5);
 });
 
+test('a connection on which a put was refused is not used again', async (t) => {
+  const { s3, bucket } = await setUp(t);
+  const sockets = new Set<unknown>();
+  const refusal: (typeof s3.tricks)[number] = (response, { socket }) => {
+    sockets.add(socket);
+    refuse(response, 403, 'AccessDenied');
+  };
+  s3.tricks.push(refusal, refusal);
+  for (const key of ['a', 'b']) await assert.rejects(bucket.put(key, BYTES), { fault: 'refusing' });
+  assert.equal(sockets.size, 2);
+});
+
 test('a server that does not answer is given up', async (t) => {
   const { s3, clock, bucket } = await setUp(t);
   s3.tricks.push(...Array(3).fill(() => {}));
