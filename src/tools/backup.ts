@@ -52,7 +52,7 @@ export function verifyBackup(options: BucketOptions): Promise<void> {
     const report = await verifyBucket(bucket, { quick: options.quick, progress }).finally(() => bar.end());
     if (report === undefined) throw noBackup(bucket);
     const { manifest, ...found } = report;
-    const { manifests, pieces, problemCount, problems } = found;
+    const { manifests, pieces, problemCount, problems, sectionBytes, sections } = found;
     if (options.json) printJson({ ...summaryOf(bucket, manifest), ...found, requests: bucket.counts });
     else {
       print(factsOf(bucket, manifest));
@@ -60,7 +60,9 @@ export function verifyBackup(options: BucketOptions): Promise<void> {
         print(safeText(`damaged: ${text}${range === undefined ? '' : ` (the log from ${range[0]} to ${range[1]})`}`));
       }
       const checked = `${countOf(pieces, 'piece')} and ${countOf(manifests, 'manifest')}`;
-      if (problemCount === 0) print(options.quick ? `All is there: ${checked}.` : `All is sound: ${checked}.`);
+      const cold =
+        sections === 0 ? '' : `, and ${countOf(sections, 'section')} of the cold tier (${bytesText(sectionBytes)})`;
+      if (problemCount === 0) print(`All is ${options.quick ? 'there' : 'sound'}: ${checked}${cold}.`);
     }
     await nameFurtherBackups(bucket, 'verify', options);
     if (problemCount === 0) return;

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { type Bucket, verifyBucket } from '../../bucket/index.ts';
 import { SeededRandom } from '../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
@@ -59,6 +60,43 @@ test('the log expires from the bucket, and a topic that is kept longer is repack
   const { puts } = world.bucket.counts;
   await world.cold.look();
   assert.equal(world.bucket.counts.puts, puts);
+});
+
+test('verify names damaged objects of the cold tier, but none that expire while it runs', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('Long', '+gantry.keep=30d');
+  await world.fill('Long', 200);
+  await world.freeze();
+  await pass(world, 8 * DAY_MS);
+  await world.fill('Long', 10);
+  await world.freeze();
+  const { bucket } = world;
+  const named = async (quick: boolean) =>
+    (await verifyBucket(bucket, { quick }))!.problems.map(({ key }) => key).sort();
+  assert.deepEqual(await named(false), []);
+
+  const [index, packed] = [world.keys('cold/log/').at(-1)!, world.keys('cold/topics/')[0]!];
+  const [indexBytes, packedBytes] = [bucket.objects.get(index)!, bucket.objects.get(packed)!];
+  assert.ok(packedBytes.length > 40_000, 'the damage lies behind the first block');
+  bucket.objects.delete(index);
+  bucket.objects.set(packed, packedBytes.subarray(0, -1));
+  assert.deepEqual([await named(false), await named(true)], [[index, packed], [index]]);
+  bucket.objects.set(index, indexBytes).set(packed, packedBytes);
+
+  const expiring: Bucket = {
+    url: bucket.url,
+    counts: bucket.counts,
+    get: async (key, range) => {
+      if (key === packed) await pass(world, 23 * DAY_MS);
+      return bucket.get(key, range);
+    },
+    scan: bucket.scan.bind(bucket),
+    list: bucket.list.bind(bucket),
+    put: () => assert.fail('verify only reads'),
+    delete: () => assert.fail('verify only reads'),
+    close: () => {},
+  };
+  assert.deepEqual([(await verifyBucket(expiring))!.problems, bucket.objects.has(packed)], [[], false]);
 });
 
 test('a master that has not noticed its successor lets no repacked topic expire', async (t) => {

@@ -1,11 +1,11 @@
 export { ByteCache } from './byte-cache.ts';
-export { Catalog, type Chain, type ColdQueue, emptyChain, packFolder } from './catalog.ts';
+export { Catalog, type Chain, type ColdQueue, emptyChain, packFolder, sectionKey } from './catalog.ts';
 export { followFork, forkIn } from './forks.ts';
 export { type IndexerDependencies, indexNextFile } from './indexer.ts';
 export { type LookUpDependencies, queryKey, recordAt } from './look-ups.ts';
 export { QueueReads } from './queue-reads.ts';
 export { planRecent, type RecentPlan } from './recent.ts';
-export { Section, type SectionDependencies } from './section.ts';
+export { checkSection, Section, type SectionDependencies } from './section.ts';
 export { SectionBuilder } from './section-builder.ts';
 export type { Units } from './section-format.ts';
 export { SpareBuffers } from './spare-buffers.ts';

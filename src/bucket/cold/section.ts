@@ -79,18 +79,12 @@ export class Section {
   readonly #start: Buffer;
 
   private constructor(deps: SectionDependencies, key: string, number: number, start: Buffer) {
-    const headBytes = start.readUInt32BE(0);
-    this.head = JSON.parse(start.toString('utf8', 4, 4 + headBytes)) as SectionHead;
-    if (this.head.version !== SECTION_VERSION) {
-      throw new GantryError(
-        'BUCKET',
-        `${key} in ${deps.bucket.url} has version ${this.head.version}, which this Gantry can't read`,
-      );
-    }
+    const { head, layout } = readHead(deps.bucket, key, start);
+    this.head = head;
     this.key = key;
     this.number = number;
     this.#deps = deps;
-    this.#layout = layoutOf(this.head, headBytes);
+    this.#layout = layout;
     this.#start = start;
   }
 
@@ -197,4 +191,21 @@ export class Section {
   #scan(from: number, to: number, take: TakeBytes): Promise<void> {
     return scanBlocks(this.#deps.bucket, { key: this.key, stored: this.#layout.end }, from, to, take);
   }
+}
+
+/** Reads all of a section for its checksums, and keeps none of it. @throws BucketError, BucketDamage */
+export async function checkSection(bucket: Bucket, key: string): Promise<void> {
+  const start = await firstBlock(bucket, key);
+  const { end } = readHead(bucket, key, start).layout;
+  if (start.length < end) await scanBlocks(bucket, { key, stored: end }, start.length, end, () => {});
+}
+
+/** `start` is the section's first block. */
+function readHead({ url }: Bucket, key: string, start: Buffer): { head: SectionHead; layout: SectionLayout } {
+  const headBytes = start.readUInt32BE(0);
+  const head = JSON.parse(start.toString('utf8', 4, 4 + headBytes)) as SectionHead;
+  if (head.version !== SECTION_VERSION) {
+    throw new GantryError('BUCKET', `${key} in ${url} has version ${head.version}, which this Gantry can't read`);
+  }
+  return { head, layout: layoutOf(head, headBytes) };
 }

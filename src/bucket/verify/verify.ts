@@ -1,4 +1,5 @@
-// Checks that a backup can be restored. It only reads, and a broker may go on writing meanwhile.
+// Checks that a backup can be restored, and that its cold tier can be read. It only reads, and a broker may go on
+// writing meanwhile.
 
 import { GantryError } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
@@ -21,11 +22,12 @@ import {
 } from '../format/index.ts';
 import { type Bucket, listAll } from '../target/index.ts';
 import { cutPiece } from '../upload/index.ts';
+import { ColdObjects } from './cold-objects.ts';
 
 export interface VerifyOptions {
-  /** Only compares the pieces with a listing, and reads no manifest but the newest. */
+  /** Only compares the pieces and sections with a listing, and reads no manifest but the newest. */
   readonly quick?: boolean | undefined;
-  /** Called with the number of log bytes checked so far, and the total. */
+  /** Called with the number of bytes of the log and the cold tier that are checked so far, and the total. */
   readonly progress?: ((done: number, total: number) => void) | undefined;
 }
 
@@ -41,6 +43,9 @@ export interface BucketReport {
   readonly manifest: Manifest;
   readonly manifests: number;
   readonly pieces: number;
+  /** The number of the cold tier's sections, and their size. They hold its index and the repacked topics. */
+  readonly sections: number;
+  readonly sectionBytes: number;
   /** Only the first `MAX_PROBLEMS` are listed. `problemCount` counts them all. */
   readonly problems: readonly BucketProblem[];
   readonly problemCount: number;
@@ -68,6 +73,7 @@ class Verification {
   #pieces = 0;
   #manifests = 1;
   #checkedBytes = 0;
+  #sectionBytes = 0;
   /** The sizes of the objects in the folder that was listed last. */
   #listed = { folder: '', sizes: new Map<string, number>() };
 
@@ -84,14 +90,21 @@ class Verification {
     const manifest = this.#manifest;
     for (const damage of passed) this.#note(damage);
     for (const table of manifest.tables) await this.#attempt(() => readTable(this.#bucket, table));
+    const cold = await ColdObjects.list(this.#bucket, manifest.storeId, (damage) => this.#note(damage));
+    this.#sectionBytes = cold.sections.reduce((sum, { size = 0 }) => sum + size, 0);
     await inParallel(this.#wholeLog(), quick ? 1 : READS_AT_ONCE, (piece) => this.#checkPiece(piece));
+    await inParallel(cold.sections.values(), READS_AT_ONCE, async ({ key, size }) => {
+      if (!quick || size === undefined) await cold.check(key);
+      this.#advance(size ?? 0);
+    });
     if (!quick) {
       await this.#checkCompacted();
       const names = manifestNames(this.#bucket, manifestKey(manifest));
       await inParallel(names, READS_AT_ONCE, ({ key }) => this.#checkOlderManifest(key));
     }
     const counts = { manifests: this.#manifests, pieces: this.#pieces, problemCount: this.#problemCount };
-    return { manifest, ...counts, problems: this.#problems };
+    const ofColdTier = { sections: cold.sections.length, sectionBytes: this.#sectionBytes };
+    return { manifest, ...counts, ...ofColdTier, problems: this.#problems };
   }
 
   /** Yields all pieces that can be found, and notes each range that has no piece and is not a known gap. */
@@ -122,7 +135,7 @@ class Verification {
   }
 
   async #checkPiece(piece: Piece): Promise<void> {
-    const { fileSize, start, end } = this.#manifest;
+    const { fileSize } = this.#manifest;
     const key = pieceKey(piece, fileSize);
     this.#pieces++;
     // A piece that the listing lacks may have been merged since. Reading its range shows whether it is really lost.
@@ -136,8 +149,12 @@ class Verification {
         this.#note(new BucketDamage(this.#bucket.url, key, reason));
       }
     }
-    this.#checkedBytes += piece.end - piece.start;
-    this.#options.progress?.(this.#checkedBytes, end - start);
+    this.#advance(piece.end - piece.start);
+  }
+
+  #advance(bytes: number): void {
+    this.#checkedBytes += bytes;
+    this.#options.progress?.(this.#checkedBytes, this.#manifest.end - this.#manifest.start + this.#sectionBytes);
   }
 
   async #checkCompacted(): Promise<void> {
@@ -194,7 +211,11 @@ class Verification {
   }
 }
 
-async function inParallel<T>(items: AsyncGenerator<T>, lanes: number, work: (item: T) => Promise<void>): Promise<void> {
+async function inParallel<T>(
+  items: AsyncGenerator<T> | IterableIterator<T>,
+  lanes: number,
+  work: (item: T) => Promise<void>,
+): Promise<void> {
   const lane = async (): Promise<void> => {
     for await (const item of items) await work(item);
   };
