@@ -10,15 +10,17 @@ import { gantryMetrics } from './families/gantry.ts';
 import type { Reading } from './families/reading.ts';
 import { popMetrics, stateMetrics, storeMetrics, timerMetrics, transactionMetrics } from './families/services.ts';
 import type { MetricSource } from './family.ts';
+import { warnOnce } from './left-out.ts';
 import type { MetricsConfig } from './metrics-config.ts';
 import { RequestTimes } from './request-times.ts';
 import { startCounters } from './start-counters.ts';
 
 export function brokerSource({ context, server }: Broker, config: MetricsConfig): MetricSource {
-  const events = new EventCounts(context.clock, config.metricsOtelCardinalityLimit);
+  const leftOut = warnOnce(context.logger);
+  const events = new EventCounts(context.clock, config.metricsOtelCardinalityLimit, leftOut);
   context.stats.events = events;
   context.store.watchLog(events);
-  const times = new RequestTimes();
+  const times = new RequestTimes(leftOut);
   const filteredLag = new FilteredLag(context);
   if (config.enableRemotingMetrics) {
     const header = new HeaderView();

@@ -7,7 +7,12 @@ import type { Buckets } from './family.ts';
 import { RequestTimes } from './request-times.ts';
 
 test('every answer is matched with its request, in any order and form', () => {
-  const [clock, random, times, writer] = [new FakeClock(), new SeededRandom(1), new RequestTimes(), new FrameWriter()];
+  const [clock, random, times, writer] = [
+    new FakeClock(),
+    new SeededRandom(1),
+    new RequestTimes(() => {}),
+    new FrameWriter(),
+  ];
   const meter = new ConnectionMeter(times, clock, new HeaderView());
   const open: Array<{ opaque: number; atMs: number }> = [];
   const expected: Record<string, number> = {};

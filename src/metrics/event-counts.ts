@@ -4,6 +4,7 @@ import type { BrokerEvents } from '../broker/index.ts';
 import type { Clock } from '../common/index.ts';
 import type { PutMessageStatus, PutResult } from '../store/index.ts';
 import { Buckets } from './family.ts';
+import { type LeftOut, OVER_THE_LIMIT } from './left-out.ts';
 
 const SIZE_BOUNDS = [1024, 4096, 524_288, 1_048_576, 2_097_152, 4_194_304];
 const FINISH_BOUNDS_S = [5, 60, 600, 3600, 43_200, 86_400];
@@ -18,9 +19,11 @@ type OfPop = Parameters<BrokerEvents['revived']>[0];
 export class Tally<Value> {
   readonly #topics = new Map<string, Map<string, Value>>();
   readonly #make: () => Value;
+  readonly #refused: (why: string) => void;
   #room: number;
 
-  constructor(limit: number, make: () => Value) {
+  constructor(limit: number, make: () => Value, refused: (why: string) => void) {
+    this.#refused = refused;
     this.#room = limit;
     this.#make = make;
   }
@@ -31,7 +34,10 @@ export class Tally<Value> {
 
   #add(topic: string, key: string): Value {
     const value = this.#make();
-    if (this.#room <= 0 || topic.length + key.length > MAX_KEY_LENGTH) return value;
+    if (this.#room <= 0 || topic.length + key.length > MAX_KEY_LENGTH) {
+      this.#refused(this.#room <= 0 ? OVER_THE_LIMIT : 'their names are too long');
+      return value;
+    }
     this.#room--;
     this.#topics.set(topic, (this.#topics.get(topic) ?? new Map()).set(key, value));
     return value;
@@ -65,14 +71,18 @@ export class EventCounts implements BrokerEvents {
   readonly popScans: Buckets = new Buckets(SCAN_BOUNDS_MS);
   readonly #clock: Clock;
 
-  constructor(clock: Clock, limit: number) {
+  constructor(clock: Clock, limit: number, leftOut: LeftOut) {
+    const tally = <Value>(name: string, make: () => Value): Tally<Value> => {
+      const what = `the counters of ${name}`;
+      return new Tally(limit, make, (why) => leftOut(what, why));
+    };
     const byType = <Key>(): ByType<Key> => ({ CK: new Map(), ACK: new Map() });
     this.#clock = clock;
-    this.sends = new Tally(limit, () => ({ messages: 0, bytes: 0, sizes: new Buckets(SIZE_BOUNDS) }));
-    this.transactions = new Tally(limit, () => ({ commits: new Buckets(FINISH_BOUNDS_S), rollbacks: 0 }));
-    this.timers = new Tally(limit, () => ({ delays: new Buckets(DELAY_BOUNDS_S), delivered: 0 }));
-    this.pops = new Tally(limit, () => ({ written: byType<PutMessageStatus>(), read: byType<number>(), revived: 0 }));
-    this.deadLetters = new Tally(limit, () => ({ count: 0 }));
+    this.sends = tally('sends', () => ({ messages: 0, bytes: 0, sizes: new Buckets(SIZE_BOUNDS) }));
+    this.transactions = tally('transactions', () => ({ commits: new Buckets(FINISH_BOUNDS_S), rollbacks: 0 }));
+    this.timers = tally('timers', () => ({ delays: new Buckets(DELAY_BOUNDS_S), delivered: 0 }));
+    this.pops = tally('pops', () => ({ written: byType<PutMessageStatus>(), read: byType<number>(), revived: 0 }));
+    this.deadLetters = tally('dead letters', () => ({ count: 0 }));
   }
 
   topicDeleted(topic: string): void {

@@ -98,7 +98,7 @@ export class Monitoring {
     if (type === 'DISABLE') return;
     try {
       const { SdkProducer } = await import('./sdk-data.ts');
-      const producer = new SdkProducer(source, this.#config, this.#clock);
+      const producer = new SdkProducer(source, this.#config, this.#clock, this.#logger);
       if (type === 'PROM') {
         const { prometheusPage } = await import('./prometheus-page.ts');
         this.#page = () => prometheusPage(producer, this.#clock);

@@ -2,6 +2,7 @@
 
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import { Buckets, type Family, histogram, type Labels, type Point } from './family.ts';
+import type { LeftOut } from './left-out.ts';
 
 const RPC_BOUNDS_MS = [1, 3, 5, 7, 10, 100, 1000, 2000, 3000];
 const CREATE_BOUNDS_MS = [10, 100, 1000, 3000, 5000];
@@ -22,12 +23,19 @@ export class RequestTimes {
     ]),
   );
 
+  readonly #leftOut: LeftOut;
+
+  constructor(leftOut: LeftOut) {
+    this.#leftOut = leftOut;
+  }
+
   add(request: number, response: number, waited: boolean, ms: number, times: number): void {
     this.#creations.get(request)?.[response === ResponseCode.SUCCESS ? 'success' : 'failure'].add(ms, times);
     const key = (request * (ONEWAY + 1) + response) * 2 + Number(waited);
     let series = this.#series.get(key);
     if (series === undefined) {
-      if (this.#series.size >= MAX_SERIES && !REQUEST_NAMES.has(request)) return;
+      if (this.#series.size >= MAX_SERIES && !REQUEST_NAMES.has(request))
+        return this.#leftOut('rocketmq_rpc_latency', 'clients have sent too many unknown request codes');
       series = [labelsOf(request, response, waited), new Buckets(RPC_BOUNDS_MS)];
       this.#series.set(key, series);
     }

@@ -10,8 +10,9 @@ import {
   type MetricData,
   type MetricProducer,
 } from '@opentelemetry/sdk-metrics';
-import type { Clock } from '../common/index.ts';
+import type { Clock, Logger } from '../common/index.ts';
 import type { Buckets, Family, Labels, MetricSource } from './family.ts';
+import { type LeftOut, OVER_THE_LIMIT, warnOnce } from './left-out.ts';
 import { type MetricsConfig, pairsOf } from './metrics-config.ts';
 
 const TYPES = { gauge: DataPointType.GAUGE, counter: DataPointType.SUM, histogram: DataPointType.HISTOGRAM };
@@ -21,13 +22,15 @@ export class SdkProducer implements MetricProducer {
   readonly #clock: Clock;
   readonly #labels: Labels;
   readonly #limit: number;
+  readonly #leftOut: LeftOut;
   readonly #inDelta: boolean;
   #startTime: HrTime;
   /** Deltas need the totals of the last collection and of this one, so both are kept by series. */
   #before = new Map<string, number[]>();
   #totals = new Map<string, number[]>();
 
-  constructor(source: MetricSource, config: MetricsConfig, clock: Clock) {
+  constructor(source: MetricSource, config: MetricsConfig, clock: Clock, logger: Logger) {
+    this.#leftOut = warnOnce(logger);
     this.#source = source;
     this.#clock = clock;
     this.#labels = {
@@ -56,6 +59,7 @@ export class SdkProducer implements MetricProducer {
   #metric(family: Family, endTime: HrTime): MetricData {
     const { kind, name, unit, help } = family;
     const known = family.points.filter(([, value]) => typeof value === 'number' || (value?.count ?? 0) > 0);
+    if (known.length > this.#limit) this.#leftOut(name, OVER_THE_LIMIT);
     return {
       descriptor: { name, unit, description: help, valueType: ValueType.DOUBLE },
       aggregationTemporality: this.#inDelta ? AggregationTemporality.DELTA : AggregationTemporality.CUMULATIVE,

@@ -126,7 +126,7 @@ test('what is unknown, switched off or deleted is absent', async (t) => {
 });
 
 test('a long metric is one family within the limit, and labels stay text', async (t) => {
-  const { monitoring, scrape } = await open(t, {
+  const { monitoring, scrape, lines } = await open(t, {
     metricsOtelCardinalityLimit: 1100,
     metricsLabel: 'zone: a:1 ,node:x,',
   });
@@ -134,6 +134,8 @@ test('a long metric is one family within the limit, and labels stay text', async
   const points = Array.from({ length: 1200 }, (_, i) => [{ i, odd }, 1] as const);
   await monitoring.watch({ scope: 's', labels: { node: 'n' }, collect: async () => [gauge('g', 'h', points, 'ms')] });
   assert.equal((await scrape()).sum('g_milliseconds', { odd, zone: 'a:1', node: 'n' }), 1100);
+  await scrape();
+  assert.equal(lines.filter((line) => /series of g are left out .*metricsOtelCardinalityLimit/.test(line)).length, 1);
 });
 
 test('a broker is alive from the first moment, and ready between its start and its stop', async (t) => {
@@ -203,6 +205,7 @@ test('with metricsInDelta counters and histograms report their growth, and gauge
     { scope: 's', labels: {}, collect },
     { ...defaultMetricsConfig(), metricsInDelta: true },
     systemClock,
+    silentLogger,
   );
   sizes.add(10);
   await producer.collect();
