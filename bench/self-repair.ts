@@ -1,6 +1,7 @@
-// What self-repair costs the sends: node dist/bench/self-repair.js [--dir /where] [--ms 100] [--rounds 60] [--size 1024]
+// What self-repair costs the sends: node dist/bench/self-repair.js [--dir /where] [--ms 25] [--rounds 240] [--size 1024]
 //
-// Two stores in this process take messages as fast as they can, in short turns. One has checksums and the background pass.
+// Two stores in this process take messages as fast as they can, in short slices. One has no self-repair. The other
+// has checksums, and in every second slice of its own the background pass as well.
 // There is no network, so a send costs less than in a broker, and the share of self-repair is at its largest.
 
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -9,13 +10,13 @@ import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { hostField } from '../src/message/index.ts';
-import { MessageStore, PutMessageStatus, PutRequest, PutResult } from '../src/store/index.ts';
+import { MessageStore, PutMessageStatus, PutRequest, PutResult, type StoreDependencies } from '../src/store/index.ts';
 
 const { values } = parseArgs({
   options: {
     dir: { type: 'string', default: tmpdir() },
-    ms: { type: 'string', default: '100' },
-    rounds: { type: 'string', default: '60' },
+    ms: { type: 'string', default: '25' },
+    rounds: { type: 'string', default: '240' },
     size: { type: 'string', default: '1024' },
   },
 });
@@ -23,6 +24,7 @@ const { values } = parseArgs({
 interface Side {
   name: string;
   store: MessageStore;
+  passRate: number;
   rates: number[];
 }
 
@@ -50,31 +52,51 @@ async function send(store: MessageStore, ms: number): Promise<number> {
   return sent;
 }
 
+function mean(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number) / numbers.length;
+}
+
+/**
+ * Returns the share of sends that `after` loses, with two standard errors. It is a mean, since a median would hide the
+ * pass, which runs in few of the slices.
+ */
+function cost(before: Side, after: Side): string {
+  const rate = mean(before.rates);
+  const losses = before.rates.map((own, i) => (100 * (own - after.rates[i]!)) / rate);
+  const loss = mean(losses);
+  const error = Math.sqrt(mean(losses.map((one) => (one - loss) ** 2)) / losses.length);
+  return `${loss.toFixed(1)} % (± ${(2 * error).toFixed(1)})`;
+}
+
 const base = mkdtempSync(join(values.dir, 'gantry-self-repair-'));
-const open = async (isOn: boolean): Promise<Side> => {
-  const config = { storePathRootDir: join(base, isOn ? 'on' : 'off'), gantryCheckPauseMillis: 0 };
-  return { name: isOn ? 'on' : 'off', store: await MessageStore.open(config, isOn ? { repair: {} } : {}), rates: [] };
-};
-const [off, on] = [await open(false), await open(true)];
+const open = (name: string, deps: StoreDependencies): Promise<MessageStore> =>
+  MessageStore.open({ storePathRootDir: join(base, name), gantryCheckPauseMillis: 0 }, deps);
+const [plain, checked] = [await open('off', {}), await open('on', { repair: {} })];
+const off: Side = { name: 'without self-repair', store: plain, passRate: 0, rates: [] };
+const sums: Side = { name: 'with checksums', store: checked, passRate: 0, rates: [] };
+const both: Side = { ...sums, name: 'with the pass too', passRate: plain.config.gantryCheckBytesPerSecond, rates: [] };
+const sides = [off, sums, both];
 try {
-  for (const { store } of [off, on]) await send(store, 500);
+  for (const store of [plain, checked]) await send(store, 500);
+  const readBefore = checked.figures.repair!.checkedBytes;
   for (let round = 0; round < Number(values.rounds); round++) {
-    for (const { store, rates } of round % 2 === 0 ? [off, on] : [on, off]) {
-      // Each slice begins with nothing unsynced, so that it pays for no earlier one. The pass runs in its own side's.
-      await Promise.all([off.store.flushLog(), on.store.flushLog()]);
-      on.store.config.gantryCheckBytesPerSecond = store === on.store ? off.store.config.gantryCheckBytesPerSecond : 0;
+    // The order goes through all six permutations, so that no side always follows the same one.
+    const order = sides.map((_, i) => sides[(round + i) % sides.length]!);
+    for (const { store, passRate, rates } of round % 2 === 0 ? order : order.reverse()) {
+      // Each slice begins with nothing unsynced, so that it pays for no earlier one.
+      checked.config.gantryCheckBytesPerSecond = 0;
+      await Promise.all([plain.flushLog(), checked.flushLog()]);
+      checked.config.gantryCheckBytesPerSecond = passRate;
       const began = performance.now();
       rates.push((1000 * (await send(store, Number(values.ms)))) / (performance.now() - began));
     }
   }
-  const median = (numbers: number[]): number => numbers.toSorted((a, b) => a - b)[numbers.length >> 1]!;
-  for (const { name, rates } of [off, on]) console.log(`self-repair ${name}: ${median(rates).toFixed(0)} sends/s`);
-  const ratio = median(on.rates.map((rate, i) => rate / off.rates[i]!));
-  const checked = on.store.figures.repair!.checkedBytes / 2 ** 20;
-  console.log(
-    `sends with self-repair: ${(100 * ratio).toFixed(1)} % of those without; the pass read ${checked.toFixed(0)} MiB`,
-  );
+  for (const { name, rates } of sides) console.log(`${name}: ${mean(rates).toFixed(0)} sends/s`);
+  console.log(`the checksums cost ${cost(off, sums)}`);
+  console.log(`the pass costs ${cost(sums, both)}`);
+  console.log(`both together cost ${cost(off, both)}`);
+  console.log(`the pass read ${((checked.figures.repair!.checkedBytes - readBefore) / 2 ** 20).toFixed(0)} MiB`);
 } finally {
-  await Promise.all([off.store.close(), on.store.close()]);
+  await Promise.all([plain.close(), checked.close()]);
   rmSync(base, { recursive: true });
 }

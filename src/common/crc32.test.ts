@@ -50,9 +50,9 @@ test('the package is loaded once, and only when many bytes have come', () => {
   const calls = { loads: 0, sums: 0 };
   const sums = new LongCrc32(() => {
     calls.loads++;
-    return (bytes) => {
+    return (bytes, running) => {
       calls.sums++;
-      return nativeCrc32(bytes);
+      return nativeCrc32(bytes, running);
     };
   });
   for (let i = 0; i < 3; i++) sums.of(MIB);
@@ -60,6 +60,7 @@ test('the package is loaded once, and only when many bytes have come', () => {
   for (let i = 0; i < 3; i++) assert.equal(sums.of(MIB), nativeCrc32(MIB));
   assert.deepEqual(calls, { loads: 1, sums: 3 }, 'one sum is the check at the load');
   assert.equal(sums.loadFailure, undefined);
+  assert.deepEqual([sums.on(7, MIB), calls.sums], [nativeCrc32(MIB, 7), 4]);
 });
 
 test('zlib stays in use if the package is missing or a stub, and the reason is kept', () => {

@@ -7,7 +7,7 @@ import { isMainThread } from 'node:worker_threads';
 import { crc32 as zlibCrc32 } from 'node:zlib';
 import { errorText } from './errors.ts';
 
-type Crc32 = (bytes: Uint8Array) => number;
+type Crc32 = (bytes: Uint8Array, running?: number) => number;
 
 const NATIVE_FROM = 512;
 /** The package takes some milliseconds to load. So it is loaded only after zlib has processed this many bytes. */
@@ -50,12 +50,18 @@ export class LongCrc32 {
     return zlibCrc32(bytes);
   }
 
+  /** Continues the CRC `running`. */
+  on(running: number, bytes: Uint8Array): number {
+    return (this.#loaded ?? zlibCrc32)(bytes, running);
+  }
+
   #loadChecked(): Crc32 {
     try {
       const loaded = this.#load();
       // A bundler or a test runner may have put a stub in the package's place.
       const probe = new Uint8Array(TABLES.buffer, 1);
-      if (loaded(probe) !== zlibCrc32(probe)) throw new Error('it gives another result than zlib');
+      if (loaded(probe, 0xffff0000) !== zlibCrc32(probe, 0xffff0000))
+        throw new Error('it gives another result than zlib');
       return loaded;
     } catch (error) {
       this.loadFailure = errorText(error).split('\n')[0];
@@ -76,7 +82,7 @@ export const longCrc32: LongCrc32 = new LongCrc32(isMainThread ? loadVectorCrc32
 
 /** Continues a CRC. Pass 0 first, then the previous result. Mask the final result with 0x7fffffff. */
 export function crc32On(running: number, bytes: Uint8Array): number {
-  return zlibCrc32(bytes, running);
+  return longCrc32.on(running, bytes);
 }
 
 /** Returns the CRC-32 of `bytes[start, end)`, masked with 0x7fffffff. */
