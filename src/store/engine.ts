@@ -133,6 +133,7 @@ export class Engine {
     const cutting: ReplicationDependencies = {
       ...all,
       cutIdleIndex: (offset) => deps.cutIdleIndex(offset).then(() => this.#rows?.beforeCut(offset)),
+      beforeCut: (offset) => this.#repair?.beforeCut(offset),
       onCut: (offset) => {
         this.#repair?.cut(offset);
         this.#logCut(offset, 'the log was cut');

@@ -7,6 +7,8 @@ import type { LogSource } from '../../store/index.ts';
 export function bucketSource(open: () => Promise<BucketLog | undefined>): LogSource {
   return {
     name: 'the bucket',
+    // An upload takes damaged bytes as they are if no repair comes in time.
+    mayHideDamage: true,
     async read(offset, length) {
       const log = await open();
       if (log === undefined) return new Uint8Array(0);

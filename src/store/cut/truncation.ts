@@ -34,6 +34,8 @@ export interface TruncationOptions {
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
+  /** Called right before the log is cut, while it still has its bytes. */
+  beforeCut: (offset: number) => void;
   /** Called when the log is cut, before dispatch resumes. */
   onCut: (offset: number) => void;
 }
@@ -66,6 +68,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     await kinds.queues.syncCuts?.();
     await index?.truncateTo(offset);
     await cutIdleIndex(offset);
+    options.beforeCut(offset);
     if (base === undefined) log.truncateTo(offset);
     else moveEmptyLog(options, base);
     onCut(offset);

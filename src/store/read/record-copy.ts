@@ -16,6 +16,7 @@ import {
   Verify,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
+import { isStandIn, STAND_IN } from '../scan/stand-in.ts';
 import type { Chunk, Piece, Ready } from '../segment/index.ts';
 import { type DamageNotes, NOT_NAMED } from './damage-notes.ts';
 import { GetMessageStatus, type GetResult } from './get.ts';
@@ -52,7 +53,7 @@ export class RecordCopy {
     for (let i = result.copied; i < result.count; ) {
       const position = positions[i]!;
       const size = sizes[i]!;
-      const chunk = this.#log.chunkAt(position);
+      const chunk = this.#chunkOf(position);
       let next =
         chunk === undefined
           ? this.#copyCached(result, i, hotFrom, target, to)
@@ -86,6 +87,14 @@ export class RecordCopy {
     }
     if (result.count === 0) result.status = GetMessageStatus.MESSAGE_WAS_REMOVING;
     return true;
+  }
+
+  /** Returns the chunk to copy a record from. A stand-in is read from its file, where a repair may have replaced it. */
+  #chunkOf(position: number): Chunk | undefined {
+    const chunk = this.#log.chunkAt(position);
+    if (chunk === undefined) return undefined;
+    const at = (position - chunk.start) | 0;
+    return at + MIN_RECORD_BYTES <= chunk.used && isStandIn(chunk.view, at) ? undefined : chunk;
   }
 
   /**
@@ -232,7 +241,7 @@ export class RecordCopy {
     const record = this.#record;
     const outcome = readRecord(bytes, view, at, at + size, verify, record);
     if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset)
-      return undefined;
+      return isStandIn(view, at) ? STAND_IN : undefined;
     return outcome === RecordOutcome.BAD ? record.reason : NOT_NAMED;
   }
 
@@ -259,18 +268,19 @@ function liesFarApart({ positions, sizes, count, totalBytes }: GetResult): boole
   return span - totalBytes >= (count - 1) * MIN_GAP_BYTES;
 }
 
-/** Returns whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */
+/** Returns whether a chunk has a record of `size` bytes at `at`, as far as its head says. */
 function isRecordIn({ used, view }: Chunk, at: number, size: number): boolean {
-  return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size;
+  return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size && !isStandIn(view, at);
 }
 
-/** Returns whether the record at `at` has this physical offset and queue id. */
+/** Returns whether the record at `at` has this physical offset and queue id, and is no stand-in. */
 function isRecordOf(view: DataView, at: number, size: number, position: number, queueId: number): boolean {
   return (
     size >= MIN_RECORD_BYTES &&
     view.getInt32(at) === size &&
     view.getInt32(at + QUEUE_ID_AT) === queueId &&
-    peekI64(view, at + PHYSICAL_OFFSET_AT) === position
+    peekI64(view, at + PHYSICAL_OFFSET_AT) === position &&
+    !isStandIn(view, at)
   );
 }
 

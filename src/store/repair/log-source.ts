@@ -5,6 +5,11 @@ export interface LogSource {
   /** Names the source in messages, as in "the replica 10.0.0.2:10911". */
   readonly name: string;
   /**
+   * Set if the source may have been given bytes that were known to be damaged, and does not remember that. It is not
+   * used to settle damage that only a checksum which is gone could show.
+   */
+  readonly mayHideDamage?: boolean;
+  /**
    * Returns its bytes from a physical offset on. The range is within one file of the log. It may return fewer, and none
    * if its log ends there. It rejects if it is unreachable or knows that the bytes are damaged. It must enforce its own
    * time limit.

@@ -3,6 +3,7 @@
 //
 //   what is damaged       the fetched bytes are used if                              after a power cut in the middle
 //   a block with a sum    they have that sum                                         the sum still fails
+//   a block that was cut  they are a replica's, and provably of our history          the block is still doubtful
 //   records without one   they are sound, and provably of our history (history.ts)   the records are still invalid
 //
 // So a repair needs no journal: an interrupted one leaves damage that is found and mended again. Repairs run one at a
@@ -12,13 +13,14 @@
 import { type Clock, errorText, GantryError, type Logger, sameBytes, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
+import { recordStarts } from '../scan/log-reader.ts';
 import { frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { DamageBook, keyOf, type Place } from './damage-book.ts';
-import { contradicts, fillerIn, framesOf, isSameRecord, soundRecordsIn, WITNESS_BYTES } from './history.ts';
+import { contradicts, fillerIn, framesOf, isSameRecord, soundRecordsIn, standInIn, WITNESS_BYTES } from './history.ts';
 import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
-import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable } from './sum-table.ts';
+import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable, sumOf } from './sum-table.ts';
 
 /** A place that could not be mended, and a source that has failed to answer, are left alone for this long. */
 export const RETRY_MS = 10_000;
@@ -32,6 +34,7 @@ const SLOW_FAILURE_MS = 1000;
  */
 const MAX_WITNESSES = 4;
 const MAGIC_AT = 4;
+const MAY_HIDE_DAMAGE = 'is not asked, since it may have the same damage';
 
 export interface MenderDependencies {
   readonly fs: FileSystem;
@@ -110,7 +113,8 @@ export class Mender {
       const [sum, end] = [sums.get(block), sums.blockEnd(block)];
       const own = bytes.subarray(block - start, end - start);
       if (sum === undefined || sum.used > own.length || isIntact(sum, own)) continue;
-      bad.push({ kind: 'block', start: block, end, reason: 'their checksum is wrong' });
+      const reason = `their checksum ${sum.rest === Rest.DOUBTFUL ? 'was wrong before the log was cut there' : 'is wrong'}`;
+      bad.push({ kind: 'block', start: block, end, reason });
     }
     return bad;
   }
@@ -187,6 +191,8 @@ export class Mender {
       await this.#write(place, lookAgain, [[start, whole]]);
       this.#tell(lookAgain(), place, origin, kept);
     };
+    if (sum.rest === Rest.DOUBTFUL)
+      return await this.#settleDoubt(start, ours.subarray(0, sum.used), putBack, lookAgain);
     if (fitsSum(sum, ours) && !this.#followsFiller(lookAgain(), start)) {
       this.sums.drop(start, end);
       return undefined;
@@ -203,6 +209,35 @@ export class Mender {
       // describe bytes that were cut. The next pass makes new ones.
       this.sums.drop(start, Math.max(end, Math.min(lookAgain().end, this.sums.savedEnd())));
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
+      return undefined;
+    });
+  }
+
+  /**
+   * Compares `ours`, which a cut has left of a damaged block, with a replica's bytes, and takes those if they differ.
+   * Returns why the block stays doubtful, or undefined if it has a sum again.
+   */
+  #settleDoubt(
+    start: number,
+    ours: Uint8Array,
+    putBack: (bytes: Uint8Array, origin: string) => Promise<void>,
+    lookAgain: () => SegmentFile,
+  ): Promise<string | undefined> {
+    return this.#fromSources(async (source) => {
+      if (source.mayHideDamage) return MAY_HIDE_DAMAGE;
+      const theirs = await this.#fetch(source, start, ours.length);
+      if (theirs.length < ours.length) return 'lacks them';
+      if (Buffer.compare(ours, theirs) !== 0) {
+        // The cut was made at the end of a record, so the last head in the block is that of the last record.
+        const last = [...recordStarts(theirs, start)].at(-1);
+        const isOwnWitness =
+          last !== undefined && isSameRecord(ours.subarray(last - start), theirs.subarray(last - start), last);
+        const fault = isOwnWitness ? undefined : await this.#lacksProof(source, start, start + ours.length, theirs);
+        if (fault !== undefined) return fault;
+        await putBack(theirs, `those of ${source.name}`);
+      }
+      lookAgain();
+      this.sums.replace(start, sumOf(theirs, Rest.OPEN));
       return undefined;
     });
   }
@@ -254,7 +289,10 @@ export class Mender {
     const fileEnd = lookAgain().end;
     const ours = await this.read(lookAgain(), start, end);
     if (typeof framesOf(ours, start, end, fileEnd) !== 'string') return undefined;
+    const hasStandIns = standInIn(ours, start) !== undefined;
     return await this.#fromSources(async (source) => {
+      // Only the master has the sum that shows the damage. It can mend its log from such a source, and is asked then.
+      if (hasStandIns && source.mayHideDamage) return MAY_HIDE_DAMAGE;
       const theirs = await this.#fetch(source, start, end - start);
       if (theirs.length === 0) return 'lacks them';
       const found = framesOf(theirs, start, end, fileEnd);
@@ -262,11 +300,8 @@ export class Mender {
       const last = (found.frames.at(-1) ?? start) - start;
       const isOwnWitness =
         found.used === end - start && isSameRecord(ours.subarray(last), theirs.subarray(last), start + last);
-      if (!isOwnWitness) {
-        if (!(await this.#hasWitness(source, end))) return 'has records there that are not provably ours';
-        // The source may have cut its log between the two answers.
-        if (Buffer.compare(theirs, await this.#fetch(source, start, end - start)) !== 0) return 'has changed its log';
-      }
+      const fault = isOwnWitness ? undefined : await this.#lacksProof(source, start, end, theirs);
+      if (fault !== undefined) return fault;
       await this.#dropBlindSums(place, lookAgain);
       const kept = this.#keep(lookAgain(), start, ours);
       // A record's CRC covers only its body, so a half-written record could pass as sound after a power cut. Therefore
@@ -283,6 +318,14 @@ export class Mender {
       this.#tell(lookAgain(), place, `those of ${source.name}`, kept);
       return undefined;
     });
+  }
+
+  /** Returns why `theirs`, the source's bytes of [start, end), may be of another history. A frame begins at `end`. */
+  async #lacksProof(source: LogSource, start: number, end: number, theirs: Uint8Array): Promise<string | undefined> {
+    if (!(await this.#hasWitness(source, end))) return 'has records there that are not provably ours';
+    // The source may have cut its log between the two answers.
+    const again = await this.#fetch(source, start, end - start);
+    return Buffer.compare(theirs, again) === 0 ? undefined : 'has changed its log';
   }
 
   /** Tells whether the source has one of the sound records that follow the damage in our log. */
@@ -311,7 +354,7 @@ export class Mender {
     const { sums } = this;
     for (let block = sums.blockOf(start); block < end; block = sums.blockEnd(block)) {
       const sum = sums.get(block);
-      if (sum === undefined || block + sum.used <= start) continue;
+      if (sum === undefined || sum.rest === Rest.DOUBTFUL || block + sum.used <= start) continue;
       const bytes = await this.read(lookAgain(), block, block + sum.used);
       if (fitsSum(sum, bytes)) sums.drop(block, block + 1);
     }
@@ -417,5 +460,6 @@ class SourceFailure extends Error {}
 
 /** `bytes` are those of the whole block, or of its beginning. */
 function isIntact(sum: BlockSum, bytes: Uint8Array): boolean {
+  if (sum.rest === Rest.DOUBTFUL) return false;
   return fitsSum(sum, bytes) && (sum.rest !== Rest.ZEROS || isZeros(bytes.subarray(sum.used)));
 }

@@ -22,6 +22,8 @@ const SAVE_MS = 60_000;
 /** At most this many mended places wait for the check of their queues. The others are left to the pass. */
 const MAX_REVISITS = 1000;
 
+type Range = Pick<Place, 'start' | 'end'>;
+
 export interface PassDependencies {
   readonly fs: FileSystem;
   readonly clock: Clock;
@@ -48,7 +50,7 @@ export class Pass {
   #dueAt: number;
   #savedAt: number;
   #logEnd = 0;
-  readonly #revisits = new Map<number, Place>();
+  readonly #revisits = new Map<number, Range>();
 
   constructor(deps: PassDependencies) {
     this.#deps = deps;
@@ -66,8 +68,8 @@ export class Pass {
     return isOff ? Number.POSITIVE_INFINITY : this.#dueAt - this.#deps.clock.monotonic();
   }
 
-  /** Makes the next step check the queue units and index keys of a place that has been mended. */
-  revisit(place: Place): void {
+  /** Makes the next step check a range that has been mended or is in doubt, with its queue units and index keys. */
+  revisit(place: Range): void {
     if (this.#revisits.size < MAX_REVISITS) this.#revisits.set(place.start, place);
   }
 
@@ -131,7 +133,7 @@ export class Pass {
     this.#deps.onEnd();
   }
 
-  async #checkAgain({ start, end }: Place): Promise<void> {
+  async #checkAgain({ start, end }: Range): Promise<void> {
     const { log, check } = this.#deps;
     const { cuts } = log;
     const limit = this.#deps.limit();

@@ -286,6 +286,7 @@ test('bytes that are cut while their repair waits for the copy do not come back'
   world.flip(480, BODY);
   let expected: Buffer | undefined;
   world.onFetch = async () => {
+    world.onFetch = () => {};
     await world.store.truncateTo(world.places[470]!);
     await world.put(30, 'new');
     expected = world.log();
@@ -293,6 +294,44 @@ test('bytes that are cut while their repair waits for the copy do not come back'
   await until(() => expected, { step: () => world.clock.advance(100) });
   await world.pass();
   assert.deepEqual([world.log(), world.findings], [expected, []]);
+});
+
+for (const [where, damaged] of [
+  ['before the cut', [465]],
+  ['behind the cut', [480]],
+  ['on both sides of the cut', [465, 480]],
+] as const) {
+  test(`a cut into a block with damage ${where} leaves it in doubt until a copy is compared`, async (t) => {
+    const world = new World(t);
+    await world.fill();
+    const [kept, cut] = [world.copy!, world.places[470]!];
+    world.copy = undefined;
+    await world.open(NO_PASS);
+    for (const message of damaged) world.flip(message, COLOUR);
+    assert.ok(await world.store.truncateTo(cut));
+    await world.put(30, 'new');
+    await world.store.close();
+    await world.open();
+    await world.pass();
+    assert.deepEqual(world.findings, ['log-damaged']);
+    await assert.rejects(world.store.replication.readForRepair(world.places[465]!, 100)!, { code: 'STORE_DAMAGED' });
+
+    world.copy = Buffer.concat([kept.subarray(0, cut), world.log().subarray(cut)]);
+    await until(() => world.figures.unmended.log === 0, { step: () => world.clock.advance(500) });
+    assert.ok(world.log().equals(world.copy));
+  });
+}
+
+test('what a cut leaves of a sound block keeps a sum', async (t) => {
+  const world = new World(t);
+  await world.fill();
+  await world.open(NO_PASS);
+  assert.ok(await world.store.truncateTo(world.places[470]!));
+  world.flip(465, COLOUR);
+  await world.store.close();
+  await world.open();
+  await world.pass();
+  assert.ok(world.log().equals(world.copy!.subarray(0, world.places[470])));
 });
 
 for (const isNoticed of [true, false]) {

@@ -23,7 +23,8 @@ import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
-import type { ReadCache } from '../segment/index.ts';
+import { bytesAt } from '../scan/resync.ts';
+import { type ReadCache, type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { RepairFigures } from './damage-book.ts';
 import { IndexCheck } from './index-check.ts';
@@ -32,10 +33,12 @@ import type { Mender } from './mender.ts';
 import { Pass } from './pass.ts';
 import { QueueCheck } from './queue-check.ts';
 import { RepairingGuard } from './read-guard.ts';
-import { BLOCK_BYTES, Rest } from './sum-table.ts';
+import { BLOCK_BYTES, endsBy, fitsSum, Rest, sumOf } from './sum-table.ts';
 
 /** At this interval, new sums are saved and the pass is woken. */
 const TICK_MS = 1000;
+/** New bytes are summed once there are this many. That is few enough to be in the processor's cache still. */
+const SUM_BYTES = 4 * BLOCK_BYTES;
 
 export interface SelfRepairDependencies {
   readonly fs: FileSystem;
@@ -123,10 +126,10 @@ export class SelfRepair {
     if (!this.#log.isHalted) this.#pass.save();
   }
 
-  /** Call this in each turn in which the log has grown. It costs one comparison until a block is full. */
+  /** Call this in each turn in which the log has grown. It costs one comparison until SUM_BYTES have come. */
   logGrew(): void {
     const { committed } = this.#log;
-    if (committed - this.#summed >= BLOCK_BYTES) this.#withSums(() => this.#sum(this.#mender.sums.blockOf(committed)));
+    if (committed - this.#summed >= SUM_BYTES) this.#withSums(() => this.#sum(this.#mender.sums.blockOf(committed)));
   }
 
   /** Adds the durable bytes to the sums, saves these, and forgets what has expired. */
@@ -143,6 +146,24 @@ export class SelfRepair {
       book.close(({ start }) => start < minimum);
       this.#queues.keepWithin(minimum, committed);
       sums.dropBelow(minimum);
+    });
+  }
+
+  /**
+   * The store calls this right before a cut, while the block of `offset` can still be compared with its sum. The part
+   * of the block that stays gets a sum of its own. Without one, the pass would make it from whatever the disk holds.
+   */
+  beforeCut(offset: number): void {
+    const { sums } = this.#mender;
+    const block = sums.blockOf(offset);
+    const file = segmentAt(this.#log.files, offset);
+    this.#withSums(() => {
+      const sum = sums.get(block);
+      if (file === undefined || block === offset || sum === undefined || endsBy(sum, offset - block)) return;
+      const bytes = storedBytes(file, block, Math.max(sum.used, offset - block));
+      const isSound = sum.rest !== Rest.DOUBTFUL && fitsSum(sum, bytes);
+      sums.replace(block, sumOf(bytes.subarray(0, offset - block), isSound ? Rest.OPEN : Rest.DOUBTFUL));
+      if (!isSound) this.#pass.revisit({ start: block, end: offset });
     });
   }
 
@@ -214,5 +235,15 @@ export class SelfRepair {
         this.#work = undefined;
         if (this.#isRunning) this.#rest = clock.after(1, () => this.#wake());
       });
+  }
+}
+
+/** Bytes that the disk cannot read come back as zeros, and so count as damaged. */
+function storedBytes(file: SegmentFile, offset: number, length: number): Uint8Array {
+  try {
+    return bytesAt(file, offset, length) ?? new Uint8Array(length);
+  } catch (error) {
+    if (!(error instanceof GantryError)) throw error;
+    return new Uint8Array(length);
   }
 }

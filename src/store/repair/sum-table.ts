@@ -26,6 +26,11 @@ export const Rest = {
   ZEROS: 2,
   /** The unused end of a file, in which a Java broker has left other bytes. */
   ANY: 3,
+  /**
+   * The log was cut here while the block failed its sum. Nobody knows whether the damage went with the cut, or what the
+   * sum of the remaining bytes should be. So the block counts as damaged until it has been compared with a replica's.
+   */
+  DOUBTFUL: 4,
 } as const;
 export type Rest = (typeof Rest)[keyof typeof Rest];
 
@@ -37,6 +42,8 @@ export interface BlockSum {
   readonly rest: Rest;
 }
 
+const NO_BYTES: BlockSum = { used: 0, crc: 0, rest: Rest.OPEN };
+
 export function sumsFolder(root: string): string {
   return `${root}/gantry/sums`;
 }
@@ -44,6 +51,15 @@ export function sumsFolder(root: string): string {
 /** Tells whether `bytes`, which begin with the block, are what its sum describes. */
 export function fitsSum({ used, crc }: BlockSum, bytes: Uint8Array): boolean {
   return bytes.length >= used && (used === 0 || longCrc32.of(bytes.subarray(0, used)) === crc);
+}
+
+/** Tells whether a sum says nothing about the bytes of its block from `length` on. */
+export function endsBy({ used, rest }: BlockSum, length: number): boolean {
+  return used <= length && (rest === Rest.OPEN || rest === Rest.DOUBTFUL);
+}
+
+export function sumOf(bytes: Uint8Array, rest: Rest): BlockSum {
+  return { used: bytes.length, crc: longCrc32.of(bytes), rest };
 }
 
 const NOTHING = Buffer.alloc(BLOCK_BYTES);
@@ -84,19 +100,22 @@ export class SumTable {
     if (unsaved !== undefined) return unsaved;
     const page = this.#page(block);
     const at = this.#placeOf(block) % PAGE_BYTES;
-    const sum = { used: page.getUint32(at), crc: page.getUint32(at + 4), rest: page.getUint32(at + 8) as Rest };
-    return sum.rest >= Rest.OPEN && page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
+    const rest = page.getUint32(at + 8) as Rest;
+    if (rest < Rest.OPEN) return undefined;
+    const sum = { used: page.getUint32(at), crc: page.getUint32(at + 4), rest };
+    return page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
   }
 
   /** Adds sound bytes of the log to the sums. A block's sum grows only if the bytes continue it without a gap. */
   extend(offset: number, bytes: Uint8Array): void {
     const end = offset + bytes.length;
-    for (let at = offset; at < end; at = this.blockEnd(at)) {
-      const block = this.blockOf(at);
-      const { used = 0, crc = 0, rest = Rest.OPEN } = this.get(block) ?? {};
-      const [from, to] = [block + used, Math.min(end, this.blockEnd(at))];
-      if (rest !== Rest.OPEN || from < at || from >= to) continue;
-      const added = bytes.subarray(from - offset, to - offset);
+    for (let block = this.blockOf(offset), next = block; block < end; block = next) {
+      next = this.blockEnd(block);
+      const { used, crc, rest } = this.get(block) ?? NO_BYTES;
+      const from = block + used;
+      const to = Math.min(end, next);
+      if (rest !== Rest.OPEN || from < offset || from >= to) continue;
+      const added = new Uint8Array(bytes.buffer, bytes.byteOffset + from - offset, to - from);
       this.#unsaved.set(block, { used: to - block, crc: used === 0 ? longCrc32.of(added) : crc32On(crc, added), rest });
     }
   }
@@ -106,7 +125,7 @@ export class SumTable {
     const fileEnd = this.#baseOf(offset - 1) + this.#fileSize;
     for (let at = offset; at < fileEnd; at = this.blockEnd(at)) {
       const block = this.blockOf(at);
-      const sum = this.get(block) ?? { used: 0, crc: 0, rest: Rest.OPEN };
+      const sum = this.get(block) ?? NO_BYTES;
       if (sum.rest === Rest.OPEN && block + sum.used === at) this.#unsaved.set(block, { ...sum, rest });
     }
   }
@@ -138,11 +157,16 @@ export class SumTable {
     if (blocks.length > 0) this.#write(blocks[0]![0], blocks, true);
   }
 
+  /** Durably gives a block another sum. */
+  replace(block: number, sum: BlockSum): void {
+    this.#write(block, [[block, sum]], true);
+  }
+
   /** Durably removes every sum that says something about a byte from `offset` on. */
   cut(offset: number): void {
     const block = this.blockOf(offset);
     const sum = this.get(block);
-    const stays = sum !== undefined && sum.rest === Rest.OPEN && block + sum.used <= offset;
+    const stays = sum !== undefined && endsBy(sum, offset - block);
     for (const unsaved of this.#unsaved.keys()) if (unsaved > block) this.#unsaved.delete(unsaved);
     if (!stays) this.#unsaved.delete(block);
     this.#pages.clear();
