@@ -10,6 +10,7 @@ import { type Bucket, listAll } from '../target/index.ts';
 
 const CATALOGS = 'cold/catalog/';
 export const LOG_FOLDER = 'cold/log/';
+export const PACK_FOLDERS = 'cold/topics/';
 const NUMBER_DIGITS = 12;
 /** The catalog before the newest stays, and is used if the newest is damaged. */
 const KEPT_CATALOGS = 2;
@@ -55,6 +56,7 @@ interface Saved {
   storeId: string;
   epoch: number;
   nextId: number;
+  nextPack?: number;
   log: Chain;
   packs: Array<[topic: string, chain: Chain]>;
   queues: Array<
@@ -72,13 +74,13 @@ interface Saved {
   sweeps: Sweep[];
 }
 
-export function emptyChain(folder: string, at: number): Chain {
-  return { folder, first: 0, end: 0, from: at, to: at, newest: 0, tokens: [] };
+export function emptyChain(folder: string, at: number, first = 0): Chain {
+  return { folder, first, end: first, from: at, to: at, newest: 0, tokens: [] };
 }
 
 /** The checksum keeps apart topics whose names differ only in case or in characters that a key can't have. */
 export function packFolder(topic: string): string {
-  return `cold/topics/${topic.replace(/[^\w-]/g, '_').slice(0, 100)}-${crc32(Buffer.from(topic)).toString(16)}/`;
+  return `${PACK_FOLDERS}${topic.replace(/[^\w-]/g, '_').slice(0, 100)}-${crc32(Buffer.from(topic)).toString(16)}/`;
 }
 
 export function digits(number: number): string {
@@ -108,6 +110,12 @@ export class Catalog {
    */
   epoch: number;
   nextId: number;
+  /**
+   * The first number of a new chain of a repacked topic. It is above the numbers of all chains that have ended. If a
+   * topic's next chain used those again, readers would find the old sections in their caches, and a late removal of
+   * the old sections would hit the new ones.
+   */
+  nextPack: number;
   readonly log: Chain;
   readonly packs: Map<string, Chain>;
   readonly topics: Map<string, Map<number, ColdQueue>> = new Map();
@@ -117,6 +125,7 @@ export class Catalog {
     this.storeId = saved.storeId;
     this.epoch = saved.epoch;
     this.nextId = saved.nextId;
+    this.nextPack = saved.nextPack ?? 0;
     this.log = structuredClone(saved.log);
     this.packs = new Map(structuredClone(saved.packs));
     this.sweeps = [...saved.sweeps];
@@ -185,6 +194,11 @@ export class Catalog {
     for (const old of numbers.slice(0, -KEPT_CATALOGS)) await bucket.delete(CATALOGS + digits(old));
   }
 
+  /** Returns whether no later catalog has been stored. @throws BucketError */
+  async isNewest(bucket: Bucket): Promise<boolean> {
+    return (await catalogNumbers(bucket)).at(-1) === this.number;
+  }
+
   find(topic: string, queueId: number): ColdQueue | undefined {
     return this.topics.get(topic)?.get(queueId);
   }
@@ -223,7 +237,8 @@ export class Catalog {
     for (const [topic, chain] of this.packs) {
       if (this.queuesOf(topic).some(({ first, packedEnd }) => first < packedEnd)) continue;
       this.packs.delete(topic);
-      this.sweeps.push({ folder: chain.folder, below: Number.MAX_SAFE_INTEGER });
+      this.nextPack = Math.max(this.nextPack, chain.end);
+      this.sweeps.push({ folder: chain.folder, below: chain.end });
     }
   }
 
@@ -242,11 +257,11 @@ export class Catalog {
   }
 
   #saved(): Saved {
-    const { storeId, epoch, nextId, log, sweeps } = this;
+    const { storeId, epoch, nextId, nextPack, log, sweeps } = this;
     const queues: Saved['queues'] = [];
     for (const q of this.queues())
       queues.push([q.topic, q.queueId, q.id, q.first, q.packedEnd, q.end, q.last, q.lastMs]);
-    return { storeId, epoch, nextId, log, packs: [...this.packs], queues, sweeps };
+    return { storeId, epoch, nextId, nextPack, log, packs: [...this.packs], queues, sweeps };
   }
 }
 

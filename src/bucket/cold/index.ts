@@ -1,5 +1,14 @@
 export { ByteCache } from './byte-cache.ts';
-export { Catalog, type Chain, type ColdQueue, emptyChain, packFolder, sectionKey } from './catalog.ts';
+export {
+  Catalog,
+  type Chain,
+  type ColdQueue,
+  emptyChain,
+  LOG_FOLDER,
+  PACK_FOLDERS,
+  packFolder,
+  sectionKey,
+} from './catalog.ts';
 export { followFork, forkIn } from './forks.ts';
 export { type IndexerDependencies, indexNextFile } from './indexer.ts';
 export { type LookUpDependencies, queryKey, recordAt } from './look-ups.ts';

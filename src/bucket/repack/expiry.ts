@@ -1,4 +1,4 @@
-// Decides what has expired in the bucket, and takes it out of a draft of the cold tier's catalog. `sweep` removes the
+// Decides what has expired in the bucket, and takes it out of a draft of the cold tier's catalog. sweep.ts removes the
 // objects only after that catalog is saved. docs/formats/cold-tier.md explains catalogs, sections and chains.
 //
 //   log     ··· expired ···│······· shared pieces, for gantryBucketReservedHours ·······│··· also on disk ···│
@@ -9,7 +9,6 @@
 import type { QueueMove, Removal } from '../../store/index.ts';
 import { type Catalog, type Chain, type ColdQueue, Section, type SectionDependencies } from '../cold/index.ts';
 import { BucketDamage } from '../format/index.ts';
-import { type Bucket, listAll } from '../target/index.ts';
 import { type RepackDependencies, Repacker } from './repacker.ts';
 
 export interface ExpiryDependencies extends SectionDependencies, RepackDependencies {
@@ -113,16 +112,4 @@ export async function expire(
   }
   for (const { topic: name, queueId, to } of removal.moves) draft.find(name, queueId)!.first = to;
   draft.shorten(chain, last.number + 1, last.head.to);
-}
-
-/** Removes the objects that a saved catalog no longer needs, and those that a failed attempt has left among them. */
-export async function sweep(bucket: Bucket, catalog: Catalog, pause: () => Promise<void>): Promise<void> {
-  for (const { folder, below } of catalog.sweeps) {
-    for await (const { key } of listAll(bucket, folder)) {
-      const number = Number.parseInt(key.slice(folder.length), 10);
-      if (number >= below) break;
-      await pause();
-      if (!Number.isNaN(number)) await bucket.delete(key);
-    }
-  }
 }

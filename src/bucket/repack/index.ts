@@ -1,1 +1,2 @@
-export { type ExpiryDependencies, expire, nextExpired, sweep } from './expiry.ts';
+export { type ExpiryDependencies, expire, nextExpired } from './expiry.ts';
+export { sweep } from './sweep.ts';

@@ -111,7 +111,7 @@ export class Repacker {
       if (held <= limit) return;
       held -= builder.byteLength;
       this.#open.delete(topic);
-      const chain = draft.packs.get(topic) ?? emptyChain(packFolder(topic), builder.from);
+      const chain = draft.packs.get(topic) ?? emptyChain(packFolder(topic), builder.from, draft.nextPack);
       draft.packs.set(topic, chain);
       const [key, object] = builder.finish(chain, this.#deps.token, to, draft.queuesOf(topic), (q) => q.packedEnd);
       await this.#deps.bucket.put(key, object);
