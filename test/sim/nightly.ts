@@ -9,11 +9,14 @@
 //   --kinds, --pop, --compaction     simulate all kinds of queues, pops, or a compacted topic
 //   --cluster, --raft, --dledger     simulate a master with two slaves and a controller, a Raft group, or a DLedger
 //                                    group on real stores
-//   --bucket                         simulates masters that upload to a bucket which fails, and restores a store
+//   --bucket                         simulates masters that upload to a bucket which fails, and restores a store;
+//                                    each seed then runs the history of --cold too
+//   --cold                           simulates a group whose old messages are read from a bucket which fails
 
 import { mock } from 'node:test';
 import { parseArgs } from 'node:util';
 import { FailStop } from '../../src/common/assert.ts';
+import { runColdHistory } from './bucket/cold-history.ts';
 import { runBucketHistory } from './bucket/history.ts';
 import { runClusterHistory } from './cluster/history.ts';
 import { runCompactionHistory } from './compaction-history.ts';
@@ -33,6 +36,7 @@ const { values } = parseArgs({
     flush: { type: 'string' },
     bucket: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
+    cold: { type: 'boolean', default: false },
     compaction: { type: 'boolean', default: false },
     kinds: { type: 'boolean', default: false },
     plain: { type: 'boolean', default: false },
@@ -75,7 +79,7 @@ const flags =
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
   (values.cluster ? ' --cluster' : '') +
-  (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket'] as const)
+  (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
 /** A store that has failed an assertion only refuses its callers, which a history might take for a fault of the disk. */
@@ -90,7 +94,9 @@ const run = async (seed: number, more: HistoryOptions): Promise<object> => {
 };
 
 const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
-  if (values.bucket) return await runBucketHistory(seed, more.trace);
+  if (values.bucket)
+    return { ...(await runBucketHistory(seed, more.trace)), ...(await runColdHistory(seed, more.trace)) };
+  if (values.cold) return await runColdHistory(seed, more.trace);
   if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
   if (values.cluster) return await runClusterHistory(seed, more.trace);

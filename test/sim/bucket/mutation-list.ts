@@ -1,4 +1,5 @@
-// Rules of the upload, broken on purpose. `npm run mutations -- --only bucket` shows that each is noticed.
+// Rules of the upload and of the cold tier, broken on purpose. `npm run mutations -- --only bucket` shows that each is
+// noticed.
 
 import type { Mutation } from '../mutation-list.ts';
 
@@ -7,9 +8,19 @@ const LOG = 'bucket/upload/log-draft.js';
 const TABLES = 'bucket/upload/table-draft.js';
 const TAKE_OVER = 'bucket/upload/take-over.js';
 const SWEEPER = 'bucket/upload/sweeper.js';
+const TIER = 'bucket/cold-tier.js';
+const CATALOG = 'bucket/cold/catalog.js';
+const FORKS = 'bucket/cold/forks.js';
+const LOOK_UPS = 'bucket/cold/look-ups.js';
+const EXPIRY = 'bucket/repack/expiry.js';
+const SWEEP = 'bucket/repack/sweep.js';
 
 function fault(name: string, file: string, find: string, replace: string, from = 0): Mutation {
   return { name: `bucket: ${name}`, histories: '--bucket', from, changes: [{ file, find, replace }] };
+}
+
+function coldFault(name: string, file: string, find: string, replace: string, from = 0): Mutation {
+  return { ...fault(name, file, find, replace, from), name: `bucket, cold tier: ${name}`, histories: '--cold' };
 }
 
 export const BUCKET_MUTATIONS: readonly Mutation[] = [
@@ -40,4 +51,30 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('say nothing of a gap', LOG, 'if (this.log.length === 0)', 'if (this.log.length > 0) {} else if (true)'),
   fault('remove a piece that begins below the start', SWEEPER, 'if (end > start)', 'if (end > start + 1000)'),
   fault('remove the manifest that holds a table', SWEEPER, '(!isFull && writer === thinnedWriter)', 'isFull'),
+
+  coldFault('a file leaves before it is indexed', TIER, 'end <= range.to ? 0', 'start <= range.to ? 0'),
+  coldFault(
+    'a reader skips what is not indexed yet',
+    TIER,
+    'catalog.log.to < this.#deps.store.watermarks.minimum;',
+    'false;',
+  ),
+  coldFault('old catalogs stay', CATALOG, 'numbers.slice(0, -KEPT_CATALOGS)', '[]'),
+  coldFault('the sections of a deleted topic stay', CATALOG, 'first >= end || last < below', 'first >= end'),
+  coldFault('a new chain uses the numbers of an old one', CATALOG, 'Math.max(this.nextPack, chain.end)', '0'),
+  coldFault('a sweep takes one section too many', CATALOG, 'below: first }', 'below: first + 1 }'),
+  coldFault('the index ignores a fork', FORKS, 'at < catalog.log.to ?', 'false ?'),
+  coldFault('queues keep their ends after a fork', FORKS, 'directory?.runOf(queue).end ?? 0', 'queue.end'),
+  coldFault('an id does not find a repacked message', LOOK_UPS, 'position >= catalog.log.from', 'true'),
+  coldFault('a key does not find a repacked message', LOOK_UPS, '[catalog.log, packs]', '[catalog.log]'),
+  coldFault('a key finds messages of a deleted topic', LOOK_UPS, 'unit >= first && unit < first + count', 'true'),
+  coldFault('the log expires early', EXPIRY, 'newest > deps.nowMs - deps.reservedMs', 'false'),
+  coldFault('a topic that is kept longer is not repacked', EXPIRY, 'newest > deps.nowMs - deps.keepMs(topic)', 'false'),
+  coldFault(
+    'a repacked section expires with its oldest message',
+    EXPIRY,
+    '({ head }) => head.newest > since',
+    '({ head }) => head.oldest > since',
+  ),
+  coldFault('sections of failed attempts stay', SWEEP, 'if (!used.has(folder))', 'if (false)'),
 ];

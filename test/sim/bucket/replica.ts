@@ -19,6 +19,14 @@ export interface Frame {
   readonly message?: { readonly id: number; readonly queueId: number; readonly timeMs: number };
 }
 
+/** Where a record belongs, if not at the end of a queue of the topic T. */
+export interface Address {
+  readonly topic: string;
+  readonly queueOffset: number;
+  /** The properties, as they are stored. */
+  readonly properties: string;
+}
+
 export interface Surroundings {
   now(): number;
   /** Runs `fn` when the disk has done something. */
@@ -56,9 +64,10 @@ export class Replica {
     return { minimum, wrote: end, committed: end, flushed, confirmed, dispatched: confirmed, indexed: confirmed };
   }
 
-  append(id: number, queueId: number, bodyBytes: number): void {
+  append(id: number, queueId: number, bodyBytes: number, address?: Address): void {
+    const { topic = 'T', queueOffset = countsOf(this.frames)[queueId]!, properties = '' } = address ?? {};
     const head = this.hasEntries ? ENTRY_HEAD_BYTES : 0;
-    const size = 92 + bodyBytes;
+    const size = 91 + bodyBytes + topic.length + properties.length;
     const left = this.#fileEnd(this.end) - this.end;
     if (head + size + 8 > left) {
       const filler = Buffer.alloc(left);
@@ -72,10 +81,11 @@ export class Replica {
     record.fill(`${id} `, 88, 88 + bodyBytes);
     const ints = [size, MAGIC_V1 | 0, crc32(record, 88, 88 + bodyBytes), queueId, id];
     for (const [i, value] of ints.entries()) record.writeInt32BE(value, 4 * i);
-    const longs = { 20: countsOf(this.frames)[queueId]!, 28: this.end + head, 40: timeMs, 56: timeMs };
+    const longs = { 20: queueOffset, 28: this.end + head, 40: timeMs, 56: timeMs };
     for (const [at, value] of Object.entries(longs)) record.writeBigInt64BE(BigInt(value), Number(at));
     record.writeInt32BE(bodyBytes, 84);
-    record.write('\x01T', 88 + bodyBytes, 'latin1');
+    const topicAt = record.writeUInt8(topic.length, 88 + bodyBytes);
+    record.write(properties, record.writeUInt16BE(properties.length, topicAt + record.write(topic, topicAt)));
     this.#add(bytes, { id, queueId, timeMs });
   }
 

@@ -1,0 +1,238 @@
+// One process of a broker: the real uploader, cold tier and reads of older messages, on a model of a store. They are
+// connected as in src/broker/backup/broker-backup.ts.
+
+import { SlaveNote } from '../../../src/broker/backup/slave-note.ts';
+import { BucketLog, ColdTier, MemoryBucket, Uploader, type UploadSizes } from '../../../src/bucket/index.ts';
+import { type FakeClock, type Logger, type Random, silentLogger, type Timer } from '../../../src/common/index.ts';
+import type { MemoryFileSystem } from '../../../src/io/index.ts';
+import type { MessageStore } from '../../../src/store/index.ts';
+import { OlderReads, type OlderReadsDependencies } from '../../../src/store/read/older-reads.ts';
+import { COLD_FILE_BYTES, type Disk, RESERVED_HOURS } from './cold-model.ts';
+
+const LOOK_MS = 500;
+const LARGE_CACHE_BYTES = 1 << 24;
+
+/** What the brokers of one history share. */
+export interface ColdWorld {
+  readonly clock: FakeClock;
+  readonly random: Random;
+  readonly fs: MemoryFileSystem;
+  readonly objects: Map<string, Uint8Array>;
+  readonly sizes: UploadSizes;
+  readonly trace: ((line: string) => void) | undefined;
+  /** Called before each PUT of a broker. */
+  onPut(broker: ColdBroker, key: string, body: Buffer): void;
+}
+
+interface Queue {
+  readonly minOffset: number;
+  readonly maxOffset: number;
+}
+
+export class ColdBroker {
+  readonly disk: Disk;
+  readonly name: string;
+  readonly uploader: Uploader;
+  readonly cold: ColdTier;
+  readonly older: OlderReads;
+  readonly config: {
+    brokerClusterName: string;
+    brokerName: string;
+    gantryBucketMaxLagMillis: number;
+    gantryBucketTakeOver: number;
+  } = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis: 1000, gantryBucketTakeOver: 0 };
+  /** The election that has made it master, or undefined for a slave. */
+  term: number | undefined;
+  isAlive = true;
+  /** Its requests wait until this time. */
+  pausedUntil = 0;
+  /** Called once, when the cold tier next changes the bucket. The request is under way by then. */
+  atNextChange: (() => void) | undefined;
+  readonly #world: ColdWorld;
+  /** The uploader's client of the bucket, and the cold tier's. */
+  readonly #clients: readonly [MemoryBucket, MemoryBucket];
+  readonly #queues = new Map<string, Queue>();
+  readonly #noteTimer: Timer;
+  #isCalm = false;
+  #log: BucketLog | undefined;
+
+  constructor(world: ColdWorld, disk: Disk) {
+    const { clock, fs, random, sizes, trace } = world;
+    this.#world = world;
+    this.disk = disk;
+    this.name = disk.config.storePathRootDir;
+    disk.restart();
+    Object.assign(disk.config, {
+      cleanResourceInterval: LOOK_MS,
+      gantryBucketReservedHours: RESERVED_HOURS,
+      gantryColdCacheBytes: [10_000, 40_000, LARGE_CACHE_BYTES][random.int(3)],
+    });
+    const say = (text: string): void => trace?.(`  ${this.name}: ${text}`);
+    const logger: Logger = { ...silentLogger, info: say, warn: say, error: say };
+    this.#clients = [this.#newClient(false), this.#newClient(true)];
+    const [bucket, coldBucket] = this.#clients;
+    this.older = this.#newOlderReads(logger);
+    const store = this.#newStore();
+    const common = { store, fs, clock, random, logger };
+    this.uploader = new Uploader({
+      ...{ ...common, bucket, sizes, config: this.config, settings: {} },
+      term: () => this.term ?? 0,
+      tables: () => [],
+      entriesFrom: disk.hasEntries ? 0 : undefined,
+    });
+    const log = (): Promise<BucketLog | undefined> => this.#openLog();
+    this.cold = new ColdTier({
+      ...{ ...common, bucket: coldBucket, uploader: this.uploader, log },
+      isMaster: () => this.term !== undefined,
+      isOfGroup: () => true,
+      keepMs: (topic) => disk.keepMs.get(topic),
+    });
+    this.cold.start();
+    const isSlave = (): boolean => this.isAlive && this.term === undefined;
+    const note = new SlaveNote({ fs, logger, store, url: bucket.url, isSlave, log });
+    this.#noteTimer = clock.every(LOOK_MS, () => void note.look());
+  }
+
+  becomeMaster(term: number): void {
+    this.term = term;
+    this.uploader.start();
+  }
+
+  becomeSlave(): void {
+    this.uploader.stop();
+    this.term = undefined;
+  }
+
+  /** Its requests that are under way may still arrive. */
+  kill(): void {
+    this.isAlive = false;
+    this.#noteTimer.cancel();
+    this.cold.stop();
+    this.uploader.stop();
+  }
+
+  setOutage(outage: MemoryBucket['outage']): void {
+    for (const client of this.#clients) client.outage = outage;
+  }
+
+  deliverLate(): void {
+    for (const client of this.#clients) client.deliverLate();
+  }
+
+  /** From now on its requests neither fail nor wait, and its cache is large. */
+  calmDown(): void {
+    this.#isCalm = true;
+    this.disk.config.gantryColdCacheBytes = LARGE_CACHE_BYTES;
+    this.atNextChange = undefined;
+    for (const client of this.#clients) Object.assign(client, { faults: undefined, outage: undefined });
+  }
+
+  /** Returns the first offset of a queue whose message is on the disk. */
+  localMin(topic: string, queueId: number): number {
+    return this.disk.messagesOf(topic, queueId).filter(({ position }) => position < this.disk.minimum).length;
+  }
+
+  #newClient(isCold: boolean): MemoryBucket {
+    const { clock, objects, random } = this.#world;
+    const client = new MemoryBucket(objects);
+    client.pageObjects = 3 + random.int(40);
+    client.faults = { random, fails: random.fraction() * 0.03, losesAnswer: 0.03, arrivesLate: 0.03 };
+    client.before = (operation) => {
+      if (!this.isAlive) return new Promise(() => {});
+      if (this.#isCalm) return undefined;
+      if (isCold && (operation === 'put' || operation === 'delete') && random.int(3) === 0) {
+        const act = this.atNextChange;
+        this.atNextChange = undefined;
+        act?.();
+      }
+      const delayMs = random.int(4) > 0 ? 0 : random.int(random.int(30) === 0 ? 1500 : 40);
+      const ms = Math.max(this.pausedUntil - clock.monotonic(), delayMs);
+      return ms > 0 ? new Promise((resolve) => clock.after(ms, resolve)) : undefined;
+    };
+    const put = client.put.bind(client);
+    client.put = async (key, body, options) => {
+      if (isCold) await this.uploader.requireLatest();
+      this.#world.onPut(this, key, Buffer.concat(body instanceof Uint8Array ? [body] : body));
+      return await put(key, body, options);
+    };
+    return client;
+  }
+
+  async #openLog(): Promise<BucketLog | undefined> {
+    const [bucket] = this.#clients;
+    const own = this.uploader.manifest;
+    if (own !== undefined) {
+      this.#log ??= new BucketLog(bucket, own);
+      this.#log.use(own);
+    }
+    const opened = this.#log ?? (await BucketLog.open(bucket));
+    this.#log ??= opened;
+    return this.#log;
+  }
+
+  /** Returns the parts of a store that the uploader and the cold tier use. */
+  #newStore(): MessageStore {
+    const { disk, older } = this;
+    const store = {
+      config: disk.config,
+      get watermarks() {
+        return disk.watermarks;
+      },
+      older,
+      readRaw: disk.readRaw.bind(disk),
+      flushLog: () => disk.flushLog(),
+      watchLog: disk.watchLog.bind(disk),
+      deletedBelow: (topic: string) => disk.deletedBelow(topic),
+      retention: {
+        addFloor: () => {},
+        announce: () => {},
+        whoNeedsOlder: async () => undefined,
+        capacityBytes: () => 8 * COLD_FILE_BYTES,
+      },
+      replication: { hasBatchQueues: () => false },
+    };
+    return store as unknown as MessageStore;
+  }
+
+  /** Readers ask only for messages that have left the disk, so the store's own reader finds none. */
+  #newOlderReads(logger: Logger): OlderReads {
+    const { disk } = this;
+    const offsetByTime = async (topic: string, queueId: number, time: number): Promise<number> =>
+      disk.messagesOf(topic, queueId).filter((each) => each.position < disk.minimum || each.timeMs < time).length;
+    const deps = {
+      clock: this.#world.clock,
+      logger,
+      config: disk.config,
+      log: {
+        get minimum() {
+          return disk.minimum;
+        },
+        get wrote() {
+          return disk.end;
+        },
+      },
+      kinds: { find: (topic: string, queueId: number) => this.#queue(topic, queueId) },
+      deleted: { endOf: (topic: string) => disk.deletedBelow(topic) },
+      reads: { charge: () => 0 },
+      reader: { select: () => true, recordAt: async () => undefined, offsetByTime },
+    };
+    return new OlderReads(deps as unknown as OlderReadsDependencies);
+  }
+
+  /** As in a store, a queue is another object after its topic was deleted. */
+  #queue(topic: string, queueId: number): Queue {
+    const name = `${topic} ${queueId} ${this.disk.deletedBelow(topic)}`;
+    const minOffset = (): number => this.localMin(topic, queueId);
+    const maxOffset = (): number => this.disk.messagesOf(topic, queueId).length;
+    const queue = this.#queues.get(name) ?? {
+      get minOffset() {
+        return minOffset();
+      },
+      get maxOffset() {
+        return maxOffset();
+      },
+    };
+    this.#queues.set(name, queue);
+    return queue;
+  }
+}

@@ -1,0 +1,68 @@
+// The objects of the bucket, with the rules that hold for them at every moment and at the end.
+
+import assert from 'node:assert/strict';
+import { packFolder } from '../../../src/bucket/cold/index.ts';
+import { decodeDocument } from '../../../src/bucket/format/manifest.ts';
+import { endOfKey, type Manifest } from '../../../src/bucket/index.ts';
+import { COLD_FILE_BYTES, type Disk } from './cold-model.ts';
+import type { Frame } from './replica.ts';
+
+const CATALOGS = 'cold/catalog/';
+
+export class Objects extends Map<string, Uint8Array> {
+  /** The writer with the highest claim. */
+  latestWriter = '';
+  /** The name of a section that was stored with two contents. Caches and late requests would mix them up. */
+  reused: string | undefined;
+  readonly #sections = new Map<string, Uint8Array>();
+  /** The log that the sender of each manifest and catalog had. The key is made by `nameOf`. */
+  readonly #logs = new Map<string, readonly Frame[]>();
+
+  override set(key: string, body: Uint8Array): this {
+    const writer = /^epochs\/(\d.*)/.exec(key)?.[1] ?? '';
+    if (writer > this.latestWriter) this.latestWriter = writer;
+    if (key.startsWith('cold/') && !key.startsWith(CATALOGS)) {
+      if (Buffer.compare(this.#sections.get(key) ?? body, body) !== 0) this.reused ??= key;
+      this.#sections.set(key, body);
+    }
+    return super.set(key, body);
+  }
+
+  noteSent(key: string, body: Uint8Array, frames: readonly Frame[]): void {
+    if (key.startsWith('manifests/') || key.startsWith(CATALOGS)) this.#logs.set(nameOf(key, body), frames);
+  }
+
+  under(prefix: string): string[] {
+    return [...this.keys()].filter((key) => key.startsWith(prefix)).sort();
+  }
+
+  /** Returns the offset up to which the newest manifest has a disk's log, apart from gaps and what has expired. */
+  uploadedEnd(disk: Disk): number {
+    return this.#sharedEnd(disk, this.under('manifests/')[0], (manifest: Manifest) => manifest.end);
+  }
+
+  /** Returns the offset up to which the newest catalog describes a disk's log. */
+  indexedEnd(disk: Disk): number {
+    return this.#sharedEnd(disk, this.under(CATALOGS).at(-1), (catalog: { log: { to: number } }) => catalog.log.to);
+  }
+
+  /** Checks that nothing is left of the log below `start`, except for the repacked sections of `kept` topics. */
+  checkSpace(start: number, end: number, kept: readonly string[]): void {
+    const pieces = [...this.under('log/'), ...this.under('index/')].filter((key) => endOfKey(key)! <= start);
+    const packs = this.under('cold/topics/').filter((key) => !kept.some((topic) => key.startsWith(packFolder(topic))));
+    const sections = this.under('cold/log/').slice(0, -Math.floor((end - start) / COLD_FILE_BYTES) || undefined);
+    const left = [...pieces, ...packs, ...sections, ...this.under(CATALOGS).slice(0, -2)];
+    assert.ok(left.length === 0, `objects are left over: ${left.join(' ')}`);
+  }
+
+  #sharedEnd<T>(disk: Disk, key: string | undefined, endOf: (document: T) => number): number {
+    if (key === undefined) return 0;
+    const body = this.get(key)!;
+    return Math.min(endOf(decodeDocument('', key, body) as T), disk.sharedEnd(this.#logs.get(nameOf(key, body))!));
+  }
+}
+
+/** Several writers may send a catalog under one key, so the checksum in the document's head is a part of the name. */
+function nameOf(key: string, body: Uint8Array): string {
+  return `${key} ${body.subarray(12, 16).join()}`;
+}
