@@ -331,7 +331,7 @@ export class QueueVisit {
     entry.got.bytes += result.totalBytes;
     entry.got.requests++;
     context.stats.getMessages += messages;
-    if (result.suggestPullingFromSlave) context.stats.readCold(group, result.totalBytes);
+    if (result.suggestPullingFromSlave && !result.elsewhere?.isOlder) context.stats.readCold(group, result.totalBytes);
     return true;
   }
 

@@ -139,7 +139,7 @@ export class PullAnswers {
     entry.got.requests++;
     stats.getFound++;
     stats.getMessages += messages;
-    if (result.suggestPullingFromSlave) stats.readCold(entry.group, result.totalBytes);
+    if (result.suggestPullingFromSlave && !result.elsewhere?.isOlder) stats.readCold(entry.group, result.totalBytes);
     if (result.coldBytes > 0) coldData.add(entry.group, result.coldBytes);
   }
 

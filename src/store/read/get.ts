@@ -56,6 +56,8 @@ export interface GetRequest {
 
 /** A store of records outside the CommitLog. */
 export interface RecordsElsewhere {
+  /** The records came from a source of older messages, such as the bucket, and not from the store's disk. */
+  readonly isOlder?: boolean;
   /** See `MessageStore.copyRecords`. */
   copyRecords(result: GetResult, target: Uint8Array, at: number, ready: (error?: GantryError) => void): boolean;
 }

@@ -62,6 +62,7 @@ interface Arrived {
 
 /** The records of one pull, which are in memory already. */
 class HeldRecords implements RecordsElsewhere {
+  readonly isOlder = true;
   readonly records: Uint8Array[] = [];
 
   copyRecords(result: GetResult, target: Uint8Array, at: number): boolean {
