@@ -47,6 +47,8 @@ const HOUR_MS = 3_600_000;
 const REFRESH_MS = 60_000;
 /** After a failed read it asks sooner, but not more often than this. */
 const MIN_REFRESH_MS = 1000;
+/** Retention waits at most this long for a newer catalog, so a bucket that hangs can't keep a disk full. */
+const PREPARE_MS = 1000;
 /** A failed read stays in `gantry doctor` for this long. */
 const READ_FINDING_MS = 60_000;
 /** `gantry restore --recent` must fetch all of the log that has no index, so no more than this may wait for one. */
@@ -139,6 +141,11 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return this.#cache.bytes;
   }
 
+  /** This grows with each change of the tier. It is undefined until a catalog is known. */
+  get catalogNumber(): number | undefined {
+    return typeof this.#catalog === 'string' ? undefined : this.#catalog.number;
+  }
+
   // --- What the store asks
 
   get logRange(): { from: number; to: number } | undefined {
@@ -152,6 +159,20 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     // range.
     const manifest = uploader.isWriter ? uploader.manifest : undefined;
     return { from, to: manifest === undefined ? from : (forkIn(catalog, manifest) ?? to) };
+  }
+
+  /** A slave's catalog may be a minute old. So it loads the newest before it says that the bucket lacks a file. */
+  async prepare(file: { start: number; end: number }): Promise<void> {
+    const { clock, isMaster } = this.#deps;
+    if (isMaster() || this.#isStopped || this.needed(file) === 0) return;
+    await new Promise<void>((resolve) => {
+      const timer = clock.after(PREPARE_MS, resolve);
+      const end = (): void => {
+        timer.cancel();
+        resolve();
+      };
+      this.refresh().then(end, end);
+    });
   }
 
   needed({ start, end }: { start: number; end: number }): number {

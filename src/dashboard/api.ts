@@ -119,6 +119,7 @@ export interface BucketView {
   problem?: Maybe<string>;
   /** The bucket has the log up to this offset. */
   end: number;
+  /** The bytes of the log and of the cold tier together. */
   bytes: number;
   behindBytes: number;
   behindMs: number;

@@ -90,6 +90,7 @@ async function statusOfBrokers(cluster: Cluster): Promise<void> {
     figure('BEHIND', (row) => ifKnown(row, row.behindMs), durationText),
     figure('WAITING', (row) => ifKnown(row, row.behindBytes), bytesText),
     figure('LOG', (row) => ifKnown(row, row.bytes), bytesText),
+    figure('COLD', (row) => row.coldBytes, bytesText),
     figure('PUTS', (row) => row.counts?.puts),
   ]);
   const troubles = rows.flatMap((row) => (troubleOf(row) === undefined ? [] : `${row.broker}: ${troubleOf(row)}`));
@@ -107,10 +108,12 @@ async function rowOf(cluster: Cluster, address: string): Promise<StatusRow> {
   );
 }
 
-function troubleOf({ state, problem, behindMs = 0, maxLagMs = 0 }: StatusRow): string | undefined {
+function troubleOf({ state, problem, behindMs = 0, unansweredMs = 0, maxLagMs = 0 }: StatusRow): string | undefined {
   if (state === 'off') return 'gantryBucket is not set';
   if (state === 'refused') return `it does not write to the bucket, because ${problem}`;
-  return problem ?? (behindMs > maxLagMs ? `the backup is ${durationText(behindMs)} behind` : undefined);
+  if (problem !== undefined) return problem;
+  if (unansweredMs > maxLagMs) return `a request to the bucket has had no answer for ${durationText(unansweredMs)}`;
+  return behindMs > maxLagMs ? `the backup is ${durationText(behindMs)} behind` : undefined;
 }
 
 async function withBucket(options: BucketOptions, act: (bucket: Bucket) => Promise<void>): Promise<void> {

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { brokerSnapshot, diagnose } from '../../src/broker/index.ts';
-import { clearFinding, raiseFinding } from '../../src/common/index.ts';
+import { MemoryBucket, Uploader } from '../../src/bucket/index.ts';
+import { clearFinding, FakeClock, raiseFinding, silentLogger } from '../../src/common/index.ts';
 import { bucketMetrics } from '../../src/metrics/families/bucket.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { Gantry } from './gantry.ts';
@@ -45,4 +46,31 @@ test('a full bucket shows in doctor and metrics with its cause, until it has roo
     await new Gantry(server.namesrvAddress).run('capacity --rate 1MiB'),
     /\nbucket +file:\/\/\/bucket holds \d+ B of the log, and is 0 B behind\nuploads +84\.4 GiB a day\nrequests +[\d,]+ PUT and LIST/,
   );
+});
+
+test('a request that hangs is named long before it times out, also on a quiet broker', async (t) => {
+  const server = await startBroker({ config: { gantryBucket: 'file:///bucket' } });
+  t.after(() => server.stop());
+  const snapshot = await brokerSnapshot(server.broker.context);
+  const [clock, bucket] = [new FakeClock(), new MemoryBucket()];
+  const { config, fs, random, store } = server.broker.context;
+  const rest = { logger: silentLogger, term: () => 0, tables: () => [], settings: {} };
+  const uploader = new Uploader({ bucket, clock, config, fs, random, store, ...rest });
+  const said = (lag = {}): string[] =>
+    diagnose({ ...snapshot, bucket: { ...uploader.status, ...lag } })
+      .filter(({ id }) => id === 'backup-behind')
+      .map(({ text }) => text);
+  const late = { behindBytes: 100, behindMs: 21_000 };
+  assert.match(said(late)[0]!, /the upload does not keep up/);
+
+  await new Promise<void>((isAsked) => {
+    bucket.before = () => new Promise(() => isAsked());
+    uploader.start();
+    clock.advance(1);
+  });
+  clock.advance(6000);
+  assert.deepEqual(said(), []);
+  assert.match(said(late)[0]!, /is 100 B and 21\S* s behind: a request to the bucket has had no answer for 6/);
+  clock.advance(5000);
+  assert.match(said()[0]!, /stands still: a request to the bucket has had no answer for 11/);
 });

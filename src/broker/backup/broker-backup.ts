@@ -1,14 +1,16 @@
 // Connects a broker with its bucket. This file is loaded only if gantryBucket is set.
 
-import { type Bucket, BucketLog, ColdTier, openBucket, Uploader } from '../../bucket/index.ts';
+import { type Bucket, BucketLog, ColdTier, openBucket, Uploader, type UploadStatus } from '../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../common/config/index.ts';
 import { errorText, type Timer, withWallTime } from '../../common/index.ts';
 import type { ReadOlder } from '../../ha/index.ts';
 import { keepOf } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { BrokerTables, type TableDependencies } from './broker-tables.ts';
+import { ColdSize } from './cold-size.ts';
 import { compactedSource } from './compacted-source.ts';
 import { olderLog } from './older-log.ts';
+import { RightsCheck } from './rights-check.ts';
 import { SlaveNote } from './slave-note.ts';
 
 export type BackupDependencies = TableDependencies &
@@ -37,9 +39,11 @@ export class BrokerBackup {
   readonly uploader: Uploader;
   readonly cold: ColdTier;
   readonly slaveNote: SlaveNote;
+  readonly rights: RightsCheck;
+  readonly coldSize: ColdSize;
   readonly readOlder: ReadOlder;
   readonly #deps: BackupDependencies;
-  readonly #noteTimer: Timer;
+  readonly #lookTimer: Timer;
   #isClosed = false;
   #log: BucketLog | undefined;
   #opening: Promise<BucketLog | undefined> | undefined;
@@ -82,10 +86,19 @@ export class BrokerBackup {
       keepMs: (topic) => keepOf(topics.select(topic)?.attributes ?? new Map())?.ms,
     });
     const localMinimum = (): number => store.watermarks.minimum;
-    this.readOlder = olderLog({ uploader: this.uploader, localMinimum, log: () => this.log() });
+    this.readOlder = olderLog({ uploader: this.uploader, logger, localMinimum, log: () => this.log() });
     const isSlave = (): boolean => role.isSlave && !this.#isClosed;
     this.slaveNote = new SlaveNote({ fs, logger, store, url: this.bucket.url, isSlave, log: () => this.log() });
-    this.#noteTimer = peerClock.every(store.config.cleanResourceInterval, () => void this.slaveNote.look());
+    this.rights = new RightsCheck({ bucket: this.bucket, uploader: this.uploader, clock: peerClock, logger });
+    const catalogNumber = (): number | undefined => (this.uploader.isWriter ? this.cold.catalogNumber : undefined);
+    this.coldSize = new ColdSize({ bucket: this.bucket, clock: peerClock, logger, catalogNumber });
+    this.#lookTimer = peerClock.every(store.config.cleanResourceInterval, () => {
+      for (const part of [this.slaveNote, this.rights, this.coldSize]) void part.look();
+    });
+  }
+
+  get status(): UploadStatus {
+    return { ...this.uploader.status, coldBytes: this.coldSize.bytes };
   }
 
   /**
@@ -137,7 +150,7 @@ export class BrokerBackup {
 
   close(): void {
     this.#isClosed = true;
-    this.#noteTimer.cancel();
+    this.#lookTimer.cancel();
     this.cold.stop();
     this.uploader.stop();
     this.bucket.close();

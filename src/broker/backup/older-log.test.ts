@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type BucketLog, type Manifest, restoreStore, type UploadStatus } from '../../bucket/index.ts';
+import { silentLogger } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { ColdWorld, range } from './cold-world.test.support.ts';
 import { olderLog } from './older-log.ts';
@@ -26,9 +27,12 @@ test('a slave that was away catches up from the bucket, also from a master that 
 
   const again = await world.add({ ...wishes, fs: slave.context.fs });
   await world.group.until(() => world.logged(/must wait for the log from .*the bucket is away/));
+  const waiting = () => world.broker.context.logger.findings!.list().find(({ subject }) => subject === 'slave');
+  assert.match(waiting()!.text, /^A slave waits for the log from \d+ on, .*the bucket is away/);
   world.bucket.outage = undefined;
   await world.settle();
   await world.group.copied(world.broker, again);
+  assert.equal(waiting(), undefined);
   await world.group.until(() => again.context.topics.has('T'));
   assert.equal(again.context.store.older.localMin('T', 0), 0);
   assert.deepEqual(await world.numbers('T', {}, again), range(0, 210));
@@ -45,7 +49,15 @@ function masterWith(changes: Partial<Manifest>, state = 'uploading') {
     read: async (from: number, to: number): Promise<Uint8Array> => new Uint8Array(to - from),
   };
   const uploader = { manifest: { ...manifest, writer: 'own' }, status: { state, url: 'URL' } as UploadStatus };
-  return { log, read: olderLog({ uploader, localMinimum: () => 400, log: async () => log as unknown as BucketLog }) };
+  return {
+    log,
+    read: olderLog({
+      uploader,
+      logger: silentLogger,
+      localMinimum: () => 400,
+      log: async () => log as unknown as BucketLog,
+    }),
+  };
 }
 
 test('a slave gets bytes only if the bucket has one history from there to the disk', async () => {

@@ -6,11 +6,12 @@
 // gap the place where it could not tell (bucket/upload/take-over.ts).
 
 import type { BucketLog, Manifest, Uploader } from '../../bucket/index.ts';
-import { GantryError } from '../../common/index.ts';
+import { clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../common/index.ts';
 import type { ReadOlder } from '../../ha/index.ts';
 
 export interface OlderLogDependencies {
   readonly uploader: Pick<Uploader, 'manifest' | 'status'>;
+  readonly logger: Logger;
   /** Returns the physical offset at which the log on disk begins. */
   localMinimum(): number;
   /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
@@ -21,6 +22,9 @@ export interface OlderLogDependencies {
 const MAX_READ_BYTES = 8 * 1024 * 1024;
 /** A slave needs one read at a time. But it connects again if the bucket hangs, and its earlier read is still there. */
 const MAX_READS = 8;
+/** A slave that still waits asks again within this time, even if each of its reads hangs until it times out. */
+const FINDING_MS = 90_000;
+const FINDING = { id: 'cold-read-failed', subject: 'slave' };
 
 export function olderLog(deps: OlderLogDependencies): ReadOlder {
   let reads = 0;
@@ -28,7 +32,19 @@ export function olderLog(deps: OlderLogDependencies): ReadOlder {
     if (reads >= MAX_READS) throw new GantryError('BUCKET', `the bucket has not answered ${MAX_READS} earlier reads`);
     reads++;
     try {
-      return await readPiece(deps, offset);
+      const bytes = await readPiece(deps, offset);
+      clearFinding(deps.logger, FINDING.id, FINDING.subject);
+      return bytes;
+    } catch (error) {
+      // The slave sees only that its connection ends, so the master must name the cause.
+      raiseFinding(deps.logger, {
+        ...FINDING,
+        severity: 'error',
+        text: `A slave waits for the log from ${offset} on, which only the bucket has: ${errorText(error)}.`,
+        advice: 'It catches up by itself once the bucket can be read. "gantry backup verify" checks the bucket.',
+        forMs: FINDING_MS,
+      });
+      throw error;
     } finally {
       reads--;
     }

@@ -38,7 +38,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
       forcedFiles: retention.counts.forcedFiles,
       obstacle: retention.obstacle,
     },
-    ...(context.backup && { bucket: context.backup.uploader.status }),
+    ...(context.backup && { bucket: context.backup.status }),
     unwritableReason: store.unwritableReason,
     refusals,
     coldGroup: stats.coldGroup,

@@ -6,7 +6,7 @@
 import { crc32, GantryError, isRecord } from '../../common/index.ts';
 import { BucketDamage, encodeDocument, getNeeded } from '../format/index.ts';
 import { decodeDocument } from '../format/manifest.ts';
-import { type Bucket, listAll } from '../target/index.ts';
+import { type Bucket, faultOf, listAll } from '../target/index.ts';
 
 const CATALOGS = 'cold/catalog/';
 export const LOG_FOLDER = 'cold/log/';
@@ -191,7 +191,12 @@ export class Catalog {
     const numbers = await catalogNumbers(bucket);
     if (!isNew || numbers.at(-1) !== this.number)
       throw new GantryError('BUCKET', `${key} in ${bucket.url} is outdated`);
-    for (const old of numbers.slice(0, -KEPT_CATALOGS)) await bucket.delete(CATALOGS + digits(old));
+    try {
+      for (const old of numbers.slice(0, -KEPT_CATALOGS)) await bucket.delete(CATALOGS + digits(old));
+    } catch (error) {
+      // The catalog is saved even without the right to delete, and the broker reports that lack by itself.
+      if (faultOf(error) !== 'refusing') throw error;
+    }
   }
 
   /** Returns whether no later catalog has been stored. @throws BucketError */

@@ -7,6 +7,7 @@ export {
   faultOf,
   type ListedObject,
   listAll,
+  MAX_PAGE_OBJECTS,
   type ScanOptions,
   type TakeBytes,
 } from './bucket.ts';

@@ -23,12 +23,16 @@ export interface UploadStatus {
   readonly end: number;
   /** The bytes of the log in the bucket. */
   readonly bytes: number;
+  /** The bytes of the cold tier's index and repacked topics, which `bytes` does not include. Only a master has this. */
+  readonly coldBytes?: number | undefined;
   /** The bytes of the log that left the disk before their upload. */
   readonly gapBytes: number;
   /** The confirmed bytes that no manifest has yet. */
   readonly behindBytes: number;
   /** The age of the oldest change that a restore could lack. It is 0 if all messages are uploaded and nothing fails. */
   readonly behindMs: number;
+  /** How long the upload has been waiting for the bucket to answer a request. */
+  readonly unansweredMs: number;
   readonly maxLagMs: number;
   readonly counts: BucketCounts;
 }

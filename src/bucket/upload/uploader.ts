@@ -13,6 +13,7 @@ import {
 } from '../../common/index.ts';
 import { epochOf, type Manifest } from '../format/index.ts';
 import { directoryOfBucket, faultOf } from '../target/index.ts';
+import { AnswerWatch } from './answer-watch.ts';
 import type { UploadDependencies } from './source.ts';
 import type { UploadStatus } from './status.ts';
 import { Refusal, takeOver } from './take-over.ts';
@@ -57,13 +58,15 @@ interface Tenure {
 
 export class Uploader {
   readonly #deps: UploadDependencies;
+  readonly #answers: AnswerWatch;
   readonly #seldom: SeldomWarning;
   #tenure: Tenure | undefined;
   #manifest: Manifest | undefined;
   #expireBelow = 0;
 
   constructor(deps: UploadDependencies) {
-    this.#deps = deps;
+    this.#answers = new AnswerWatch(deps.bucket, deps.clock);
+    this.#deps = { ...deps, bucket: this.#answers.bucket };
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
     deps.store.watchLog({
       cut: (offset) => {
@@ -113,6 +116,7 @@ export class Uploader {
       gapBytes,
       behindBytes,
       behindMs: isBehind ? Math.max(0, clock.now() - tenure.completeMs) : 0,
+      unansweredMs: tenure === undefined ? 0 : this.#answers.unansweredMs,
       maxLagMs: config.gantryBucketMaxLagMillis,
       counts: { ...bucket.counts },
     };

@@ -29,7 +29,8 @@ export async function log({ context, snapshots, visitor }: Call): Promise<LogVie
 }
 
 function bucketView(status: NonNullable<BrokerSnapshot['bucket']>): BucketView {
-  const { url, state, problem, end, bytes, behindBytes, behindMs, counts } = status;
+  const { url, state, problem, end, behindBytes, behindMs, counts } = status;
+  const bytes = status.bytes + (status.coldBytes ?? 0);
   const requests = counts.gets + counts.puts + counts.lists + counts.deletes;
   return { url, state, problem, end, bytes, behindBytes, behindMs, requests, failures: counts.failures };
 }

@@ -41,9 +41,11 @@ export interface Forecast {
 
 interface BucketForecast {
   readonly url: string;
-  /** The bytes of the log in the bucket, and how many it gains in a day. The cold tier's objects are not counted. */
+  /** The bytes of the log in the bucket, and how many it gains in a day. */
   readonly bytes: number;
   readonly bytesPerDay: number;
+  /** The bytes of the cold tier's index and repacked topics, which come on top. */
+  readonly coldBytes: number | undefined;
   readonly behindBytes: number;
   /** The requests of a day, at the mean rate since the start. Providers bill writes and listings alike. */
   readonly writesPerDay: number;
@@ -117,10 +119,10 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
 
 function bucketForecast({ bucket, atMs, bootMs }: BrokerSnapshot, bytesPerDay: number): BucketForecast | undefined {
   if (bucket === undefined || bucket.state === 'standby') return undefined;
-  const { url, bytes, behindBytes, counts } = bucket;
+  const { url, bytes, coldBytes, behindBytes, counts } = bucket;
   const perDay = (count: number): number => Math.round((count * DAY_MS) / Math.max(1, atMs - bootMs));
   const [writesPerDay, readsPerDay] = [perDay(counts.puts + counts.lists), perDay(counts.gets)];
-  return { url, bytes, bytesPerDay, behindBytes, writesPerDay, readsPerDay };
+  return { url, bytes, bytesPerDay, coldBytes, behindBytes, writesPerDay, readsPerDay };
 }
 
 /**
@@ -185,9 +187,10 @@ function forecastText(forecast: Forecast): string {
 }
 
 function bucketFacts(bucket: BucketForecast): Array<[string, string]> {
-  const { url, bytes, bytesPerDay, behindBytes, writesPerDay, readsPerDay } = bucket;
+  const { url, bytes, bytesPerDay, coldBytes, behindBytes, writesPerDay, readsPerDay } = bucket;
+  const cold = coldBytes ? ` and ${bytesText(coldBytes)} of the cold tier's index and repacked topics` : '';
   return [
-    ['bucket', `${url} holds ${bytesText(bytes)} of the log, and is ${bytesText(behindBytes)} behind`],
+    ['bucket', `${url} holds ${bytesText(bytes)} of the log${cold}, and is ${bytesText(behindBytes)} behind`],
     ['uploads', `${bytesText(bytesPerDay)} a day`],
     ['requests', `${countText(writesPerDay)} PUT and LIST, ${countText(readsPerDay)} GET a day, as since the start`],
   ];

@@ -1,0 +1,86 @@
+// Checks that the bucket lets a master read and remove objects. The upload needs neither right, so it would look healthy
+// although nothing could be restored with these credentials, and nothing could expire.
+
+import { type Bucket, EPOCHS, faultOf, type Uploader } from '../../bucket/index.ts';
+import { type Clock, clearFinding, errorText, type Logger, raiseFinding } from '../../common/index.ts';
+
+export interface RightsCheckDependencies {
+  readonly bucket: Bucket;
+  readonly uploader: Pick<Uploader, 'writer' | 'status'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+interface Right {
+  readonly name: string;
+  /** Says what follows from the lack of the right. */
+  readonly loss: string;
+  use(bucket: Bucket, writer: string): Promise<unknown>;
+}
+
+const RIGHTS: readonly Right[] = [
+  {
+    name: 'get',
+    loss: 'these credentials can restore nothing, and old files cannot leave the disk',
+    use: (bucket, writer) => bucket.get(EPOCHS + writer),
+  },
+  {
+    name: 'delete',
+    loss: 'nothing expires from the bucket, and in time old files cannot leave the disk',
+    // S3 checks the right whether or not the object exists, so no PUT is needed.
+    use: (bucket) => bucket.delete('no-such-object'),
+  },
+];
+
+const FINDING = 'backup-failing';
+/** Rights that were granted are checked again after this time. Others are checked at every look. */
+const AGAIN_MS = 600_000;
+
+export class RightsCheck {
+  readonly #deps: RightsCheckDependencies;
+  #dueAtMs = Number.NEGATIVE_INFINITY;
+  #looking: Promise<void> | undefined;
+
+  constructor(deps: RightsCheckDependencies) {
+    this.#deps = deps;
+  }
+
+  /** Checks the rights if that is due. It never rejects. */
+  look(): Promise<void> {
+    this.#looking ??= this.#check().finally(() => {
+      this.#looking = undefined;
+    });
+    return this.#looking;
+  }
+
+  async #check(): Promise<void> {
+    const { bucket, clock, logger, uploader } = this.#deps;
+    const { writer } = uploader;
+    if (writer === undefined || uploader.status.state !== 'uploading') {
+      // A slave has no backup to warn of, and an upload that fails has a finding of its own.
+      for (const { name } of RIGHTS) logger.findings?.withdraw(FINDING, name);
+      this.#dueAtMs = Number.NEGATIVE_INFINITY;
+      return;
+    }
+    if (clock.monotonic() < this.#dueAtMs) return;
+    let hasAll = true;
+    for (const { name, loss, use } of RIGHTS) {
+      try {
+        await use(bucket, writer);
+        clearFinding(logger, FINDING, name);
+      } catch (error) {
+        hasAll = false;
+        if (uploader.writer !== writer) return;
+        if (faultOf(error) !== 'refusing') continue;
+        raiseFinding(logger, {
+          id: FINDING,
+          subject: name,
+          severity: 'warning',
+          text: `The bucket does not let this broker ${name} objects, so ${loss}: ${errorText(error)}.`,
+          advice: `Give the credentials the right to ${name} objects below ${bucket.url}.`,
+        });
+      }
+    }
+    if (hasAll) this.#dueAtMs = clock.monotonic() + AGAIN_MS;
+  }
+}
