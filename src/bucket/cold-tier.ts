@@ -13,14 +13,17 @@ import {
   errorText,
   GantryError,
   type Logger,
+  peekI64,
   type Random,
   raiseFinding,
   reportBroken,
   SeldomWarning,
   spareTime,
   type Timer,
+  viewOf,
 } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
+import { PHYSICAL_OFFSET_AT } from '../message/index.ts';
 import type { GetRequest, KeyQuery, MessageStore, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
 import {
   ByteCache,
@@ -40,7 +43,7 @@ import {
 import { BucketDamage, type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
 import { type ExpiryDependencies, expire, nextExpired, sweep } from './repack/index.ts';
 import type { Bucket } from './target/index.ts';
-import type { Uploader } from './upload/index.ts';
+import { compareLogs, type Uploader } from './upload/index.ts';
 
 const HOUR_MS = 3_600_000;
 /** A broker that does not write the catalog asks this often for a newer one. */
@@ -92,6 +95,13 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   /** The id of the backup whose bytes were found equal to this store's. */
   #provenId: string | undefined;
   /**
+   * Up to this physical offset, the catalog is known to describe this store's log. After an election that has dropped
+   * messages, it describes the dropped ones until the new master has corrected it and this broker has loaded it again.
+   */
+  #matchedTo = 0;
+  /** Counts the cuts of the local log, each of which voids a comparison that is under way. */
+  #cuts = 0;
+  /**
    * The id that this broker had as the backup's writer when it last loaded the catalog. It may change the catalog only
    * while that is still its id, because another master may have changed it in between.
    */
@@ -122,6 +132,12 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     this.#token = this.#newToken();
     store.older.add(this);
     store.retention.addFloor(this);
+    store.watchLog({
+      cut: (offset) => {
+        this.#cuts++;
+        this.#matchedTo = Math.min(this.#matchedTo, offset);
+      },
+    });
   }
 
   start(): void {
@@ -154,7 +170,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     if (catalog === 'unknown') return { from: 0, to: 0 };
     const { uploader, isMaster } = this.#deps;
     const { from, to } = catalog.log;
-    if (!isMaster()) return { from, to };
+    if (!isMaster()) return { from, to: Math.max(from, Math.min(to, this.#matchedTo)) };
     // A master that is not the backup's writer can't know that the bucket has the same files, so it reports an empty
     // range.
     const manifest = uploader.isWriter ? uploader.manifest : undefined;
@@ -186,6 +202,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const catalog = this.#catalog;
     if (catalog === 'none' || this.#deps.store.compaction?.has(topic)) return undefined;
     if (catalog === 'unknown') return 0;
+    if (this.#isInDoubt(catalog)) return 0;
     return this.#queue(catalog, topic, queueId)?.first ?? (this.#isBehind(catalog) ? 0 : undefined);
   }
 
@@ -193,7 +210,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return this.#reading<OlderRun>({ records: [], next: Infinity }, async (catalog) => {
       const queue = this.#queue(catalog, request.topic, request.queueId);
       if (queue !== undefined && request.offset < queue.first) return { records: [], next: queue.first };
-      if (queue !== undefined && request.offset < queue.end) return await this.#reads.read(catalog, queue, request);
+      if (queue !== undefined && request.offset < queue.end) {
+        const run = await this.#reads.read(catalog, queue, request);
+        // The store asks only for messages that are older than its log. A newer record belongs to a topic that another
+        // master has deleted and created again, and this broker does not know of that.
+        const first = run.records[0];
+        const position = first === undefined ? -1 : peekI64(viewOf(first.bytes), PHYSICAL_OFFSET_AT);
+        return position < this.#deps.store.watermarks.minimum ? run : { records: [], next: run.next };
+      }
       this.#refuseIfBehind(catalog);
       return { records: [], next: Infinity };
     });
@@ -210,20 +234,28 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   knownTime(topic: string, queueId: number, offset: number): number | undefined {
-    const queue = typeof this.#catalog === 'string' ? undefined : this.#queue(this.#catalog, topic, queueId);
+    const catalog = this.#catalog;
+    const queue =
+      typeof catalog === 'string' || this.#isInDoubt(catalog) ? undefined : this.#queue(catalog, topic, queueId);
     return queue?.end === offset + 1 && queue.lastMs > 0 ? queue.lastMs : undefined;
   }
 
   recordAt(offset: number): Promise<Uint8Array | undefined> {
     return this.#reading(undefined, async (catalog) => {
       const log = await this.#logUpTo(this.#deps.store.watermarks.minimum);
-      if (offset >= log.manifest.end) this.#refuseIfBehind(catalog);
-      return await recordAt(this.#lookUps(log), catalog, offset);
+      // Past the catalog's end, only the writer knows that the log in the bucket is its own.
+      if (offset >= (this.#deps.uploader.isWriter ? log.manifest.end : catalog.log.to)) this.#refuseIfBehind(catalog);
+      if (offset < catalog.log.from || offset >= log.manifest.start)
+        return await recordAt(this.#lookUps(log), catalog, offset);
+      // The record's file has expired since this catalog was saved. A newer one has the record if it was repacked.
+      await this.#refreshAnew();
+      return await this.#reading(undefined, (newer) => recordAt(this.#lookUps(log), newer, offset));
     });
   }
 
   query(query: KeyQuery): Promise<Uint8Array[]> {
     return this.#reading([], async (catalog) => {
+      this.#refuseIfBehind(catalog);
       const queues = catalog.queuesOf(query.topic).filter(({ queueId }) => this.#queue(catalog, query.topic, queueId));
       if (queues.length === 0) return [];
       return await queryKey(this.#lookUps(await this.#logUpTo(0)), catalog, queues, query);
@@ -244,6 +276,11 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return catalog.log.to < this.#deps.store.watermarks.minimum;
   }
 
+  /** Returns whether the catalog may describe other messages than those that have left this disk. */
+  #isInDoubt(catalog: Catalog): boolean {
+    return this.#matchedTo < Math.min(catalog.log.to, this.#deps.store.watermarks.minimum);
+  }
+
   #refuseIfBehind(catalog: Catalog): void {
     if (!this.#isBehind(catalog)) return;
     const range = `${catalog.log.to} to ${this.#deps.store.watermarks.minimum}`;
@@ -253,9 +290,17 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   async #reading<T>(nothing: T, read: (catalog: Catalog) => Promise<T>): Promise<T> {
     const { bucket, clock, logger } = this.#deps;
     try {
-      if (this.#catalog === 'unknown') await this.refresh();
+      // A new slave may have compared the catalog with its log while that was still empty.
+      const known = this.#catalog;
+      if (known === 'unknown' || (known !== 'none' && this.#isInDoubt(known))) await this.refresh();
       const catalog = this.#catalog;
-      return typeof catalog === 'string' ? nothing : await read(catalog);
+      if (typeof catalog === 'string') return nothing;
+      if (this.#isInDoubt(catalog))
+        throw new GantryError(
+          'BUCKET',
+          `the index in ${bucket.url} may be that of another log from ${this.#matchedTo} on`,
+        );
+      return await read(catalog);
     } catch (error) {
       // This catalog may name sections that have expired since. With a newer one, the next try finds the queue's new
       // start.
@@ -315,6 +360,12 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     return this.#refreshing;
   }
 
+  /** Loads the newest catalog. A load that is under way may have missed it, so this waits for it and begins another. */
+  async #refreshAnew(): Promise<void> {
+    await this.#refreshing?.catch(() => {});
+    await this.refresh();
+  }
+
   async #load(): Promise<void> {
     const { bucket, clock, fs, logger, store } = this.#deps;
     this.#refreshedAt = clock.monotonic();
@@ -331,12 +382,28 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     }
     const known = typeof this.#catalog === 'string' ? undefined : this.#catalog;
     const found = await Catalog.load(bucket, known, ({ message }) => logger.warn(message));
-    // This broker may have saved a newer one meanwhile.
-    if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
     const { storeId, writer, start } = log.manifest;
     // A catalog that is left from an earlier backup under this prefix describes nothing that is there.
-    if (found?.storeId === storeId) this.#catalog = found;
-    else this.#catalog = Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
+    const catalog =
+      found?.storeId === storeId
+        ? found
+        : Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
+    const cuts = this.#cuts;
+    const matchedTo = await this.#match(catalog, log);
+    // This broker may have saved a newer one meanwhile.
+    if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
+    this.#catalog = catalog;
+    this.#matchedTo = cuts === this.#cuts ? matchedTo : Math.min(matchedTo, this.#matchedTo);
+  }
+
+  /** Returns the physical offset up to which a catalog that was just loaded describes this store's log. */
+  async #match(catalog: Catalog, log: BucketLog): Promise<number> {
+    const { store, uploader } = this.#deps;
+    const { isWriter, manifest } = uploader;
+    if (isWriter && manifest !== undefined) return forkIn(catalog, manifest) ?? catalog.log.to;
+    await log.refresh();
+    const end = forkIn(catalog, log.manifest) ?? catalog.log.to;
+    return end <= store.watermarks.minimum ? end : Math.min(end, (await compareLogs(log, store)).sharedEnd);
   }
 
   /**
@@ -378,9 +445,10 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     if (isDue || typeof this.#catalog === 'string') {
       const writer = uploader.manifest?.writer;
       // A refresh that began before this broker became the writer may have missed its predecessor's last catalog.
-      await this.#refreshing?.catch(() => {});
-      await this.refresh();
+      await this.#refreshAnew();
       this.#seenBy = writer;
+      // Another master may have cut the chain of sections back, so that their numbers are used again.
+      this.#token = this.#newToken();
     }
     while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
     clearFinding(logger, 'cold-tier-failing');
@@ -473,6 +541,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     draft.epoch = epochOf(uploader.manifest!.writer);
     await draft.save(bucket);
     this.#catalog = draft;
+    this.#matchedTo = draft.log.to;
     return true;
   }
 

@@ -9,7 +9,8 @@
 //
 // Two things never happen here, because the bucket can't tell then where two logs part. No slave is elected that is
 // behind by the bucket's whole retention time. And until a new master has stored a manifest, no log begins anew or
-// loses files to a full disk.
+// loses files to a full disk. Nor does either happen to a broker that takes the bucket for empty: its readers would
+// skip the missing files, although the master may still upload them.
 
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -221,7 +222,7 @@ class ColdHistory {
 
   /** Replaces a broker by a new slave, whose log begins with one of the master's files. */
   #replace(broker: ColdBroker): void {
-    if (this.#rivals.length > 0) return;
+    if (this.#rivals.length > 0 || this.#objects.under('manifests/').length === 0) return;
     const [disk, source] = [this.#newDisk(), this.#master.disk];
     broker.kill();
     const files = Math.floor((source.flushed - source.minimum) / COLD_FILE_BYTES);
@@ -256,7 +257,8 @@ class ColdHistory {
     this.#model.lose(this.#model.messagesIn(disk.frames.filter(({ start }) => start >= from && start < disk.minimum)));
   }
 
-  #forceFileOut({ disk, term }: ColdBroker): void {
+  #forceFileOut({ cold, disk, term }: ColdBroker): void {
+    if (cold.logRange === undefined || this.#objects.under('manifests/').length === 0) return;
     if (this.#rivals.length > 0 || disk.minimum + COLD_FILE_BYTES >= disk.flushed) return;
     disk.minimum += COLD_FILE_BYTES;
     if (term !== undefined) this.#loseUnsaved(disk);

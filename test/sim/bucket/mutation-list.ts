@@ -53,12 +53,15 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('remove the manifest that holds a table', SWEEPER, '(!isFull && writer === thinnedWriter)', 'isFull'),
 
   coldFault('a file leaves before it is indexed', TIER, 'end <= range.to ? 0', 'start <= range.to ? 0'),
+  coldFault('a reader skips while the catalog is unknown', TIER, "known === 'unknown' ||", ''),
   coldFault(
     'a reader skips what is not indexed yet',
     TIER,
     'catalog.log.to < this.#deps.store.watermarks.minimum;',
     'false;',
   ),
+  coldFault('a slave trusts the index of another log', TIER, 'Math.min(to, this.#matchedTo)', 'to'),
+  coldFault('an id is looked up in an outdated catalog', TIER, 'offset >= log.manifest.start', 'true'),
   coldFault('old catalogs stay', CATALOG, 'numbers.slice(0, -KEPT_CATALOGS)', '[]'),
   coldFault('the sections of a deleted topic stay', CATALOG, 'first >= end || last < below', 'first >= end'),
   coldFault('a new chain uses the numbers of an old one', CATALOG, 'Math.max(this.nextPack, chain.end)', '0'),

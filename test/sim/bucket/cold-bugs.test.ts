@@ -1,0 +1,165 @@
+// Faults that the simulation of the cold tier has found, each in a short history without chance.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { FakeClock, SeededRandom } from '../../../src/common/index.ts';
+import { MemoryFileSystem } from '../../../src/io/index.ts';
+import { ColdBroker, type ColdWorld } from './cold-broker.ts';
+import { COLD_FILE_BYTES, Disk, HOUR_MS, Model, RESERVED_HOURS } from './cold-model.ts';
+import { Objects } from './cold-objects.ts';
+import { Reader } from './cold-readers.ts';
+
+const FIRST_FILE = { start: 0, end: COLD_FILE_BYTES };
+
+/** Its clock stands still, so a broker uploads, indexes and loads a catalog only when it is told to. */
+class Group {
+  readonly clock = new FakeClock(undefined, { manual: true });
+  readonly model = new Model();
+  readonly objects = new Objects();
+  readonly #world: ColdWorld = {
+    ...{ clock: this.clock, objects: this.objects, trace: undefined, onPut: () => {} },
+    random: new SeededRandom(1),
+    fs: new MemoryFileSystem({ clock: this.clock }),
+    sizes: { pieceBytes: 500, smallBytes: 1, smallPieces: 4, pageEntries: 64 },
+  };
+  #disks = 0;
+
+  /** Starts a slave. With `source`, it has that broker's log from the file `file` on. */
+  start(source?: ColdBroker, file = 0): ColdBroker {
+    const surroundings = { now: () => this.clock.now(), later: queueMicrotask };
+    const broker = new ColdBroker(this.#world, new Disk(this.model, surroundings, `/store-${this.#disks++}`, false));
+    broker.calmDown();
+    if (source !== undefined) copy(broker, source);
+    broker.disk.minimum = file * COLD_FILE_BYTES;
+    return broker;
+  }
+
+  /** Starts a master with a few messages in its first file. */
+  startMaster(): ColdBroker {
+    const master = this.start();
+    master.becomeMaster(1);
+    for (let n = 0; n < 4; n++) this.model.send(master.disk, 'A', 0, 200);
+    return master;
+  }
+
+  /** Sends to the topic A until so many files are finished, and uploads them. */
+  async upload({ disk, uploader }: ColdBroker, files: number): Promise<void> {
+    while (disk.end <= files * COLD_FILE_BYTES) this.model.send(disk, 'A', 0, 200);
+    disk.confirmed = disk.end;
+    await this.run(uploader.uploadNow());
+  }
+
+  async index(master: ColdBroker, files: number): Promise<void> {
+    await this.upload(master, files);
+    await this.run(master.cold.look());
+  }
+
+  async run<T>(work: Promise<T>): Promise<T> {
+    let isDone = false;
+    void Promise.allSettled([work]).then(() => {
+      isDone = true;
+    });
+    for (let n = 0; !isDone; n++) {
+      assert.ok(n < 10_000, 'the work never ends');
+      this.clock.runSoon();
+      await turn();
+    }
+    return await work;
+  }
+}
+
+function copy({ disk }: ColdBroker, { disk: source }: ColdBroker): void {
+  disk.cut(disk.sharedEnd(source.frames));
+  Object.assign(disk, { frames: source.frames, confirmed: source.end, flushed: source.end });
+}
+
+/** Returns a master that has indexed three files, and a successor that has only the first messages. */
+async function beforeFork(group: Group): Promise<[old: ColdBroker, next: ColdBroker]> {
+  const old = group.startMaster();
+  const next = group.start(old);
+  await group.index(old, 3);
+  old.becomeSlave();
+  return [old, next];
+}
+
+test('after a fork, a slave keeps its files until the bucket has the new ones and their index', async () => {
+  const group = new Group();
+  const [old, next] = await beforeFork(group);
+  const late = group.start(next);
+  await group.run(late.cold.refresh());
+  next.becomeMaster(2);
+  await group.upload(next, 3);
+  const slaves = [old, late];
+  const keep = (): boolean[] => slaves.map(({ cold }) => cold.needed(FIRST_FILE) > 0);
+  const refresh = () => group.run(Promise.all(slaves.map(({ cold }) => cold.refresh())));
+  for (const slave of slaves) copy(slave, next);
+  assert.deepEqual(keep(), [true, true]);
+  await refresh();
+  assert.deepEqual(keep(), [true, true]);
+  await group.index(next, 3);
+  await refresh();
+  assert.deepEqual(keep(), [false, false]);
+});
+
+test('after a fork, the readers of a new slave wait until the master has corrected the index', async () => {
+  const group = new Group();
+  const [, next] = await beforeFork(group);
+  next.becomeMaster(2);
+  await group.upload(next, 3);
+  const slave = group.start(next, 2);
+  const reader = new Reader(group.model, slave, 'A');
+  await assert.rejects(group.run(reader.pull(reader.old[0]!, 32, 1 << 20)), { code: 'BUCKET' });
+  await group.index(next, 3);
+  await group.run(slave.cold.refresh());
+  assert.equal(await group.run(reader.pull(reader.old[0]!, 3, 1 << 20)), 3);
+});
+
+test('a master that is elected again does not use the names of its earlier sections', async () => {
+  const group = new Group();
+  const [old, next] = await beforeFork(group);
+  next.becomeMaster(2);
+  await group.index(next, 1);
+  next.becomeSlave();
+  copy(old, next);
+  old.becomeMaster(3);
+  await group.index(old, 3);
+  assert.deepEqual([old.cold.logRange?.to, group.objects.reused], [3 * COLD_FILE_BYTES, undefined]);
+});
+
+test('a look-up by key fails on a slave whose log begins past the index, instead of leaving messages out', async () => {
+  const group = new Group();
+  const master = group.startMaster();
+  await group.index(master, 1);
+  await group.upload(master, 3);
+  const reader = new Reader(group.model, group.start(master, 3), 'A');
+  await assert.rejects(group.run(reader.byKey('k0', 0, Infinity, 32)), /has not indexed the log/);
+});
+
+test("an id finds a message that was repacked after the slave's catalog was saved", async () => {
+  const group = new Group();
+  const master = group.startMaster();
+  master.disk.keepMs = new Map([['A', 100 * HOUR_MS]]);
+  await group.index(master, 2);
+  const slave = group.start(master, 2);
+  await group.run(slave.cold.refresh());
+  master.disk.minimum = slave.disk.minimum;
+  group.clock.jump(RESERVED_HOURS * HOUR_MS);
+  await group.index(master, 2);
+  const reader = new Reader(group.model, slave, 'A');
+  // The first look-up misses a piece, and so the slave finds the newer manifest.
+  await assert.rejects(group.run(reader.byId(reader.old[0]!)), { code: 'REMOVED' });
+  await group.run(reader.byId(reader.old[0]!));
+});
+
+test('a slave that does not know of a deletion gives no message of the new topic as one of the old', async () => {
+  const group = new Group();
+  const master = group.startMaster();
+  await group.index(master, 1);
+  const slave = group.start(master, 1);
+  group.model.lose(master.disk.messagesOf('A'));
+  master.disk.deletions = [{ topic: 'A', at: master.disk.end }];
+  await group.index(master, 2);
+  const reader = new Reader(group.model, slave, 'A');
+  assert.ok((await group.run(reader.pull(reader.old[0]!, 32, 1 << 20))) > 0);
+});
