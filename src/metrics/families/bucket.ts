@@ -15,6 +15,12 @@ export function bucketMetrics(status: UploadStatus | undefined): Family[] {
     gauge('gantry_bucket_behind', 'Confirmed bytes that the bucket lacks', ofMaster(status.behindBytes), 'bytes'),
     gauge('gantry_bucket_lag', 'Age of the oldest change that the bucket lacks', ofMaster(status.behindMs), MS),
     gauge('gantry_bucket_log', 'Bytes of the log in the bucket', [[{}, epoch > 0 ? status.bytes : undefined]], 'bytes'),
+    gauge(
+      'gantry_bucket_cold',
+      "Bytes of the cold tier's index and repacked topics",
+      [[{}, status.coldBytes]],
+      'bytes',
+    ),
     counter(
       'gantry_bucket_requests_total',
       'Requests to the bucket',
