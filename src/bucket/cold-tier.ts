@@ -108,6 +108,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   #seenBy: string | undefined;
   /** A random part of the names of new sections, so that no attempt overwrites the objects of another. */
   #token: string;
+  /** Whether the last look has failed. */
+  #hasFailed = false;
   #looking: Promise<void> | undefined;
   #timers: Timer[] = [];
   #isStopped = false;
@@ -451,6 +453,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       this.#token = this.#newToken();
     }
     while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
+    this.#hasFailed = false;
     clearFinding(logger, 'cold-tier-failing');
   }
 
@@ -465,27 +468,37 @@ export class ColdTier implements OlderMessages, RetentionFloor {
       this.#token = this.#newToken();
       return await this.#change(catalog, (draft) => followFork(this.#sections, draft, manifest, fork));
     }
+    const hasNewFile = manifest.end >= catalog.log.to + manifest.fileSize;
+    const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
+    // A sweep or an expiry that keeps failing must not hold the indexing up, and with it the files on the disk.
+    if (isUrgent !== undefined && (isUrgent() || this.#hasFailed)) return await this.#indexNext(catalog, isUrgent);
     if (catalog.sweeps.length > 0) {
       if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
       await sweep(bucket, catalog, this.#pause);
       return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
     }
-    const fileEnd = catalog.log.to + manifest.fileSize;
-    if (manifest.end >= fileEnd) return await this.#indexNext(catalog, fileEnd);
     const isDeleted = (topic: string): boolean =>
       catalog.queuesOf(topic).some(({ last }) => last < deletedBelow(topic));
     if ([...catalog.packs.keys()].some(isDeleted)) return await this.#change(catalog, async () => {});
-    return await this.#expireNext(catalog, manifest);
+    // Otherwise expiry comes first, because a broker that stays busy always has another file to index.
+    if (await this.#expireNext(catalog, manifest)) return true;
+    return isUrgent !== undefined && (await this.#indexNext(catalog, isUrgent));
   }
 
   /**
    * Nothing needs the index of a file before that file has to leave the disk. So indexing gives way to the sends, until
-   * the log that waits for it takes half of the space that the log may have.
+   * the log that waits for it takes half of the space that the log may have. Returns a function that tells
+   * whether the next file has become urgent.
    */
-  async #indexNext(catalog: Catalog, fileEnd: number): Promise<true> {
+  #urgencyOf(catalog: Catalog, { fileSize }: Manifest): () => boolean {
+    const { store } = this.#deps;
+    const urgentAt = catalog.log.to + fileSize + Math.min(MAX_UNINDEXED_BYTES, store.retention.capacityBytes() / 2);
+    return () => store.watermarks.wrote >= urgentAt || this.#isBehind(catalog);
+  }
+
+  async #indexNext(catalog: Catalog, isUrgent: () => boolean): Promise<true> {
     const { clock, logger, store } = this.#deps;
-    const urgentAt = fileEnd + Math.min(MAX_UNINDEXED_BYTES, store.retention.capacityBytes() / 2);
-    const share = spareTime(clock, () => store.watermarks.wrote >= urgentAt);
+    const share = spareTime(clock, isUrgent);
     const deps: IndexerDependencies = {
       logger,
       log: await this.#logUpTo(0),
@@ -563,6 +576,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     this.#seenBy = undefined;
     this.#token = this.#newToken();
     if (this.#isStopped || error instanceof Ended || reportBroken(logger, error)) return;
+    this.#hasFailed = true;
     raiseFinding(logger, {
       id: 'cold-tier-failing',
       severity: 'warning',

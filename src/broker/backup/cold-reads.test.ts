@@ -223,3 +223,29 @@ async function checkFailover(
   }
   assert.equal(world.logged(/in no queue of the cold tier/), false);
 }
+
+test('a piece is indexed in parts, also if a record is longer than a part or was damaged before its upload', async (t) => {
+  const world = await ColdWorld.start(t, { store: { mappedFileSizeCommitLog: 8 * MIB, gantrySelfRepair: false } });
+  await world.setTopic('T');
+  for (const bytes of [100, MIB, MIB, 100, 3 * MIB, 100, 100, MIB]) await world.fill('T', 1, { bytes });
+  const damagedAt = (await world.drain('T'))[5]!.physicalOffset + 4;
+  await world.fill('Filler', 1, { bytes: 3 * MIB });
+  const { store } = world.broker.context;
+  const readRaw = store.readRaw.bind(store);
+  const spoil = (offset: number, target: Uint8Array): void => {
+    if (offset <= damagedAt && damagedAt < offset + target.length) target[damagedAt - offset] = 0;
+  };
+  store.readRaw = (offset, target, done, isPaced) => {
+    const spoilFirst: typeof done = (error, length) => {
+      spoil(offset, target);
+      done(error, length);
+    };
+    const copied = readRaw(offset, target, spoilFirst, isPaced);
+    if (copied > 0) spoil(offset, target);
+    return copied;
+  };
+  await world.settle();
+  await world.emptyDisk();
+  assert.deepEqual(await world.numbers('T'), [0, 1, 2, 3, 4, 6, 7]);
+  assert.ok(world.logged(/1 records of the CommitLog from 0 to \d+ are damaged/));
+});

@@ -3,10 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Bucket, verifyBucket } from '../../bucket/index.ts';
+import { BucketError } from '../../bucket/target/index.ts';
 import { SeededRandom } from '../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GROUP, HOUR_MS, stored } from '../role/group.test.support.ts';
-import { ColdWorld, DAY_MS, range } from './cold-world.test.support.ts';
+import { ColdWorld, DAY_MS, FILE_BYTES, range } from './cold-world.test.support.ts';
 
 function bytesOf(world: ColdWorld, prefix: string): number {
   return world.keys(prefix).reduce((sum, key) => sum + world.bucket.objects.get(key)!.length, 0);
@@ -218,4 +219,23 @@ test('with a bucket that fails, loses answers and delivers late, nothing that is
     await pass(world, 300 * DAY_MS);
     assert.deepEqual([world.keys('cold/topics/'), world.keys('cold/log/')], [[], []]);
   }
+});
+
+test('expiry comes before indexing that can wait, but an expiry that fails does not hold the indexing up', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T');
+  await world.fill('T', 1);
+  await world.freeze();
+  Object.assign(world.broker.context.store.config, { gantryLocalReservedBytes: 100 * FILE_BYTES });
+  world.group.aheadMs += 200 * HOUR_MS;
+  const steps: string[] = [];
+  world.bucket.before = (operation, key) => {
+    if (operation === 'put' && key.startsWith('cold/log/')) steps.push('index');
+    if (operation !== 'delete' || !key.startsWith('cold/log/')) return;
+    steps.push('sweep');
+    throw new BucketError('refusing', 'no right to delete');
+  };
+  await world.fill('Filler', 1, { bytes: FILE_BYTES * 0.9 });
+  await world.settle();
+  assert.deepEqual(steps.slice(0, 3), ['sweep', 'index', 'sweep']);
 });

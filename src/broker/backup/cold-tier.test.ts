@@ -289,23 +289,25 @@ test('after a fork the tier has the new history, and nothing of the one that it 
 
 test('one topic of a hundred takes a GET for 100 messages at most, and the cache keeps to its limit', async (t) => {
   const gantryColdCacheBytes = 1 << 20;
-  const world = await ColdWorld.start(t, {
-    store: { mappedFileSizeCommitLog: 8 << 20, gantryColdCacheBytes, messageIndexEnable: false },
-  });
+  const store = { mappedFileSizeCommitLog: 48 << 20, gantryColdCacheBytes, messageIndexEnable: false };
+  const world = await ColdWorld.start(t, { store });
   await world.setTopic('T7', '', 4);
-  for (let round = 0; round < 320; round++) {
-    for (let topic = 0; topic < 100; topic++) world.put(`T${topic}`, round % 4, 100);
+  for (let round = 0; round < 400; round++) {
+    for (let topic = 0; topic < 100; topic++) world.put(`T${topic}`, round % 4, 1024);
     if (round % 50 === 0) await world.fill('T', 0);
   }
-  await world.freeze();
-  await world.restart({ store: { mappedFileSizeCommitLog: 8 << 20, gantryColdCacheBytes, messageIndexEnable: false } });
+  await world.fill('Filler', 3, { bytes: 2 << 20 });
+  await world.settle();
+  await world.emptyDisk();
+  await world.restart({ store });
   await world.settle();
   const before = world.bucket.counts.gets;
-  for (const queueId of range(0, 4)) assert.deepEqual(await world.numbers('T7', { queueId }), range(0, 80));
+  for (const queueId of range(0, 4)) assert.deepEqual(await world.numbers('T7', { queueId }), range(0, 100));
+  // Two of the GETs are for the section, which here has far fewer messages than usual.
   const gets = world.bucket.counts.gets - before;
-  assert.ok(gets <= 3, `${gets} GETs`);
+  assert.ok(gets > 0 && gets <= 2 + 3, `${gets} GETs`);
 
-  for (const topic of range(10, 24)) {
+  for (const topic of range(10, 18)) {
     await selectLater(world.broker.context.store, `T${topic}`, 0, 0, 32, 1 << 20);
     assert.ok(world.cold.cachedBytes <= gantryColdCacheBytes);
   }

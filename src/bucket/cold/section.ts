@@ -166,14 +166,11 @@ export class Section {
     return isInLog ? this.#deps.scanLog(base + from, base + to, shifted) : this.#scan(base + from, base + to, shifted);
   }
 
-  /** Fetches the bytes [from, to) of the records. They are not cached. */
-  records(from: number, to: number): Promise<Uint8Array> {
+  /** Fetches one record. It is not cached. */
+  record(units: Units, i: number): Promise<Uint8Array> {
+    const [from, to] = [units.at(i), units.at(i) + units.size(i)];
     if (this.head.recordBytes === 0) return this.#deps.readLog(this.head.from + from, this.head.from + to);
     return this.#fetch(this.#layout.records + from, this.#layout.records + to);
-  }
-
-  record(units: Units, i: number): Promise<Uint8Array> {
-    return this.records(units.at(i), units.at(i) + units.size(i));
   }
 
   async #cached(from: number, to: number): Promise<Buffer> {

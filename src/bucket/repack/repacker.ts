@@ -11,6 +11,7 @@ import {
   packFolder,
   type Section,
   SectionBuilder,
+  SpareBuffers,
   spanOf,
   type Units,
 } from '../cold/index.ts';
@@ -40,6 +41,7 @@ export class Repacker {
   readonly #topics: readonly string[];
   /** The unfinished section of each topic, and where its last record ends in the log. */
   readonly #open = new Map<string, { builder: SectionBuilder; to: number }>();
+  readonly #buffers = new SpareBuffers();
   readonly #record = new RecordView();
   readonly #properties = new RecordProperties();
 
@@ -64,7 +66,8 @@ export class Repacker {
         .filter((parts) => parts.length > 0);
       if (topics.length === 0) continue;
       const [from, to] = spanOf(topics.flat().map(({ units }) => units));
-      const bytes = await section.records(from, to);
+      const bytes = this.#buffers.of('window', to - from);
+      await section.scanRecords(from, to, (part, at) => bytes.set(part, at - from));
       for (const parts of topics) await this.#copy(parts, bytes, from);
       await this.#storeDownTo(MAX_HELD_BYTES);
     }

@@ -126,6 +126,19 @@ test('a listing that is cut short, or a part other than the one asked for, is no
   assert.deepEqual(await patiently(bucket.get('a', { start: 5, length: 3 })), Buffer.from('byt'));
 });
 
+test('a scan says where each part belongs, also after a broken answer or one that ignores the range', async (t) => {
+  const { s3, bucket, patiently } = await setUp(t);
+  await bucket.put('a', BYTES);
+  s3.tricks.push(
+    (response) => response.writeHead(206, { 'Content-Range': 'bytes 0-2/10' }).end('XXX'),
+    (response) => response.writeHead(200, { 'Content-Length': 10 }).write('so', () => response.destroy()),
+  );
+  const seen = Buffer.alloc(10, '.');
+  await patiently(bucket.scan('a', { start: 5, length: 3 }, (bytes, at) => seen.set(bytes, at)));
+  // The two bytes of the broken answer may have been lost with the connection.
+  assert.match(seen.toString(), /^(so|\.\.)\.{3}byt\.\.$/);
+});
+
 test('a server that ignores the condition of a put is refused before anything is overwritten', async (t) => {
   const { s3, bucket } = await setUp(t);
   s3.ignoresConditions = true;
