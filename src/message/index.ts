@@ -6,7 +6,6 @@ export {
   bornHostBytes,
   CRC_PROPERTY_BYTES,
   CRC_PROPERTY_NAME,
-  FLAG_AT,
   isCounted,
   MAGIC_BLANK,
   MAGIC_V1,

@@ -23,17 +23,6 @@ interface ReadLog {
   chunkAt(offset: number): Chunk | undefined;
 }
 
-/** The records of one file that have a byte in a damaged place. Frames begin at `start` and at `end`. */
-export interface DamagedRecords {
-  readonly start: number;
-  readonly end: number;
-  /** The start of the file's filler, if it lies in the range and can still be read. */
-  readonly filler: number | undefined;
-  /** The store time of a sound record next to the range, if there is one in the file. */
-  readonly storeTimestamp: number | undefined;
-  readonly reason: string;
-}
-
 /** Lets self-repair check and mend what is read from the disk (../repair/read-guard.ts). */
 export interface ReadGuard {
   /** Tries to mend a record that has failed its check. Resolves with whether it is worth reading again. */
@@ -50,13 +39,6 @@ export interface ReadGuard {
    * @throws GantryError STORE_DAMAGED, REMOVED, IO.
    */
   serve(offset: number, length: number): Promise<Uint8Array>;
-  /** Called for each stand-in (../scan/stand-in.ts) that a master sends. */
-  gotStandIn(offset: number, size: number): void;
-  /**
-   * Works like `read`, and also checks the whole record in which `target` ends. Resolves with the first damaged range
-   * instead of failing. @throws GantryError REMOVED, IO.
-   */
-  readRecords(offset: number, target: Uint8Array, isPaced: boolean): Promise<DamagedRecords | undefined>;
 }
 
 export class LogReads {

@@ -9,7 +9,6 @@ import { BLANK_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../.
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
-import { isStandIn } from '../scan/stand-in.ts';
 import type { MessageAppender } from './message-appender.ts';
 
 const MIN_BUFFER_BYTES = 64 * 1024;
@@ -115,7 +114,6 @@ export class RawAppender {
     do {
       this.#appender.lastStoreTimestamp = record.storeTimestamp;
       this.#offsets.add(bytes, record);
-      if (isStandIn(view, at + length)) log.reads.guard?.gotStandIn(record.physicalOffset, record.totalSize);
       length += record.totalSize;
     } while (
       readRecord(bytes, view, at + length, limit, Verify.STRUCTURE, record) === RecordOutcome.RECORD &&

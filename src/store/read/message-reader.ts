@@ -29,7 +29,6 @@ import {
   unitSize,
 } from '../consume-queue/index.ts';
 import type { IndexService, IndexType } from '../index-file/index.ts';
-import { isStandIn, STAND_IN, STAND_IN_HEAD_BYTES } from '../scan/stand-in.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { TimeSurvey } from '../time-order/index.ts';
@@ -170,17 +169,14 @@ export class MessageReader {
     if (bytes === undefined) return undefined;
     const record = new RecordView();
     const outcome = readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.BODY_CRC, record);
-    const isWhole = outcome === RecordOutcome.RECORD && record.physicalOffset === offset;
-    if (isWhole && !isStandIn(viewOf(bytes), 0)) return bytes;
+    if (outcome === RecordOutcome.RECORD && record.physicalOffset === offset) return bytes;
     if (mayMend && (await this.#log.reads.guard?.mendRecord(offset, size))) return await this.recordAt(offset, false);
-    this.#notes.record(offset, isWhole ? STAND_IN : record.reason);
+    this.#notes.record(offset, record.reason);
     return undefined;
   }
 
   /** Returns whether a record or a filler starts at `offset`. */
   async isBoundary(offset: number): Promise<boolean> {
-    const standIn = await this.#bytes(offset, STAND_IN_HEAD_BYTES);
-    if (standIn !== undefined && isStandIn(viewOf(standIn), 0) && peekI64(viewOf(standIn), 28) === offset) return true;
     if ((await this.recordAt(offset)) !== undefined) return true;
     const head = await this.#bytes(offset, BLANK_BYTES);
     if (head === undefined) return false;
@@ -194,10 +190,8 @@ export class MessageReader {
     if (!(offset < this.#log.wrote)) return undefined;
     const chunk = this.#log.chunkAt(offset);
     if (chunk === undefined) return undefined;
-    const at = offset - chunk.start;
-    const outcome = readRecord(chunk.bytes, chunk.view, at, chunk.used, Verify.STRUCTURE, out);
-    const isWhole = outcome === RecordOutcome.RECORD && out.physicalOffset === offset;
-    return isWhole && !isStandIn(chunk.view, at) ? chunk.bytes : undefined;
+    const outcome = readRecord(chunk.bytes, chunk.view, offset - chunk.start, chunk.used, Verify.STRUCTURE, out);
+    return outcome === RecordOutcome.RECORD && out.physicalOffset === offset ? chunk.bytes : undefined;
   }
 
   /** Reads bytes of the log. Returns undefined unless all of them are appended and are in one file. */

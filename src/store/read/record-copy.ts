@@ -16,7 +16,6 @@ import {
   Verify,
 } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import { isStandIn, STAND_IN } from '../scan/stand-in.ts';
 import type { Chunk, Piece, Ready } from '../segment/index.ts';
 import { type DamageNotes, NOT_NAMED } from './damage-notes.ts';
 import { GetMessageStatus, type GetResult } from './get.ts';
@@ -53,7 +52,7 @@ export class RecordCopy {
     for (let i = result.copied; i < result.count; ) {
       const position = positions[i]!;
       const size = sizes[i]!;
-      const chunk = this.#chunkOf(position);
+      const chunk = this.#log.chunkAt(position);
       let next =
         chunk === undefined
           ? this.#copyCached(result, i, hotFrom, target, to)
@@ -87,14 +86,6 @@ export class RecordCopy {
     }
     if (result.count === 0) result.status = GetMessageStatus.MESSAGE_WAS_REMOVING;
     return true;
-  }
-
-  /** Returns the chunk to copy a record from. A stand-in is read from its file, where a repair may have replaced it. */
-  #chunkOf(position: number): Chunk | undefined {
-    const chunk = this.#log.chunkAt(position);
-    if (chunk === undefined) return undefined;
-    const at = (position - chunk.start) | 0;
-    return at + MIN_RECORD_BYTES <= chunk.used && isStandIn(chunk.view, at) ? undefined : chunk;
   }
 
   /**
@@ -241,7 +232,7 @@ export class RecordCopy {
     const record = this.#record;
     const outcome = readRecord(bytes, view, at, at + size, verify, record);
     if (outcome === RecordOutcome.RECORD && record.totalSize === size && record.physicalOffset === offset)
-      return isStandIn(view, at) ? STAND_IN : undefined;
+      return undefined;
     return outcome === RecordOutcome.BAD ? record.reason : NOT_NAMED;
   }
 
@@ -268,19 +259,18 @@ function liesFarApart({ positions, sizes, count, totalBytes }: GetResult): boole
   return span - totalBytes >= (count - 1) * MIN_GAP_BYTES;
 }
 
-/** Returns whether a chunk has a record of `size` bytes at `at`, as far as its head says. */
+/** Returns whether a chunk has a record of `size` bytes at `at`, as far as its first field says. */
 function isRecordIn({ used, view }: Chunk, at: number, size: number): boolean {
-  return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size && !isStandIn(view, at);
+  return at + size <= used && size >= MIN_RECORD_BYTES && view.getInt32(at) === size;
 }
 
-/** Returns whether the record at `at` has this physical offset and queue id, and is no stand-in. */
+/** Returns whether the record at `at` has this physical offset and queue id. */
 function isRecordOf(view: DataView, at: number, size: number, position: number, queueId: number): boolean {
   return (
     size >= MIN_RECORD_BYTES &&
     view.getInt32(at) === size &&
     view.getInt32(at + QUEUE_ID_AT) === queueId &&
-    peekI64(view, at + PHYSICAL_OFFSET_AT) === position &&
-    !isStandIn(view, at)
+    peekI64(view, at + PHYSICAL_OFFSET_AT) === position
   );
 }
 

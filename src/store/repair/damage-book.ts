@@ -12,7 +12,7 @@ const MAX_LINES = 100;
 
 /** A damaged range of one file of the log, in physical offsets. */
 export interface Place {
-  /** With `block`, a block fails its sum. With `records`, records fail their own checks or are stand-ins. */
+  /** With `block`, a block fails its sum. With `records`, records fail their own CRC or have impossible fields. */
   readonly kind: 'block' | 'records';
   readonly start: number;
   readonly end: number;
@@ -109,7 +109,7 @@ export class DamageBook {
       text: `The log is damaged in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
       advice:
         'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then, a replica that lacks them ' +
-        'cannot get their messages. If no copy exists, see "If no copy has the bytes" in docs/self-repair.md.',
+        'copies nothing from there on. If no copy exists, see "If no copy has the bytes" in docs/self-repair.md.',
     });
   }
 }

@@ -20,7 +20,6 @@ import {
 } from '../../message/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
 import { isFiller } from '../scan/resync.ts';
-import { isStandIn } from '../scan/stand-in.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
 /** Records up to this size are found by `soundRecordsIn`, which searches backwards in steps of SEARCH_BYTES. */
@@ -118,17 +117,9 @@ export function framesOf(
     if (found === Found.TOO_FEW_BYTES) return `has no record that ends by ${end}`;
     if (found === Found.FILE_END)
       return end === fileEnd ? { frames, used: at + BLANK_BYTES - start } : 'has a filler there';
-    if (isStandIn(reader.view, at - start)) return `has only a stand-in at ${at}`;
     frames.push(at);
   }
   return { frames, used: end - start };
-}
-
-/** Returns the start of the first stand-in whose head is in `bytes`, which begin at `start`. */
-export function standInIn(bytes: Uint8Array, start: number): number | undefined {
-  const view = viewOf(bytes);
-  for (const at of recordStarts(bytes, start)) if (isStandIn(view, at - start)) return at;
-  return undefined;
 }
 
 /** Returns the start of the file's filler, if it is in `bytes`. Its size field is the distance to the file's end. */
@@ -151,6 +142,6 @@ function differInSeveralBits(a: DataView, b: DataView, at: number): boolean {
   return (bits & (bits - 1n)) !== 0n;
 }
 
-export function storeTimeAt(view: DataView, record: number): number {
+function storeTimeAt(view: DataView, record: number): number {
   return record + BORN_HOST_AT + bornHostBytes(view.getInt32(record + SYS_FLAG_AT));
 }

@@ -1,14 +1,13 @@
 // Checks one piece of a running store: the blocks against their sums, the records by their own CRC, and the queues and
 // the index against the records. What is damaged is mended if possible. Sound bytes that have no sum get one.
 
-import { ByteTable, copyBytes, viewOf } from '../../common/index.ts';
+import { ByteTable, copyBytes } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, RecordView, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
 import { topicSeeds } from '../index-file/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts } from '../scan/log-reader.ts';
 import { frameAt } from '../scan/resync.ts';
-import { isStandIn, STAND_IN } from '../scan/stand-in.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { Place } from './damage-book.ts';
 import { fillerIn } from './history.ts';
@@ -19,7 +18,7 @@ import { BLOCK_BYTES, isZeros, Rest } from './sum-table.ts';
 
 export const STEP_BYTES: number = 16 * BLOCK_BYTES;
 /** A record that claims a larger size counts as damaged. The damage then reaches to the next sound record. */
-export const MAX_RECORD_BYTES: number = 256 * 1024 * 1024;
+const MAX_RECORD_BYTES = 256 * 1024 * 1024;
 
 export interface LogCheckDependencies {
   readonly log: CommitLog;
@@ -96,10 +95,7 @@ export class LogCheck {
   /** Returns the range from a damaged frame to the next sound one, or to the end of the file or the log. */
   async damagedFrom(file: SegmentFile, start: number, reason: string): Promise<Place> {
     const stop = Math.min(file.end, this.#deps.log.committed);
-    const end = await this.nextFrame(file, start + 1, stop);
-    // If the master's filler was lost too, it has sent the shortest one. The true filler may begin earlier.
-    const endsFile = reason === STAND_IN && end === file.end - BLANK_BYTES;
-    return { kind: 'records', start, end: endsFile ? file.end : end, reason };
+    return { kind: 'records', start, end: await this.nextFrame(file, start + 1, stop), reason };
   }
 
   /** Returns the start of the first sound frame in [from, stop) of a file; `stop` if there is none. */
@@ -111,8 +107,7 @@ export class LogCheck {
       const headBytes = file.base >= log.entriesFrom ? ENTRY_HEAD_BYTES : 0;
       for (const record of recordStarts(bytes, at)) {
         const frame = record - headBytes;
-        const found = frame >= from ? frameAt(file, frame, Verify.BODY_CRC) : undefined;
-        if (found !== undefined && !isStandIn(viewOf(found.bytes), headBytes)) return frame;
+        if (frame >= from && frameAt(file, frame, Verify.BODY_CRC) !== undefined) return frame;
       }
       const filler = fillerIn(bytes, at, file);
       if (filler !== undefined) return filler;
@@ -131,10 +126,6 @@ export class LogCheck {
       const found = reader.next(Verify.BODY_CRC, record);
       if (found === Found.FILE_END) this.#fillerAt = at;
       if (found !== Found.RECORD) return found;
-      if (isStandIn(reader.view, at - from)) {
-        [reader.position, reader.reason] = [at, STAND_IN];
-        return Found.DAMAGE;
-      }
       // A record in a damaged block may have a wrong topic or queue offset, which must not reach a sound queue.
       if (unmended.length > 0 && unmended.some(({ start, end }) => start < reader.position && at < end)) continue;
       let topic = topics.find(bytes, record.topicStart, record.topicEnd);

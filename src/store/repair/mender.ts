@@ -17,7 +17,7 @@ import { recordStarts } from '../scan/log-reader.ts';
 import { frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import { DamageBook, keyOf, type Place } from './damage-book.ts';
-import { contradicts, fillerIn, framesOf, isSameRecord, soundRecordsIn, standInIn, WITNESS_BYTES } from './history.ts';
+import { contradicts, fillerIn, framesOf, isSameRecord, soundRecordsIn, WITNESS_BYTES } from './history.ts';
 import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
 import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable, sumOf } from './sum-table.ts';
@@ -34,7 +34,6 @@ const SLOW_FAILURE_MS = 1000;
  */
 const MAX_WITNESSES = 4;
 const MAGIC_AT = 4;
-const MAY_HIDE_DAMAGE = 'is not asked, since it may have the same damage';
 
 export interface MenderDependencies {
   readonly fs: FileSystem;
@@ -224,7 +223,7 @@ export class Mender {
     lookAgain: () => SegmentFile,
   ): Promise<string | undefined> {
     return this.#fromSources(async (source) => {
-      if (source.mayHideDamage) return MAY_HIDE_DAMAGE;
+      if (source.mayHideDamage) return 'is not asked, since it may have the same damage';
       const theirs = await this.#fetch(source, start, ours.length);
       if (theirs.length < ours.length) return 'lacks them';
       if (Buffer.compare(ours, theirs) !== 0) {
@@ -289,10 +288,7 @@ export class Mender {
     const fileEnd = lookAgain().end;
     const ours = await this.read(lookAgain(), start, end);
     if (typeof framesOf(ours, start, end, fileEnd) !== 'string') return undefined;
-    const hasStandIns = standInIn(ours, start) !== undefined;
     return await this.#fromSources(async (source) => {
-      // Only the master has the sum that shows the damage. It can mend its log from such a source, and is asked then.
-      if (hasStandIns && source.mayHideDamage) return MAY_HIDE_DAMAGE;
       const theirs = await this.#fetch(source, start, end - start);
       if (theirs.length === 0) return 'lacks them';
       const found = framesOf(theirs, start, end, fileEnd);

@@ -2,24 +2,13 @@
 
 import { type Clock, errorText, GantryError, guarded, type Logger, reportBroken, viewOf } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
-import {
-  BLANK_BYTES,
-  ENTRY_HEAD_BYTES,
-  headBytesAt,
-  isFillerAt,
-  MIN_RECORD_BYTES,
-  RecordView,
-  Verify,
-} from '../../message/index.ts';
+import { ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { DamagedRecords, ReadGuard } from '../commit-log/log-reads.ts';
+import type { ReadGuard } from '../commit-log/log-reads.ts';
 import { Found, LogReader, recordStarts } from '../scan/log-reader.ts';
-import { isStandIn, STAND_IN } from '../scan/stand-in.ts';
-import { type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
+import { type Ready, segmentAt } from '../segment/index.ts';
 import type { Place } from './damage-book.ts';
-import { damagedRecords } from './damaged-records.ts';
-import { standInIn } from './history.ts';
-import { type LogCheck, MAX_RECORD_BYTES } from './log-check.ts';
+import type { LogCheck } from './log-check.ts';
 import { type Mender, RETRY_MS } from './mender.ts';
 import { Rest } from './sum-table.ts';
 
@@ -35,8 +24,6 @@ export class RepairingGuard implements ReadGuard {
   readonly #clock: Clock;
   /** The times at which repairs for readers have ended, by the offset of the record. */
   readonly #tried = new Map<number, number>();
-  /** The stand-ins that have arrived last, one after the other. */
-  #standIns: Place | undefined;
 
   constructor(log: CommitLog, mender: Mender, check: LogCheck, { logger, clock }: { logger: Logger; clock: Clock }) {
     this.#clock = clock;
@@ -86,76 +73,16 @@ export class RepairingGuard implements ReadGuard {
     );
   }
 
-  gotStandIn(offset: number, size: number): void {
-    const start = this.#standIns?.end === offset ? this.#standIns.start : offset;
-    this.#standIns = { kind: 'records', start, end: offset + size, reason: STAND_IN };
-    this.#mender.book.noteOpen(this.#standIns, 'consumers of this broker do not get these messages');
-  }
-
-  async readRecords(offset: number, target: Uint8Array, isPaced: boolean): Promise<DamagedRecords | undefined> {
-    const log = this.#log;
-    const { cuts } = log;
-    const file = this.#fileOf(offset, cuts);
-    const place =
-      (await this.#unmended(offset, target, isPaced)) ?? (await this.#inLastRecord(file, offset, target, isPaced));
-    this.#fileOf(offset, cuts);
-    if (place === undefined) return undefined;
-    const stop = Math.min(file.end, log.committed);
-    const damaged = await damagedRecords({ mender: this.#mender, check: this.#check }, file, place, stop);
-    this.#fileOf(offset, cuts);
-    return damaged;
-  }
-
-  /** Checks the record that begins in `bytes` and ends behind them, if there is one. */
-  async #inLastRecord(
-    file: SegmentFile,
-    start: number,
-    bytes: Uint8Array,
-    isPaced: boolean,
-  ): Promise<Place | undefined> {
-    const [view, end] = [viewOf(bytes), start + bytes.length];
-    let [at = end] = recordStarts(bytes, start);
-    for (; at + BLANK_BYTES <= end; at += view.getInt32(at - start)) {
-      if (isFillerAt(view, at - start)) return undefined;
-      const size = view.getInt32(at - start);
-      if (size < MIN_RECORD_BYTES || at + size > end) break;
-    }
-    if (at === end) return undefined;
-    const head = at + BLANK_BYTES <= end ? bytes.subarray(at - start) : new Uint8Array(BLANK_BYTES);
-    const inHead = at + BLANK_BYTES <= end ? undefined : await this.#unmended(at, head, isPaced);
-    if (inHead !== undefined || isFillerAt(viewOf(head), 0)) return inHead;
-    const size = viewOf(head).getInt32(0);
-    if (size >= MIN_RECORD_BYTES && size <= Math.min(MAX_RECORD_BYTES, file.end - at, this.#log.committed - at))
-      return await this.#unmended(at, Buffer.allocUnsafe(size), isPaced);
-    const place = await this.#check.damagedFrom(file, at, `a record claims ${size} bytes`);
-    if (!(await this.#mender.mend(place))) return place;
-    throw new GantryError('IO', `the record at ${at} was mended while it was read`);
-  }
-
-  /** @throws GantryError REMOVED if the log has been cut since it had `cuts`, or no longer has `offset`. */
-  #fileOf(offset: number, cuts: number): SegmentFile {
-    const log = this.#log;
-    const file = segmentAt(log.files, offset);
-    if (file !== undefined && log.cuts === cuts && offset >= log.minimum && !log.isClosed) return file;
-    throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
-  }
-
   async #read(offset: number, target: Uint8Array, isPaced: boolean): Promise<void> {
-    const place = await this.#unmended(offset, target, isPaced);
-    if (place === undefined) return;
-    throw new GantryError('STORE_DAMAGED', `the log is damaged from ${place.start} to ${place.end} (${place.reason})`);
-  }
-
-  /** Fills `target`, after repairs if it needs any. Returns the first place in it that stays damaged. */
-  async #unmended(offset: number, target: Uint8Array, isPaced: boolean): Promise<Place | undefined> {
     const { cuts } = this.#log;
     for (let repairs = 0; ; repairs++) {
       let bad = await this.#readBlocks(offset, target, isPaced, cuts);
       if (bad.length === 0) bad = await this.#badRecords(offset, target);
-      if (bad.length === 0 || repairs >= MAX_REPAIRS) return bad[0];
-      const mended = await Promise.all(bad.map((place) => this.#mender.mend(place)));
-      // The bytes before the place that is returned must be right, so a repair among them is followed by another read.
-      if (!mended[0]) return bad[0];
+      const [first] = bad;
+      if (first === undefined) return;
+      if (repairs < MAX_REPAIRS && (await this.#mendAll(bad))) continue;
+      const { start, end, reason } = first;
+      throw new GantryError('STORE_DAMAGED', `the log is damaged from ${start} to ${end} (${reason})`);
     }
   }
 
@@ -164,11 +91,15 @@ export class RepairingGuard implements ReadGuard {
     const [log, mender] = [this.#log, this.#mender];
     const { sums } = mender;
     const read = async (from: number, bytes: Uint8Array): Promise<void> => {
-      this.#fileOf(offset, cuts);
+      const look = (): void => {
+        if (log.cuts === cuts && offset >= log.minimum && !log.isClosed) return;
+        throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
+      };
+      look();
       await new Promise<void>((resolve, reject) => {
         log.reads.readStored(from, bytes, isPaced, (error) => (error ? reject(error) : resolve()));
       });
-      this.#fileOf(offset, cuts);
+      look();
     };
     const end = offset + target.length;
     const bad: Place[] = [];
@@ -194,9 +125,6 @@ export class RepairingGuard implements ReadGuard {
     if (file === undefined || end <= offset) return new Uint8Array(0);
     const bytes = Buffer.allocUnsafe(end - offset);
     const bad = await this.#readBlocks(offset, bytes, false, log.cuts);
-    const isHere = (place: Place): boolean => place.reason === STAND_IN && place.start < end && offset < place.end;
-    const standIn = [...this.#mender.book.open.values()].find(isHere)?.start ?? standInIn(bytes, offset);
-    if (standIn !== undefined) throw new GantryError('STORE_DAMAGED', `it has only stand-ins from ${standIn} on`);
     if (bad.length === 0) return bytes;
     // The answer does not wait for this repair, which may have to ask the same peer.
     void this.#orFalse(this.#mendAll(bad));
@@ -243,13 +171,8 @@ export class RepairingGuard implements ReadGuard {
     if (log.isClosed || !log.files.includes(file)) return false;
     const reader = new LogReader();
     reader.setWindow(bytes.subarray(frame - start), frame, offset + size - frame, file.end);
-    if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) {
-      // If the record is sound, another repair may have mended it after the reader got its bytes. A second read can help.
-      if (!isStandIn(reader.view, 0)) return mender.book.mended.log > 0;
-      const known = mender.book.places.find((place) => place.start <= offset && offset < place.end);
-      const from = known?.reason === STAND_IN ? known.start : offset;
-      return await mender.mend(await this.#check.damagedFrom(file, from, STAND_IN));
-    }
+    // The record is sound. Another repair may have mended it after the reader got its bytes, so a second read can help.
+    if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) return mender.book.mended.log > 0;
     // The fault may be in the queue's unit, which can point into the middle of a sound record. So the log is mended
     // only if a record does begin here, as shown by its size field or its physical offset.
     const view = viewOf(bytes);
