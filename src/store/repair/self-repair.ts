@@ -37,8 +37,6 @@ import { BLOCK_BYTES, endsBy, fitsSum, Rest, sumOf } from './sum-table.ts';
 
 /** At this interval, new sums are saved and the pass is woken. */
 const TICK_MS = 1000;
-/** New bytes are summed once there are this many. That is few enough to be in the processor's cache still. */
-const SUM_BYTES = 4 * BLOCK_BYTES;
 
 export interface SelfRepairDependencies {
   readonly fs: FileSystem;
@@ -126,10 +124,10 @@ export class SelfRepair {
     if (!this.#log.isHalted) this.#pass.save();
   }
 
-  /** Call this in each turn in which the log has grown. It costs one comparison until SUM_BYTES have come. */
+  /** Call this in each turn in which the log has grown. It costs one comparison until a block is full. */
   logGrew(): void {
     const { committed } = this.#log;
-    if (committed - this.#summed >= SUM_BYTES) this.#withSums(() => this.#sum(this.#mender.sums.blockOf(committed)));
+    if (committed - this.#summed >= BLOCK_BYTES) this.#withSums(() => this.#sum(this.#mender.sums.blockOf(committed)));
   }
 
   /** Adds the durable bytes to the sums, saves these, and forgets what has expired. */

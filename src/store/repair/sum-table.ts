@@ -42,8 +42,6 @@ export interface BlockSum {
   readonly rest: Rest;
 }
 
-const NO_BYTES: BlockSum = { used: 0, crc: 0, rest: Rest.OPEN };
-
 export function sumsFolder(root: string): string {
   return `${root}/gantry/sums`;
 }
@@ -100,22 +98,19 @@ export class SumTable {
     if (unsaved !== undefined) return unsaved;
     const page = this.#page(block);
     const at = this.#placeOf(block) % PAGE_BYTES;
-    const rest = page.getUint32(at + 8) as Rest;
-    if (rest < Rest.OPEN) return undefined;
-    const sum = { used: page.getUint32(at), crc: page.getUint32(at + 4), rest };
-    return page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
+    const sum = { used: page.getUint32(at), crc: page.getUint32(at + 4), rest: page.getUint32(at + 8) as Rest };
+    return sum.rest >= Rest.OPEN && page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
   }
 
   /** Adds sound bytes of the log to the sums. A block's sum grows only if the bytes continue it without a gap. */
   extend(offset: number, bytes: Uint8Array): void {
     const end = offset + bytes.length;
-    for (let block = this.blockOf(offset), next = block; block < end; block = next) {
-      next = this.blockEnd(block);
-      const { used, crc, rest } = this.get(block) ?? NO_BYTES;
-      const from = block + used;
-      const to = Math.min(end, next);
-      if (rest !== Rest.OPEN || from < offset || from >= to) continue;
-      const added = new Uint8Array(bytes.buffer, bytes.byteOffset + from - offset, to - from);
+    for (let at = offset; at < end; at = this.blockEnd(at)) {
+      const block = this.blockOf(at);
+      const { used = 0, crc = 0, rest = Rest.OPEN } = this.get(block) ?? {};
+      const [from, to] = [block + used, Math.min(end, this.blockEnd(at))];
+      if (rest !== Rest.OPEN || from < at || from >= to) continue;
+      const added = bytes.subarray(from - offset, to - offset);
       this.#unsaved.set(block, { used: to - block, crc: used === 0 ? longCrc32.of(added) : crc32On(crc, added), rest });
     }
   }
@@ -125,7 +120,7 @@ export class SumTable {
     const fileEnd = this.#baseOf(offset - 1) + this.#fileSize;
     for (let at = offset; at < fileEnd; at = this.blockEnd(at)) {
       const block = this.blockOf(at);
-      const sum = this.get(block) ?? NO_BYTES;
+      const sum = this.get(block) ?? { used: 0, crc: 0, rest: Rest.OPEN };
       if (sum.rest === Rest.OPEN && block + sum.used === at) this.#unsaved.set(block, { ...sum, rest });
     }
   }
