@@ -38,7 +38,7 @@ export function smallConfig(settings: Partial<MessageStoreConfig> = {}): Message
 export async function openStore(
   world: World,
   config: MessageStoreConfig,
-  options: { fs?: MemoryFileSystem; logger?: Logger; recoverySaveMs?: number } = {},
+  options: { fs?: MemoryFileSystem; logger?: Logger; recoverySaveMs?: number; selfRepair?: boolean } = {},
 ): Promise<MessageStore> {
   const opening = MessageStore.open(config, {
     fs: options.fs ?? world.diskOfThisProcess(),
@@ -47,6 +47,7 @@ export async function openStore(
     memoryBytes: 64 * 1024 * 1024,
     processId: 1,
     recoverySaveMs: options.recoverySaveMs ?? 1000,
+    ...(options.selfRepair ? { repair: {} } : {}),
   });
   return await world.settle(opening, 'the store opens');
 }

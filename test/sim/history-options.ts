@@ -33,6 +33,8 @@ export interface HistoryOptions {
   severalFolders?: boolean;
   /** Starts save their progress after every file of the log, and most of them are interrupted. */
   recovery?: boolean;
+  /** The store keeps checksums and runs the background pass, as a broker's does. It has no other copy to mend from. */
+  selfRepair?: boolean;
   /** Gets a line for each event, which helps to follow a failing seed. */
   trace?: (line: string) => void;
 }

@@ -64,6 +64,8 @@ async function run(mutation: Mutation, seeds: string = values.seeds): Promise<Ou
 function simulate(root: string, seeds: string, { histories, from = 0 }: Mutation): Promise<Outcome> {
   const first = values.from ?? String(from);
   const args = [join(root, 'test/sim/nightly.js'), '--seeds', seeds, '--from', first, '--first-failure'];
+  // The seeds that the lists name were found without self-repair, whose reads and writes change a history.
+  args.push('--no-self-repair');
   if (histories !== undefined) args.push(histories);
   return new Promise((resolve, reject) => {
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'], timeout: LIMIT_MS });

@@ -6,6 +6,8 @@
 //   --queues NAME                    chooses a layout from QUEUE_LAYOUTS, or `switching`
 //   --damage refuse|cut|skip         flips bits of durable records too, and implies --plain
 //   --recovery                       lets starts save their progress all the time, and interrupts most of them
+//   --no-self-repair                 turns self-repair off. Otherwise half of the seeds have it, in the histories of
+//                                    one store and of --cluster
 //   --kinds, --pop, --compaction     simulate all kinds of queues, pops, or a compacted topic
 //   --cluster, --raft, --dledger     simulate a master with two slaves and a controller, a Raft group, or a DLedger
 //                                    group on real stores
@@ -43,6 +45,7 @@ const { values } = parseArgs({
     pop: { type: 'boolean', default: false },
     dledger: { type: 'boolean', default: false },
     raft: { type: 'boolean', default: false },
+    'no-self-repair': { type: 'boolean', default: false },
     'first-failure': { type: 'boolean', default: false },
     damage: { type: 'string' },
     segments: { type: 'string', default: 'buffered' },
@@ -79,7 +82,7 @@ const flags =
   (segments === 'buffered' ? '' : ` --segments ${segments}`) +
   `${options.syncLies ? ' --sync-lies' : ''}${options.plain ? ' --plain' : ''}${options.retention ? ' --retention' : ''}` +
   (values.cluster ? ' --cluster' : '') +
-  (['recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold'] as const)
+  (['no-self-repair', 'recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
 /** A store that has failed an assertion only refuses its callers, which a history might take for a fault of the disk. */
@@ -99,10 +102,12 @@ const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
   if (values.cold) return await runColdHistory(seed, more.trace);
   if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
-  if (values.cluster) return await runClusterHistory(seed, more.trace);
+  // Eight seeds in a row have it, because the mode of a cluster is the seed modulo 8.
+  const selfRepair = !values['no-self-repair'] && seed % 16 >= 8;
+  if (values.cluster) return await runClusterHistory(seed, more.trace, selfRepair);
   if (values.kinds) return await runKindsHistory(seed);
   if (values.compaction) return await runCompactionHistory(seed, more);
-  return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, more);
+  return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, { ...more, selfRepair });
 };
 
 if (values.seed !== undefined) {

@@ -92,7 +92,7 @@ class History {
   /** Nothing has been read in this run before its load begins. */
   #cold = false;
   #troubles: Troubles;
-  readonly #opening: { logger: Logger; recoverySaveMs?: number };
+  readonly #opening: { logger: Logger; recoverySaveMs?: number; selfRepair: boolean };
 
   constructor(seed: number, options: HistoryOptions) {
     this.#world = new World(seed);
@@ -110,7 +110,11 @@ class History {
     this.#troubles = new Troubles(this.#world, trace);
     const tell = (text: string): void => trace(`  store: ${text}`);
     this.#logger = { debug: tell, info: tell, warn: tell, error: tell };
-    this.#opening = { logger: this.#logger, ...(options.recovery ? { recoverySaveMs: 0 } : {}) };
+    this.#opening = {
+      logger: this.#logger,
+      selfRepair: options.selfRepair ?? false,
+      ...(options.recovery ? { recoverySaveMs: 0 } : {}),
+    };
     const drawn = this.#world.random.int(4) > 0 ? 'SYNC_FLUSH' : 'ASYNC_FLUSH';
     this.#queues = options.queues ?? 'files';
     this.#segments = options.segments ?? 'buffered';

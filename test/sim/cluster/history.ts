@@ -30,8 +30,8 @@ type Trace = ((line: string) => void) | undefined;
 export type ClusterReport = Record<'sent' | 'acknowledged' | 'crashes' | 'elections' | 'cuts', number>;
 
 /** @throws if a promise is broken. */
-export function runClusterHistory(seed: number, trace?: Trace): Promise<ClusterReport> {
-  return new History(seed, trace).run();
+export function runClusterHistory(seed: number, trace?: Trace, selfRepair = false): Promise<ClusterReport> {
+  return new History(seed, trace, selfRepair).run();
 }
 
 function drawSettings(mode: Mode, random: Random): Partial<MessageStoreConfig> {
@@ -79,13 +79,14 @@ class History {
   #acknowledgedTo = 0;
   #isLoaded = true;
 
-  constructor(seed: number, trace: Trace) {
+  constructor(seed: number, trace: Trace, selfRepair: boolean) {
     this.#mode = MODES[seed % MODES.length]!;
     this.#time = new Timeline(seed);
     this.#random = this.#time.random;
     this.#trace = trace && ((line) => trace(`${this.#time.now.toFixed(1)} ${line}`));
     this.#network = new Network(this.#time);
     this.#machines = IDS.map((id) => new Machine(String(id), this.#network, this.#trace));
+    for (const machine of this.#machines) machine.selfRepair = selfRepair;
     this.#settings = drawSettings(this.#mode, this.#random);
     this.#trace?.(`${this.#mode} ${JSON.stringify(this.#settings)}`);
     if (this.#mode === 'fixed') return;

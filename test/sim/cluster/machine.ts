@@ -26,6 +26,8 @@ export class Machine {
   readonly fs: MemoryFileSystem;
   /** Warnings and errors of all its lives. */
   readonly warnings: string[] = [];
+  /** Whether its stores keep checksums and run the background pass. They fetch nothing from other machines. */
+  selfRepair = false;
   life: Life;
   store: MessageStore | undefined;
   readonly #network: Network;
@@ -58,6 +60,7 @@ export class Machine {
       random,
       memoryBytes: 1 << 26,
       processId: 1,
+      ...(this.selfRepair ? { repair: {} } : {}),
     });
     return { ...around, store: this.store, network: this.#network.of(this.name, clock) };
   }
