@@ -322,6 +322,32 @@ for (const [where, damaged] of [
   });
 }
 
+test('damage before a cut is found after a power cut at any step, unless that tears the new sum', async (t) => {
+  const world = new World(t);
+  await world.fill(100);
+  const [disk, cut] = [world.fs, world.places[90]!];
+  let torn = 0;
+  for (let steps = 0, isDone = false; !isDone; steps++) {
+    world.fs = disk.clone({ clock: world.clock });
+    await world.open(NO_PASS);
+    world.flip(85, COLOUR);
+    world.fs.powerOffAfter(steps);
+    isDone = await world.store.truncateTo(cut).catch(() => false);
+    world.fs.powerOffAfter(0);
+    await world.store.close().catch(() => {});
+    world.fs.powerCut(new SeededRandom(steps), 512);
+    const sums = new SumTable(world.fs, '/s', FILE);
+    if (!isDone && sums.get(sums.blockOf(cut)) === undefined) {
+      assert.equal(++torn, 1, 'only the step that writes the entry can lose it');
+      continue;
+    }
+    await world.open(NO_PASS);
+    const read = await world.readRaw(0, cut);
+    assert.ok(Buffer.from(read).equals(world.copy!.subarray(0, cut)), `the power went after ${steps} steps`);
+    await world.store.close();
+  }
+});
+
 test('what a cut leaves of a sound block keeps a sum', async (t) => {
   const world = new World(t);
   await world.fill();
