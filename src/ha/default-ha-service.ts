@@ -113,7 +113,8 @@ export class DefaultHAService extends HAService {
 
   protected override isInSync({ reported }: SlaveFeed): boolean {
     const { minimum, wrote } = this.store.watermarks;
-    // The disk may hold less than haMaxGapNotInSync. An empty slave reports 0, and needs nothing from the bucket.
+    // The log on disk may be shorter than haMaxGapNotInSync, so the gap alone would let a slave count that is still fed
+    // from the bucket. An empty slave reports 0, but begins with a file on disk.
     const needsBucket = reported > 0 && reported < minimum;
     return !needsBucket && wrote - reported < this.store.config.haMaxGapNotInSync;
   }

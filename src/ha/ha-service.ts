@@ -152,6 +152,8 @@ export abstract class HAService {
     const feed = new SlaveFeed(
       {
         ...this.#options,
+        // A slave that lends its log to its master has no backup of its own to read from.
+        readOlder: this.isMaster ? this.#options.readOlder : undefined,
         epochs: this.#epochs,
         onReport: (slave, isFirst) => (isFirst ? this.#add(slave) : this.update()),
         onClosed: (slave, reason, isRefused) => this.#remove(slave, reason, isRefused),

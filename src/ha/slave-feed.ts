@@ -3,7 +3,7 @@
 //
 // One read of the log or one write to the socket runs at a time, so a slow slave holds a single buffer.
 //
-// What has left the master's disk comes from the bucket, one piece at a time, and is sent in the same frames. If the
+// What has left the master's disk comes from the bucket, one read at a time, and is sent in the same frames. If the
 // bucket fails, the connection ends, and the slave connects again until it gets its bytes.
 
 import { type Clock, errorText, GantryError, type Logger, reportBroken, viewOf } from '../common/index.ts';
@@ -30,9 +30,9 @@ const WRITE_FRAMES = 32;
 const MAX_CREDIT_BYTES = 64 * 1024 * 1024;
 
 /**
- * Returns bytes of the master's log that have left its disk. They begin at `offset`, lie in one file, and are at least
- * one. The result is undefined if any byte between `offset` and the log on disk is gone for good. It rejects if the
- * bytes cannot be read now.
+ * Returns one or more bytes of the master's log that have left its disk. They begin at `offset` and lie in one file.
+ * The result is undefined if any byte between `offset` and the log on disk is gone for good. It rejects if the bytes
+ * cannot be read now.
  */
 export type ReadOlder = (offset: number) => Promise<Uint8Array | undefined>;
 

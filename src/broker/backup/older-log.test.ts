@@ -73,7 +73,10 @@ test('a slave gets bytes only if the bucket has one history from there to the di
   for (const [changes, length] of cases) {
     assert.equal((await masterWith(changes).read(230))?.length, length, JSON.stringify(changes));
   }
-  assert.equal(await masterWith({}, 'standby').read(230), undefined);
+});
+
+test('a master whose uploader has not started yet lets a slave wait, and does not call its bytes gone', async () => {
+  await assert.rejects(masterWith({}, 'standby').read(230), /is changing its role/);
 });
 
 test("a slave gets no bytes by another master's manifest, even if it appears during the read", async () => {

@@ -2,8 +2,8 @@
 //
 // A slave appends these bytes to its log, so they must be of the same history as the master's disk. The bucket may hold
 // another one: that of an earlier master, of a later one, or of another store. So only a manifest that this master has
-// written is used. Before it wrote its first one, it compared the two logs, replaced what differed, and marked with a
-// gap the place where it could not tell (bucket/upload/take-over.ts).
+// written is used. Before it wrote its first one, it compared the two logs and replaced what differed. If it could not
+// compare them, it put a gap between them (bucket/upload/take-over.ts).
 
 import type { BucketLog, Manifest, Uploader } from '../../bucket/index.ts';
 import { clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../common/index.ts';
@@ -18,9 +18,9 @@ export interface OlderLogDependencies {
   log(): Promise<BucketLog | undefined>;
 }
 
-/** This is the usual length of a piece, so that a piece takes one GET. */
+/** The master holds this much for each such slave. A longer piece takes several GETs. */
 const MAX_READ_BYTES = 8 * 1024 * 1024;
-/** A slave needs one read at a time. But it connects again if the bucket hangs, and its earlier read is still there. */
+/** Limits the reads under way. A slave connects again if the bucket hangs, and each connection begins another read. */
 const MAX_READS = 8;
 /** A slave that still waits asks again within this time, even if each of its reads hangs until it times out. */
 const FINDING_MS = 90_000;
@@ -29,6 +29,9 @@ const FINDING = { id: 'cold-read-failed', subject: 'slave' };
 export function olderLog(deps: OlderLogDependencies): ReadOlder {
   let reads = 0;
   return async (offset) => {
+    // The uploader is stopped for a moment while a master is elected, hands over or stops. The slave must not conclude
+    // that its bytes are gone, and the bucket is not at fault.
+    if (deps.uploader.status.state === 'standby') throw new GantryError('BUCKET', 'this master is changing its role');
     if (reads >= MAX_READS) throw new GantryError('BUCKET', `the bucket has not answered ${MAX_READS} earlier reads`);
     reads++;
     try {
@@ -52,8 +55,6 @@ export function olderLog(deps: OlderLogDependencies): ReadOlder {
 }
 
 async function readPiece(deps: OlderLogDependencies, offset: number): Promise<Uint8Array | undefined> {
-  // A slave serves its log only to a master that copies it back, and has no manifest of its own.
-  if (deps.uploader.status.state === 'standby') return undefined;
   const log = await deps.log();
   requireOwn(deps, log);
   if (!leadsTo(log.manifest, offset, deps.localMinimum())) return undefined;

@@ -133,6 +133,16 @@ test('a slave whose next bytes expire in the bucket too keeps its log, and says 
   assert.equal(ha.runtimeInfo().inSyncSlaveNums, 0);
 });
 
+test('a slave that lends its log gives nothing from the bucket', async () => {
+  const [pair, ha] = await withAbsentSlave();
+  pair.master.store!.config.brokerRole = 'SLAVE';
+  ha.lend();
+  await pair.start(pair.slave);
+  await pair.time.pass(1000);
+  assert.equal(pair.reads, 0);
+  assert.match(pair.master.warnings.join(), /too far behind/);
+});
+
 for (const keepsEpochs of [true, false]) {
   const epochs = keepsEpochs ? 'with' : 'without';
   test(`a former master is cut in the bucket's part of the log, and survives a failover, ${epochs} old epochs`, async () => {
