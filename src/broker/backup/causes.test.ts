@@ -46,6 +46,17 @@ for (const right of ['get', 'delete'] as const) {
   });
 }
 
+test('while the right to get is missing, the granted right to delete is not tried at every look', async (t) => {
+  const world = await ColdWorld.start(t);
+  let tries = 0;
+  world.bucket.before = (operation, key) => {
+    if (operation === 'get') throw new BucketError('refusing', 'AccessDenied');
+    if (operation === 'delete' && key === 'no-such-object') tries++;
+  };
+  for (let look = 0; look < 3; look++) await world.broker.context.backup!.rights.look();
+  assert.equal(tries, 1);
+});
+
 test('reads from the bucket do not count as reads that compete for the disk', async (t) => {
   const world = await ColdWorld.start(t);
   await world.setTopic('T');

@@ -33,12 +33,16 @@ const RIGHTS: readonly Right[] = [
 ];
 
 const FINDING = 'backup-failing';
-/** Rights that were granted are checked again after this time. Others are checked at every look. */
+/**
+ * A right that was granted is checked again after this time, and a missing one at every look. In a versioned bucket,
+ * each DELETE that succeeds leaves a delete marker.
+ */
 const AGAIN_MS = 600_000;
 
 export class RightsCheck {
   readonly #deps: RightsCheckDependencies;
-  #dueAtMs = Number.NEGATIVE_INFINITY;
+  /** When each right was last found to be granted, by its name. */
+  readonly #grantedAtMs = new Map<string, number>();
   #looking: Promise<void> | undefined;
 
   constructor(deps: RightsCheckDependencies) {
@@ -59,17 +63,15 @@ export class RightsCheck {
     if (writer === undefined || uploader.status.state !== 'uploading') {
       // A slave has no backup to warn of, and an upload that fails has a finding of its own.
       for (const { name } of RIGHTS) logger.findings?.withdraw(FINDING, name);
-      this.#dueAtMs = Number.NEGATIVE_INFINITY;
       return;
     }
-    if (clock.monotonic() < this.#dueAtMs) return;
-    let hasAll = true;
     for (const { name, loss, use } of RIGHTS) {
+      if (clock.monotonic() - (this.#grantedAtMs.get(name) ?? Number.NEGATIVE_INFINITY) < AGAIN_MS) continue;
       try {
         await use(bucket, writer);
+        this.#grantedAtMs.set(name, clock.monotonic());
         clearFinding(logger, FINDING, name);
       } catch (error) {
-        hasAll = false;
         if (uploader.writer !== writer) return;
         if (faultOf(error) !== 'refusing') continue;
         raiseFinding(logger, {
@@ -81,6 +83,5 @@ export class RightsCheck {
         });
       }
     }
-    if (hasAll) this.#dueAtMs = clock.monotonic() + AGAIN_MS;
   }
 }
