@@ -20,6 +20,9 @@ import { furtherBackupsText } from './further-backups.ts';
 import { facts, Progress, print, printJson, safeText } from './output/index.ts';
 import { bucketOf, sourceOptions } from './store/restore.ts';
 
+/** Even with a very small gantryBucketMaxLagMillis, a request may take this long. A busy disk needs seconds at times. */
+const MIN_SILENCE_MS = 5000;
+
 interface BucketOptions {
   from?: string;
   configFile?: string;
@@ -108,11 +111,15 @@ async function rowOf(cluster: Cluster, address: string): Promise<StatusRow> {
   );
 }
 
-function troubleOf({ state, problem, behindMs = 0, unansweredMs = 0, maxLagMs = 0 }: StatusRow): string | undefined {
+/** Returns why the command fails for this broker, or undefined if its backup is in order. */
+export function troubleOf(row: StatusRow): string | undefined {
+  const { state, problem, behindMs = 0, unansweredMs = 0, maxLagMs = 0 } = row;
   if (state === 'off') return 'gantryBucket is not set';
   if (state === 'refused') return `it does not write to the bucket, because ${problem}`;
   if (problem !== undefined) return problem;
-  if (unansweredMs > maxLagMs) return `a request to the bucket has had no answer for ${durationText(unansweredMs)}`;
+  if (unansweredMs > Math.max(maxLagMs, MIN_SILENCE_MS)) {
+    return `a request to the bucket has had no answer for ${durationText(unansweredMs)}`;
+  }
   return behindMs > maxLagMs ? `the backup is ${durationText(behindMs)} behind` : undefined;
 }
 

@@ -7,6 +7,7 @@ import { MemoryBucket, Uploader } from '../../src/bucket/index.ts';
 import { clearFinding, FakeClock, raiseFinding, silentLogger } from '../../src/common/index.ts';
 import { bucketMetrics } from '../../src/metrics/families/bucket.ts';
 import { startBroker } from '../../src/testing/index.ts';
+import { troubleOf } from '../../src/tools/backup.ts';
 import { Gantry } from './gantry.ts';
 
 test('a full bucket shows in doctor and metrics with its cause, until it has room again', async (t) => {
@@ -73,4 +74,10 @@ test('a request that hangs is named long before it times out, also on a quiet br
   assert.match(said(late)[0]!, /is 100 B and 21\S* s behind: a request to the bucket has had no answer for 6/);
   clock.advance(5000);
   assert.match(said()[0]!, /stands still: a request to the bucket has had no answer for 11/);
+});
+
+test('backup status bears with a request of a few seconds, however short the allowed lag is', () => {
+  const row = { broker: 'b', address: 'a', state: 'uploading', maxLagMs: 1000 } as const;
+  assert.equal(troubleOf({ ...row, unansweredMs: 1500 }), undefined);
+  assert.match(troubleOf({ ...row, unansweredMs: 6000 })!, /has had no answer for 6/);
 });
