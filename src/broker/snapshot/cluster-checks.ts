@@ -83,6 +83,9 @@ export function* noMaster({ replication: { master }, standing }: BrokerSnapshot)
     watermark: 'wrote',
     figures: { address, reason },
     text: `"wrote" stands still on this slave: ${reason}.`,
-    advice: 'Start the master, or a majority of a DLedger group. Check brokerName, brokerIP2 and haListenPort.',
+    // The protocol has no frame for a refusal, so a slave can't tell a master that waits from one that is gone.
+    advice:
+      'If the master runs, read its log, since it may be waiting for its bucket, and check brokerName, brokerIP2 and ' +
+      'haListenPort. Otherwise start it, or a majority of a DLedger group.',
   };
 }
