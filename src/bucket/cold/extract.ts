@@ -56,24 +56,27 @@ export class Extract {
   fill(part: Uint8Array, base: number, pool: Pages): void {
     const { units } = this;
     const starts = this.#starts;
-    for (let i = this.#filled; i < units.length && units.at(i) < base + part.length; this.#filled = ++i) {
+    for (let i = this.#filled; i < units.length && units.at(i) < base + part.length; i++) {
       // Adding `shift` turns a position in the pages into one in the part.
       const shift = units.at(i) - base - starts[i]!;
       const end = Math.min(starts[i + 1]!, part.length - shift);
       for (let at = Math.max(starts[i]!, -shift); at < end; ) {
         const inPage = at % PAGE_BYTES;
-        if (inPage === 0) {
-          // The last page is just long enough for the remainder, and is never used again.
-          const left = starts[units.length]! - at;
-          this.#pages.push(left < PAGE_BYTES ? new Uint8Array(left) : pool.take());
-        }
+        const page = (at - inPage) / PAGE_BYTES;
+        while (this.#pages.length <= page) this.#addPage(pool);
         const length = Math.min(end - at, PAGE_BYTES - inPage);
-        const bytes = new Uint8Array(part.buffer, part.byteOffset + shift + at, length);
-        setBytes(this.#pages[this.#pages.length - 1]!, bytes, inPage);
+        setBytes(this.#pages[page]!, new Uint8Array(part.buffer, part.byteOffset + shift + at, length), inPage);
         at += length;
       }
-      if (end < starts[i + 1]!) return;
+      // An unfinished record does not end the loop, because the next unit may point to the same record.
+      if (end === starts[i + 1]!) this.#filled = i + 1;
     }
+  }
+
+  /** The last page is just long enough for the remainder, and is never used again. */
+  #addPage(pool: Pages): void {
+    const left = this.#starts[this.units.length]! - this.#pages.length * PAGE_BYTES;
+    this.#pages.push(left < PAGE_BYTES ? new Uint8Array(left) : pool.take());
   }
 
   get hasPages(): boolean {
