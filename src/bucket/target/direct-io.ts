@@ -6,31 +6,43 @@
 // not every file system allows it. So these functions do the part that they can, and the caller does the rest in the
 // usual way.
 
+import { readFileSync } from 'node:fs';
 import { constants, type FileHandle, open } from 'node:fs/promises';
 import type { TakeBytes } from './bucket.ts';
 
 /** This is a multiple of the block size of common disks. */
 const ALIGNMENT = 4096;
 const WASM_PAGE_BYTES = 65_536;
+const LIMITS = '/proc/self/limits';
 const { O_DIRECT, O_RDONLY, O_WRONLY } = constants as typeof constants & { O_DIRECT?: number };
 
 declare const WebAssembly: { Memory: new (pages: { initial: number }) => { buffer: ArrayBuffer } };
 
 const alignedBuffers = new WeakSet<ArrayBufferLike>();
+/** It is undefined until the first allocation. */
+let canAlign: boolean | undefined;
 
-/** Allocates bytes that are fit for direct reads and writes, or ordinary ones if the system has no such thing. */
+/**
+ * Allocates bytes that are fit for direct reads and writes, or ordinary ones where that is not possible.
+ *
+ * Node can neither ask for an aligned address nor tell a buffer's address, but the memory of WebAssembly is mapped in
+ * whole pages. Each such memory reserves 10 GiB of addresses, however small it is. That costs nothing unless the
+ * address space is limited (`ulimit -v`), so with a limit the bytes are ordinary ones.
+ */
 export function alignedBytes(length: number): Buffer {
-  if (O_DIRECT === undefined || length < WASM_PAGE_BYTES) return Buffer.allocUnsafeSlow(length);
   try {
-    // Node can neither ask for an aligned address nor tell a buffer's address. But the memory of WebAssembly is mapped
-    // in whole pages.
-    const { buffer } = new WebAssembly.Memory({ initial: Math.ceil(length / WASM_PAGE_BYTES) });
-    alignedBuffers.add(buffer);
-    return Buffer.from(buffer, 0, length);
+    canAlign ??= O_DIRECT !== undefined && /^Max address space +unlimited/m.test(readFileSync(LIMITS, 'utf8'));
+    if (canAlign && length >= WASM_PAGE_BYTES) {
+      const { buffer } = new WebAssembly.Memory({ initial: Math.ceil(length / WASM_PAGE_BYTES) });
+      alignedBuffers.add(buffer);
+      return Buffer.from(buffer, 0, length);
+    }
   } catch {
-    // Node runs without WebAssembly, or a limit on the address space forbids such memory.
-    return Buffer.allocUnsafeSlow(length);
+    // The limits can't be read, Node runs without WebAssembly, or the system has refused the memory. There is no second
+    // try, because V8 stops the process for many full garbage collections before each refusal.
+    canAlign = false;
   }
+  return Buffer.allocUnsafeSlow(length);
 }
 
 /** Writes the beginning of `bytes` to the beginning of an existing file, and returns how many bytes it has written. */
