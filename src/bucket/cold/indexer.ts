@@ -140,7 +140,7 @@ class FileIndexer {
         if (this.#builder.isFull) await this.#endSection(reader.position);
         goesOn = this.#scanSome(bytes, from, to === end);
       }
-      // A record that is longer than a part, and the search for the record after damage, get the rest of the piece.
+      // A part without a whole record begins with a very long one, or with damage. Both need the rest of the piece.
       length = reader.position > from ? partBytes : stored;
     }
   }

@@ -81,8 +81,8 @@ export class SectionBuilder {
   #newest = 0;
 
   /**
-   * With `holdsRecords` the records go into the section. Otherwise they stay in the log's pieces. Builders that follow
-   * one another may share `buffers`. The object of one is then valid until the next has finished.
+   * With `holdsRecords` the records go into the section. Otherwise they stay in the log's pieces. Builders that are used
+   * one after the other may share `buffers`. The object that one returns is then overwritten when the next finishes.
    */
   constructor(from: number, holdsRecords: boolean, buffers: SpareBuffers = new SpareBuffers()) {
     this.#buffers = buffers;

@@ -13,7 +13,7 @@ import type { WorkDirectory } from './work-directory.ts';
  * range, which makes 40 MiB in all.
  */
 const LANES = 10;
-/** This is a multiple of a piece's blocks, so that no block is fetched twice. */
+/** A range has whole blocks of its piece, so that no block is fetched twice. */
 export const RANGE_BYTES: number = 128 * BLOCK_BYTES;
 /** After this many bytes the files are synced, and a later attempt need not fetch them again. */
 export const SAVE_EVERY_BYTES: number = 64 * 1024 ** 2;
