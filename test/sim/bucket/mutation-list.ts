@@ -9,6 +9,7 @@ const TABLES = 'bucket/upload/table-draft.js';
 const TAKE_OVER = 'bucket/upload/take-over.js';
 const SWEEPER = 'bucket/upload/sweeper.js';
 const TIER = 'bucket/cold-tier.js';
+const VIEW = 'bucket/cold-view.js';
 const CATALOG = 'bucket/cold/catalog.js';
 const FORKS = 'bucket/cold/forks.js';
 const LOOK_UPS = 'bucket/cold/look-ups.js';
@@ -53,14 +54,14 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('remove the manifest that holds a table', SWEEPER, '(!isFull && writer === thinnedWriter)', 'isFull'),
 
   coldFault('a file leaves before it is indexed', TIER, 'end <= range.to ? 0', 'start <= range.to ? 0'),
-  coldFault('a reader skips while the catalog is unknown', TIER, "known === 'unknown' ||", ''),
+  coldFault('a reader skips while the catalog is unknown', VIEW, "known === 'unknown' ||", ''),
   coldFault(
     'a reader skips what is not indexed yet',
-    TIER,
+    VIEW,
     'catalog.log.to < this.#deps.store.watermarks.minimum;',
     'false;',
   ),
-  coldFault('a slave trusts the index of another log', TIER, 'Math.min(to, this.#matchedTo)', 'to'),
+  coldFault('a slave trusts the index of another log', VIEW, 'Math.min(to, this.#matchedTo)', 'to'),
   coldFault('an id is looked up in an outdated catalog', TIER, 'offset >= log.manifest.start', 'true'),
   coldFault('old catalogs stay', CATALOG, 'numbers.slice(0, -KEPT_CATALOGS)', '[]'),
   coldFault('the sections of a deleted topic stay', CATALOG, 'first >= end || last < below', 'first >= end'),

@@ -1,0 +1,255 @@
+// The cold tier's work in the background. Every broker loads the catalog from time to time. The master that writes the
+// backup also indexes finished files, lets old ones expire, and removes the objects that are no longer needed.
+//
+// Each step changes a draft of the catalog, and takes effect when that draft is saved. An object is stored before a
+// catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point leaves at most some
+// unused objects, which are removed later.
+
+import {
+  type Clock,
+  clearFinding,
+  errorText,
+  type Logger,
+  type Random,
+  raiseFinding,
+  reportBroken,
+  SeldomWarning,
+  spareTime,
+  type Timer,
+} from '../common/index.ts';
+import type { MessageStore } from '../store/index.ts';
+import {
+  type Catalog,
+  followFork,
+  forkIn,
+  type IndexerDependencies,
+  indexNextFile,
+  type SectionDependencies,
+  SpareBuffers,
+} from './cold/index.ts';
+import type { ColdView } from './cold-view.ts';
+import { type BucketLog, epochOf, type Manifest } from './format/index.ts';
+import { type ExpiryDependencies, expire, nextExpired, sweep } from './repack/index.ts';
+import type { Bucket } from './target/index.ts';
+import type { Uploader } from './upload/index.ts';
+
+const HOUR_MS = 3_600_000;
+/** A broker that does not write the catalog asks this often for a newer one. */
+const REFRESH_MS = 60_000;
+/** `gantry restore --recent` must fetch all of the log that has no index, so no more than this may wait for one. */
+const MAX_UNINDEXED_BYTES = 16 * 1024 ** 3;
+
+export interface ColdUpkeepDependencies {
+  readonly bucket: Bucket;
+  readonly store: MessageStore;
+  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly view: ColdView;
+  readonly sections: SectionDependencies;
+  /** Returns the reader of the log in the bucket. It rejects if the bucket has no manifest. */
+  log(): Promise<BucketLog>;
+  /** Returns how long the bucket keeps a topic, or undefined if the topic has no retention time of its own. */
+  keepMs(topic: string): number | undefined;
+}
+
+export class ColdUpkeep {
+  readonly #deps: ColdUpkeepDependencies;
+  readonly #buffers = new SpareBuffers();
+  readonly #seldom: SeldomWarning;
+  /**
+   * This broker's id as the backup's writer, at the time when it last loaded the catalog. If its id is another one now,
+   * it must load the catalog again before a change, because another master may have been the writer in between.
+   */
+  #seenBy: string | undefined;
+  /** A random part of the names of new sections, so that no attempt overwrites the objects of another. */
+  #token: string;
+  /** Whether the last look has failed. */
+  #hasFailed = false;
+  #looking: Promise<void> | undefined;
+  #timers: Timer[] = [];
+  #isStopped = false;
+
+  constructor(deps: ColdUpkeepDependencies) {
+    this.#deps = deps;
+    this.#seldom = new SeldomWarning(deps.clock, deps.logger);
+    this.#token = this.#newToken();
+  }
+
+  start(): void {
+    const { clock, store } = this.#deps;
+    const look = (): void => void this.look();
+    this.#timers = [clock.after(0, look), clock.every(store.config.cleanResourceInterval, look)];
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const timer of this.#timers) timer.cancel();
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
+  /** Does what is due, or joins the work that is under way. It never rejects: a failure becomes a finding. */
+  look(): Promise<void> {
+    this.#looking ??= this.#work()
+      .catch((error: unknown) => this.#failed(error))
+      .finally(() => {
+        this.#looking = undefined;
+      });
+    return this.#looking;
+  }
+
+  async #work(): Promise<void> {
+    const { logger, uploader, view } = this.#deps;
+    const isDue = uploader.isWriter ? this.#seenBy !== uploader.manifest?.writer : view.ageMs >= REFRESH_MS;
+    if (isDue || typeof view.catalog === 'string') {
+      const writer = uploader.manifest?.writer;
+      // A refresh that began before this broker became the writer may have missed its predecessor's last catalog.
+      await view.refreshAnew();
+      this.#seenBy = writer;
+      // Another master may have dropped sections after a fork. Their numbers are used again, but not their names.
+      this.#token = this.#newToken();
+    }
+    while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
+    this.#hasFailed = false;
+    clearFinding(logger, 'cold-tier-failing');
+  }
+
+  /** Does one thing that is due. Returns false if there was none. */
+  async #step(): Promise<boolean> {
+    const { bucket, sections, store, uploader, view } = this.#deps;
+    const [catalog, manifest] = [view.catalog, uploader.manifest];
+    if (typeof catalog === 'string' || manifest === undefined) return false;
+    const deletedBelow = (topic: string): number => store.deletedBelow(topic);
+    const fork = forkIn(catalog, manifest);
+    if (fork !== undefined) {
+      this.#token = this.#newToken();
+      return await this.#change(catalog, (draft) => followFork(sections, draft, manifest, fork));
+    }
+    const hasNewFile = manifest.end >= catalog.log.to + manifest.fileSize;
+    const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
+    // After a failure, indexing goes first. A sweep or an expiry that keeps failing would else keep the disk full.
+    if (isUrgent !== undefined && (isUrgent() || this.#hasFailed)) return await this.#indexNext(catalog, isUrgent);
+    if (catalog.sweeps.length > 0) {
+      if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
+      await sweep(bucket, catalog, this.#pause);
+      return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
+    }
+    const isDeleted = (topic: string): boolean =>
+      catalog.queuesOf(topic).some(({ last }) => last < deletedBelow(topic));
+    // Every change drops the queues of deleted topics, so an empty change is enough to free their repacked sections.
+    if ([...catalog.packs.keys()].some(isDeleted)) return await this.#change(catalog, async () => {});
+    // Expiry goes before indexing that is not urgent, because a busy broker always has another file to index.
+    if (await this.#expireNext(catalog, manifest)) return true;
+    return isUrgent !== undefined && (await this.#indexNext(catalog, isUrgent));
+  }
+
+  /**
+   * Returns a function that tells whether the next file must be indexed at full speed. A file needs its index only to
+   * leave the disk, so indexing normally gives way to the sends. It becomes urgent when the log without an index takes
+   * half of the space that the log may have, or when a file has left the disk without its index.
+   */
+  #urgencyOf(catalog: Catalog, { fileSize }: Manifest): () => boolean {
+    const { store, view } = this.#deps;
+    const urgentAt = catalog.log.to + fileSize + Math.min(MAX_UNINDEXED_BYTES, store.retention.capacityBytes() / 2);
+    return () => store.watermarks.wrote >= urgentAt || view.isBehind(catalog);
+  }
+
+  async #indexNext(catalog: Catalog, isUrgent: () => boolean): Promise<true> {
+    const { clock, logger, store } = this.#deps;
+    const share = spareTime(clock, isUrgent);
+    const deps: IndexerDependencies = {
+      logger,
+      log: await this.#deps.log(),
+      buffers: this.#buffers,
+      token: this.#token,
+      hasLightQueues: store.config.enableMultiDispatch,
+      localMinimum: store.watermarks.minimum,
+      isBatch: (topic) => store.replication.hasBatchQueues(topic),
+      deletedBelow: (topic) => store.deletedBelow(topic),
+      pause: async () => {
+        await share();
+        this.#requireWriter();
+      },
+    };
+    return await this.#change(catalog, (draft) => indexNextFile(deps, draft));
+  }
+
+  async #expireNext(catalog: Catalog, { fileSize }: Manifest): Promise<boolean> {
+    const { bucket, clock, keepMs, logger, store } = this.#deps;
+    const reservedMs = store.config.gantryBucketReservedHours * HOUR_MS;
+    const deps: ExpiryDependencies = {
+      ...this.#deps.sections,
+      logger,
+      token: this.#token,
+      pause: this.#pause,
+      nowMs: clock.now(),
+      fileSize,
+      localMinimum: store.watermarks.minimum,
+      reservedMs,
+      keepMs: (topic) => keepMs(topic) ?? reservedMs,
+    };
+    const expired = await nextExpired(deps, catalog);
+    if (expired === undefined) return false;
+    const { topic, removal } = expired;
+    const what = `${topic ?? 'the log'} from ${removal.start} to ${removal.end} in ${bucket.url}`;
+    const needer = topic === undefined ? await store.retention.whoNeedsOlder(removal) : undefined;
+    if (needer !== undefined) {
+      this.#seldom.warn('needed', `${what} is expired and stays: some of it is still needed by ${needer}`);
+      return false;
+    }
+    await this.#change(catalog, (draft) => expire(deps, draft, expired));
+    store.retention.announce({ ...removal, what });
+    logger.info(`${what} has expired${expired.kept.length > 0 ? ', except for the topics that are kept longer' : ''}`);
+    return true;
+  }
+
+  /** Lets `change` work on a draft of the catalog, and saves that draft. */
+  async #change(catalog: Catalog, change: (draft: Catalog) => Promise<void>): Promise<true> {
+    const { store, uploader, view } = this.#deps;
+    const draft = catalog.draft();
+    await change(draft);
+    await this.#pause();
+    draft.prune((topic) => store.deletedBelow(topic));
+    draft.epoch = epochOf(uploader.manifest!.writer);
+    await view.save(draft);
+    return true;
+  }
+
+  /** Gives other work a turn, and ends this work if the broker has stopped or is no longer the writer. */
+  readonly #pause = async (): Promise<void> => {
+    await new Promise<void>((resolve) => this.#deps.clock.soon(resolve));
+    this.#requireWriter();
+  };
+
+  #requireWriter(): void {
+    const { uploader } = this.#deps;
+    if (this.#isStopped || !uploader.isWriter || uploader.manifest?.writer !== this.#seenBy) throw new Ended();
+  }
+
+  #failed(error: unknown): void {
+    const { bucket, logger } = this.#deps;
+    // A PUT that was reported as failed may still take effect. So the catalog is loaded again before the next change,
+    // and new sections get other names.
+    this.#seenBy = undefined;
+    this.#token = this.#newToken();
+    if (this.#isStopped || error instanceof Ended || reportBroken(logger, error)) return;
+    this.#hasFailed = true;
+    raiseFinding(logger, {
+      id: 'cold-tier-failing',
+      severity: 'warning',
+      text: `The cold tier in ${bucket.url} is not kept up, so old files stay on the disk and in the bucket: ${errorText(error)}.`,
+      advice: 'The broker keeps trying. "gantry backup verify" checks the bucket.',
+    });
+  }
+
+  #newToken(): string {
+    return String(this.#deps.random.int(1e9)).padStart(9, '0');
+  }
+}
+
+/** Ends the background work without a finding, when the broker has stopped or is no longer the writer. */
+class Ended extends Error {}

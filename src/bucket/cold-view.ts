@@ -1,0 +1,189 @@
+// What this broker knows of the cold tier: the newest catalog that it has loaded or saved, and how far that catalog
+// describes this store's log. The bucket may hold the log of another store, or messages that an election has dropped.
+
+import { type Clock, GantryError, type Logger } from '../common/index.ts';
+import type { FileSystem } from '../io/index.ts';
+import type { MessageStore } from '../store/index.ts';
+import { Catalog, forkIn } from './cold/index.ts';
+import { type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
+import type { Bucket } from './target/index.ts';
+import { compareLogs, type Uploader } from './upload/index.ts';
+
+/** These bytes of a record include its timestamps and its sender, which is enough to distinguish two logs. */
+const COMPARED_BYTES = 64;
+
+export interface ColdViewDependencies {
+  readonly bucket: Bucket;
+  readonly store: MessageStore;
+  readonly fs: FileSystem;
+  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
+  log(): Promise<BucketLog | undefined>;
+  isMaster(): boolean;
+  /** Returns whether a manifest has this broker's cluster name and broker name. */
+  isOfGroup(manifest: Manifest): boolean;
+}
+
+/** The bucket answers, but it is empty or holds the backup of another store. */
+export class MissingBackup extends GantryError {}
+
+export class ColdView {
+  readonly #deps: ColdViewDependencies;
+  #catalog: Catalog | 'unknown' | 'none' = 'unknown';
+  #refreshing: Promise<void> | undefined;
+  #refreshedAt = Number.NEGATIVE_INFINITY;
+  /** The id of the backup whose bytes were found equal to this store's. */
+  #provenId: string | undefined;
+  /**
+   * Up to this physical offset, the catalog is known to describe this store's log. Past it, the catalog may list
+   * messages that an election has dropped. That ends when the new master has corrected it and this broker has loaded it.
+   */
+  #matchedTo = 0;
+  /** Counts how often the local log was cut. A comparison of the two logs is worthless if a cut happened during it. */
+  #cuts = 0;
+
+  constructor(deps: ColdViewDependencies) {
+    this.#deps = deps;
+    deps.store.watchLog({
+      cut: (offset) => {
+        this.#cuts++;
+        this.#matchedTo = Math.min(this.#matchedTo, offset);
+      },
+    });
+  }
+
+  /**
+   * This is `unknown` until the bucket has answered, and readers wait meanwhile, because the bucket may hold any message.
+   * It is `none` if the bucket is empty or holds another store's log. But if this store has had a backup and files have
+   * left its disk, such a bucket counts as `unknown`.
+   */
+  get catalog(): Catalog | 'unknown' | 'none' {
+    return this.#catalog;
+  }
+
+  /** The milliseconds since the last load began. */
+  get ageMs(): number {
+    return this.#deps.clock.monotonic() - this.#refreshedAt;
+  }
+
+  /** The physical offsets of this store's log that the bucket is known to have, with their index. */
+  get logRange(): { from: number; to: number } | undefined {
+    const catalog = this.#catalog;
+    if (catalog === 'none') return undefined;
+    if (catalog === 'unknown') return { from: 0, to: 0 };
+    const { uploader, isMaster } = this.#deps;
+    const { from, to } = catalog.log;
+    if (!isMaster()) return { from, to: Math.max(from, Math.min(to, this.#matchedTo)) };
+    // A master that is not the backup's writer can't know that the bucket has the same files. Its range is empty.
+    const manifest = uploader.isWriter ? uploader.manifest : undefined;
+    return { from, to: manifest === undefined ? from : (forkIn(catalog, manifest) ?? to) };
+  }
+
+  /**
+   * Returns whether the local log begins past the catalog's end. That can happen on a new slave, or after a full disk
+   * has forced files out.
+   */
+  isBehind(catalog: Catalog): boolean {
+    return catalog.log.to < this.#deps.store.watermarks.minimum;
+  }
+
+  /** Returns whether the catalog may be wrong about some of the log that has left this disk. */
+  isInDoubt(catalog: Catalog): boolean {
+    return this.#matchedTo < Math.min(catalog.log.to, this.#deps.store.watermarks.minimum);
+  }
+
+  /**
+   * Returns the catalog for a read, or undefined if the bucket has nothing of this store.
+   * @throws GantryError BUCKET if the reader must wait.
+   */
+  async forReading(): Promise<Catalog | undefined> {
+    const known = this.#catalog;
+    // Another load may end the doubt. For example, a new slave may have compared the logs while its own was empty.
+    if (known === 'unknown' || (known !== 'none' && this.isInDoubt(known))) await this.refresh();
+    const catalog = this.#catalog;
+    if (typeof catalog === 'string') return undefined;
+    if (!this.isInDoubt(catalog)) return catalog;
+    const { url } = this.#deps.bucket;
+    throw new GantryError('BUCKET', `the index in ${url} may be that of another log from ${this.#matchedTo} on`);
+  }
+
+  /** Stores the writer's draft as the newest catalog, and uses it from then on. @throws as `Catalog.save` */
+  async save(draft: Catalog): Promise<void> {
+    await draft.save(this.#deps.bucket);
+    this.#catalog = draft;
+    this.#matchedTo = draft.log.to;
+  }
+
+  /** Loads the newest catalog, or joins the load that is under way. @throws GantryError BUCKET */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#load().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
+  }
+
+  /** Like `refresh`, but it joins no load that began before this call, since that one may miss the newest catalog. */
+  async refreshAnew(): Promise<void> {
+    await this.#refreshing?.catch(() => {});
+    await this.refresh();
+  }
+
+  async #load(): Promise<void> {
+    const { bucket, clock, fs, logger, store } = this.#deps;
+    this.#refreshedAt = clock.monotonic();
+    const log = await this.#deps.log();
+    if (log === undefined || !(await this.#isOurs(log))) {
+      // A missing mount or a wrong prefix looks like an empty bucket. If this store has had a backup, its old messages
+      // may still exist, and consumers must not skip them.
+      if (store.watermarks.minimum > 0 && readStoreNote(fs, store.config.storePathRootDir) !== undefined) {
+        this.#catalog = 'unknown';
+        throw new MissingBackup('BUCKET', `${bucket.url} does not hold the backup that this store has had`);
+      }
+      this.#catalog = 'none';
+      return;
+    }
+    const known = typeof this.#catalog === 'string' ? undefined : this.#catalog;
+    const found = await Catalog.load(bucket, known, ({ message }) => logger.warn(message));
+    const { storeId, writer, start } = log.manifest;
+    // A catalog that is left from an earlier backup under this prefix describes nothing that is there.
+    const catalog =
+      found?.storeId === storeId
+        ? found
+        : Object.assign(Catalog.empty(storeId, epochOf(writer), start), { number: found?.number ?? 0 });
+    const cuts = this.#cuts;
+    const matchedTo = await this.#match(catalog, log);
+    // This broker may have saved a newer catalog meanwhile.
+    if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
+    this.#catalog = catalog;
+    this.#matchedTo = cuts === this.#cuts ? matchedTo : Math.min(matchedTo, this.#matchedTo);
+  }
+
+  /** Returns the physical offset up to which a catalog that was just loaded describes this store's log. */
+  async #match(catalog: Catalog, log: BucketLog): Promise<number> {
+    const { store, uploader } = this.#deps;
+    const { isWriter, manifest } = uploader;
+    if (isWriter && manifest !== undefined) return forkIn(catalog, manifest) ?? catalog.log.to;
+    await log.refresh();
+    const end = forkIn(catalog, log.manifest) ?? catalog.log.to;
+    return end <= store.watermarks.minimum ? end : Math.min(end, (await compareLogs(log, store)).sharedEnd);
+  }
+
+  /** Returns whether the bucket has this store's log. If the two logs overlap, some of their bytes are compared. */
+  async #isOurs(log: BucketLog): Promise<boolean> {
+    const { store, uploader, isOfGroup } = this.#deps;
+    if (uploader.manifest !== undefined || this.#provenId === log.manifest.storeId) return true;
+    await log.refresh();
+    if (!isOfGroup(log.manifest)) return false;
+    const at = Math.max(store.watermarks.minimum, log.manifest.start);
+    if (at + COMPARED_BYTES > store.watermarks.committed || !log.has(at, at + COMPARED_BYTES)) return true;
+    const own = Buffer.alloc(COMPARED_BYTES);
+    await new Promise<void>((resolve, reject) => {
+      if (store.readRaw(at, own, (error) => (error === undefined ? resolve() : reject(error))) >= 0) resolve();
+    });
+    if (!own.equals(await log.read(at, at + COMPARED_BYTES))) return false;
+    this.#provenId = log.manifest.storeId;
+    return true;
+  }
+}
