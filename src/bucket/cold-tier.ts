@@ -3,8 +3,8 @@
 //
 //   a file is finished and uploaded ─► it is indexed (cold/) ─► it may leave the disk ─► it expires (repack/)
 //
-// The catalog is the object that lists what the tier has (cold/catalog.ts). This file answers the store's reads from it.
-// cold-view.ts decides whether it is valid for this store, and cold-upkeep.ts makes the changes above.
+// The catalog is the object that lists what the tier has (cold/catalog.ts). This file answers the store's reads from
+// it. cold-view.ts decides whether it is valid for this store, and cold-upkeep.ts makes the changes above.
 
 import { errorText, GantryError, peekI64, raiseFinding, SeldomWarning, viewOf } from '../common/index.ts';
 import { PHYSICAL_OFFSET_AT } from '../message/index.ts';
@@ -20,11 +20,9 @@ import {
   type SectionDependencies,
 } from './cold/index.ts';
 import { ColdUpkeep, type ColdUpkeepDependencies } from './cold-upkeep.ts';
-import { ColdView, type ColdViewDependencies, MissingBackup } from './cold-view.ts';
+import { ColdView, type ColdViewDependencies, MIN_REFRESH_MS, MissingBackup } from './cold-view.ts';
 import { BucketDamage, type BucketLog } from './format/index.ts';
 
-/** A failed read makes the broker load the catalog again, but not more often than this. */
-const MIN_REFRESH_MS = 1000;
 /** Retention waits at most this long for a newer catalog, so a bucket that hangs can't keep a disk full. */
 const PREPARE_MS = 1000;
 /** A failed read stays in `gantry doctor` for this long. */
@@ -178,9 +176,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     });
   }
 
-  query(query: KeyQuery): Promise<Uint8Array[]> {
-    return this.#reading([], async (catalog) => {
-      this.#refuseIfBehind(catalog);
+  async query(query: KeyQuery): Promise<Uint8Array[]> {
+    // The part of the log that has no index is newer than the catalog, so a search in earlier times does not need it.
+    const mayMiss = (catalog: Catalog): boolean => this.#view.isBehind(catalog) && query.end >= catalog.log.newest;
+    // Unlike a pull, a look-up is not repeated. So it must not fail only because a slave's catalog is a minute old.
+    const known = this.#view.catalog;
+    if (typeof known !== 'string' && mayMiss(known)) await this.#view.refreshIfDue().catch(() => {});
+    return await this.#reading([], async (catalog) => {
+      if (mayMiss(catalog)) this.#refuseIfBehind(catalog);
       const queues = catalog.queuesOf(query.topic).filter(({ queueId }) => this.#queue(catalog, query.topic, queueId));
       if (queues.length === 0) return [];
       return await queryKey(this.#lookUps(await this.#logUpTo(0)), catalog, queues, query);

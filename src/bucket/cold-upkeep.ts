@@ -2,8 +2,8 @@
 // backup also indexes finished files, lets old ones expire, and removes the objects that are no longer needed.
 //
 // Each step changes a draft of the catalog, and takes effect when that draft is saved. An object is stored before a
-// catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point leaves at most some
-// unused objects, which are removed later.
+// catalog names it, and is removed only after a newer catalog no longer does. So a stop at any point leaves at most
+// some unused objects, which are removed later.
 
 import {
   type Clock,
@@ -120,18 +120,26 @@ export class ColdUpkeep {
 
   /** Does one thing that is due. Returns false if there was none. */
   async #step(): Promise<boolean> {
-    const { bucket, sections, store, uploader, view } = this.#deps;
+    const { bucket, logger, sections, store, uploader, view } = this.#deps;
     const [catalog, manifest] = [view.catalog, uploader.manifest];
     if (typeof catalog === 'string' || manifest === undefined) return false;
     const deletedBelow = (topic: string): number => store.deletedBelow(topic);
     const fork = forkIn(catalog, manifest);
     if (fork !== undefined) {
       this.#token = this.#newToken();
-      return await this.#change(catalog, (draft) => followFork(sections, draft, manifest, fork));
+      await this.#change(catalog, (draft) => followFork(sections, draft, manifest, fork));
+      const topics = [...catalog.packs].flatMap(([topic, { to }]) => (to > fork ? [topic] : []));
+      if (topics.length > 0) {
+        logger.warn(
+          `this master's log replaces the one in ${bucket.url} from offset ${fork} on. The repacked messages from ` +
+            `there on are dropped, and only those that this log has remain. Topics: ${topics.join(', ')}`,
+        );
+      }
+      return true;
     }
     const hasNewFile = manifest.end >= catalog.log.to + manifest.fileSize;
     const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
-    // After a failure, indexing goes first. A sweep or an expiry that keeps failing would else keep the disk full.
+    // After a failure, indexing goes first. A sweep or an expiry that keeps failing must not keep the disk full.
     if (isUrgent !== undefined && (isUrgent() || this.#hasFailed)) return await this.#indexNext(catalog, isUrgent);
     if (catalog.sweeps.length > 0) {
       if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);

@@ -9,6 +9,8 @@ import { type BucketLog, epochOf, type Manifest, readStoreNote } from './format/
 import type { Bucket } from './target/index.ts';
 import { compareLogs, type Uploader } from './upload/index.ts';
 
+/** Readers that fail or wait make the broker load the catalog again, but not more often than this. */
+export const MIN_REFRESH_MS = 1000;
 /** These bytes of a record include its timestamps and its sender, which is enough to distinguish two logs. */
 const COMPARED_BYTES = 64;
 
@@ -38,24 +40,28 @@ export class ColdView {
   #provenId: string | undefined;
   /**
    * Up to this physical offset, the catalog is known to describe this store's log. Past it, the catalog may list
-   * messages that an election has dropped. That ends when the new master has corrected it and this broker has loaded it.
+   * messages that an election has dropped. That ends when the new master has corrected it and it is loaded again.
    */
   #matchedTo = 0;
   /** Counts how often the local log was cut. A comparison of the two logs is worthless if a cut happened during it. */
   #cuts = 0;
+  /** Where the local log began when the last load began. It is undefined if the log was cut since. */
+  #loadedAtMinimum: number | undefined;
+  #hasWarnedOfNone = false;
 
   constructor(deps: ColdViewDependencies) {
     this.#deps = deps;
     deps.store.watchLog({
       cut: (offset) => {
         this.#cuts++;
+        this.#loadedAtMinimum = undefined;
         this.#matchedTo = Math.min(this.#matchedTo, offset);
       },
     });
   }
 
   /**
-   * This is `unknown` until the bucket has answered, and readers wait meanwhile, because the bucket may hold any message.
+   * This is `unknown` until the bucket has answered, and readers wait meanwhile, because it may hold any message.
    * It is `none` if the bucket is empty or holds another store's log. But if this store has had a backup and files have
    * left its disk, such a bucket counts as `unknown`.
    */
@@ -100,8 +106,8 @@ export class ColdView {
    */
   async forReading(): Promise<Catalog | undefined> {
     const known = this.#catalog;
-    // Another load may end the doubt. For example, a new slave may have compared the logs while its own was empty.
-    if (known === 'unknown' || (known !== 'none' && this.isInDoubt(known))) await this.refresh();
+    if (known === 'unknown') await this.refresh();
+    else if (known !== 'none' && this.isInDoubt(known)) await this.refreshIfDue();
     const catalog = this.#catalog;
     if (typeof catalog === 'string') return undefined;
     if (!this.isInDoubt(catalog)) return catalog;
@@ -111,9 +117,24 @@ export class ColdView {
 
   /** Stores the writer's draft as the newest catalog, and uses it from then on. @throws as `Catalog.save` */
   async save(draft: Catalog): Promise<void> {
+    const cuts = this.#cuts;
     await draft.save(this.#deps.bucket);
-    this.#catalog = draft;
-    this.#matchedTo = draft.log.to;
+    this.#use(draft, draft.log.to, cuts);
+  }
+
+  /** `matchedTo` was true when the log had been cut `cuts` times. After a later cut, it can't raise what is known. */
+  #use(catalog: Catalog, matchedTo: number, cuts: number): void {
+    this.#catalog = catalog;
+    this.#matchedTo = cuts === this.#cuts ? matchedTo : Math.min(matchedTo, this.#matchedTo);
+  }
+
+  /**
+   * Loads the catalog for a reader who can't use the present one. Such readers retry, so they cause only one load a
+   * second. A load is also due if the local log has changed its start, as a new slave's does with its first bytes.
+   */
+  async refreshIfDue(): Promise<void> {
+    const isDue = this.ageMs >= MIN_REFRESH_MS || this.#loadedAtMinimum !== this.#deps.store.watermarks.minimum;
+    await (isDue ? this.refresh() : this.#refreshing);
   }
 
   /** Loads the newest catalog, or joins the load that is under way. @throws GantryError BUCKET */
@@ -133,6 +154,7 @@ export class ColdView {
   async #load(): Promise<void> {
     const { bucket, clock, fs, logger, store } = this.#deps;
     this.#refreshedAt = clock.monotonic();
+    this.#loadedAtMinimum = store.watermarks.minimum;
     const log = await this.#deps.log();
     if (log === undefined || !(await this.#isOurs(log))) {
       // A missing mount or a wrong prefix looks like an empty bucket. If this store has had a backup, its old messages
@@ -142,6 +164,7 @@ export class ColdView {
         throw new MissingBackup('BUCKET', `${bucket.url} does not hold the backup that this store has had`);
       }
       this.#catalog = 'none';
+      this.#warnOfNone();
       return;
     }
     const known = typeof this.#catalog === 'string' ? undefined : this.#catalog;
@@ -156,8 +179,19 @@ export class ColdView {
     const matchedTo = await this.#match(catalog, log);
     // This broker may have saved a newer catalog meanwhile.
     if (typeof this.#catalog !== 'string' && this.#catalog !== known) return;
-    this.#catalog = catalog;
-    this.#matchedTo = cuts === this.#cuts ? matchedTo : Math.min(matchedTo, this.#matchedTo);
+    this.#use(catalog, matchedTo, cuts);
+  }
+
+  /** A slave can't know whether its master will still upload older messages, so its readers don't wait for them. */
+  #warnOfNone(): void {
+    const { bucket, isMaster, logger, store } = this.#deps;
+    const { minimum } = store.watermarks;
+    if (this.#hasWarnedOfNone || minimum === 0 || isMaster()) return;
+    this.#hasWarnedOfNone = true;
+    logger.warn(
+      `${bucket.url} has no backup of this slave's log yet. Until the master has begun one, consumers that read here ` +
+        `skip the messages before offset ${minimum} of the CommitLog`,
+    );
   }
 
   /** Returns the physical offset up to which a catalog that was just loaded describes this store's log. */
@@ -179,10 +213,15 @@ export class ColdView {
     const at = Math.max(store.watermarks.minimum, log.manifest.start);
     if (at + COMPARED_BYTES > store.watermarks.committed || !log.has(at, at + COMPARED_BYTES)) return true;
     const own = Buffer.alloc(COMPARED_BYTES);
-    await new Promise<void>((resolve, reject) => {
-      if (store.readRaw(at, own, (error) => (error === undefined ? resolve() : reject(error))) >= 0) resolve();
+    const failure = await new Promise<GantryError | undefined>((resolve) => {
+      if (store.readRaw(at, own, resolve) >= 0) resolve(undefined);
     });
-    if (!own.equals(await log.read(at, at + COMPARED_BYTES))) return false;
+    const isEqual = failure === undefined && own.equals(await log.read(at, at + COMPARED_BYTES));
+    // The local bytes may be damaged, so a later record that both logs have is proof too.
+    if (!isEqual && !(await compareLogs(log, store)).isProven) {
+      if (failure !== undefined) throw failure;
+      return false;
+    }
     this.#provenId = log.manifest.storeId;
     return true;
   }

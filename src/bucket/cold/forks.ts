@@ -2,7 +2,7 @@
 // earlier time. What the cold tier has indexed from there on is wrong, and this file takes it out of the catalog.
 
 import { epochOf, type Manifest } from '../format/index.ts';
-import type { Catalog } from './catalog.ts';
+import type { Catalog, Chain } from './catalog.ts';
 import { Section, type SectionDependencies } from './section.ts';
 
 /** Returns the start of the first file that the catalog describes wrongly, or undefined if there is none. */
@@ -18,19 +18,39 @@ export async function followFork(
   manifest: Manifest,
   at: number,
 ): Promise<void> {
-  const chain = draft.log;
-  chain.end = (await Section.first(deps, chain, chain.end, ({ head }) => head.to > at))?.number ?? chain.end;
-  const directory =
-    chain.end > chain.first ? await (await Section.open(deps, chain, chain.end - 1)).directory() : undefined;
-  // Repacked sections can't be cut in the middle. They are all dropped if the fork is before their end.
-  const keepsPacks = at >= chain.from;
+  for (const [topic, chain] of draft.packs) {
+    if (chain.to <= at) continue;
+    // A chain that loses all sections stays as it is. `prune` then drops it, and has all of its sections removed.
+    const last = await lastBefore(deps, chain, at);
+    const packed = await last?.directory();
+    for (const queue of draft.queuesOf(topic)) queue.packedEnd = packed?.runOf(queue).end ?? 0;
+    if (last !== undefined) cutChain(chain, last, last.head.to);
+  }
+  const last = await lastBefore(deps, draft.log, at);
+  const directory = await last?.directory();
   for (const queue of draft.queues()) {
-    queue.end = keepsPacks ? Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0) : 0;
+    queue.end = Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0);
     if (queue.last >= at) queue.lastMs = 0;
     queue.last = Math.min(queue.last, at - 1);
   }
-  chain.tokens = chain.tokens.filter(([first]) => first < chain.end);
-  chain.from = Math.min(chain.from, at);
-  chain.to = at;
+  cutChain(draft.log, last, at);
   draft.epoch = epochOf(manifest.writer);
+}
+
+/**
+ * Returns the last section of a chain that lies before the file at `at`. No section has records of two files, because
+ * the log is indexed and repacked file by file.
+ */
+async function lastBefore(deps: SectionDependencies, chain: Chain, at: number): Promise<Section | undefined> {
+  const end = (await Section.first(deps, chain, chain.end, ({ head }) => head.to > at))?.number ?? chain.end;
+  return end > chain.first ? await Section.open(deps, chain, end - 1) : undefined;
+}
+
+/** Makes a chain end with the section `last`, or be empty, at the physical offset `to`. */
+function cutChain(chain: Chain, last: Section | undefined, to: number): void {
+  chain.end = last === undefined ? chain.first : last.number + 1;
+  chain.newest = last?.head.newest ?? 0;
+  chain.tokens = chain.tokens.filter(([first]) => first < chain.end);
+  chain.from = Math.min(chain.from, to);
+  chain.to = to;
 }

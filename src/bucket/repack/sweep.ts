@@ -26,8 +26,8 @@ export async function sweep(bucket: Bucket, catalog: Catalog, pause: () => Promi
  * Removes the sections under `prefix` whose topic has no chain, so that they would never expire. An attempt to repack
  * leaves such sections if it fails before its catalog is saved. This takes about one listing for each folder in `used`.
  *
- * The sections of a successor's attempt that is still under way look the same. But no writer stores a section while the
- * newest catalog lists removals. So if that catalog is still the newest after a listing, the listing has none of those.
+ * The sections of a successor's attempt that is still under way look the same. But no writer repacks while the newest
+ * catalog lists removals. So if that catalog is still the newest after a listing, the listing has none of those.
  */
 async function removeStrays(
   bucket: Bucket,

@@ -106,7 +106,16 @@ export async function takeOver(
   }
   const { head, keptEnd, isOneHistory } = found;
   const log = await new LogIndex(bucket).below(head.log, keptEnd);
-  const hasLog = keptEnd > head.start || (head.start >= minimum && head.start <= committed);
+  // If no piece stays, the backup begins again with the local log, unless that is known to lead up to the backup's
+  // start. The two logs may have parted in what has expired, and the cold tier may still have topics from there.
+  const leadsToStart = head.start === minimum || (isOneHistory && head.start > minimum && head.start <= committed);
+  const hasLog = keptEnd > head.start || leadsToStart;
+  if (!isOneHistory && keptEnd > head.start) {
+    logger.warn(
+      `${bucket.url} has the log from ${head.start} to ${keptEnd}, which can't be compared with this store's. It is ` +
+        'taken for the older part of this log, so its readers also get any messages that an election has dropped there',
+    );
+  }
   const gaps = head.gaps.flatMap(([from, to]) => (from < keptEnd ? [[from, Math.min(to, keptEnd)] as const] : []));
   // A restore must not join two logs that may have assigned the same queue offsets. An empty gap keeps them apart.
   if (!isOneHistory && keptEnd > head.start && gaps.at(-1)?.[1] !== keptEnd) gaps.push([keptEnd, keptEnd]);

@@ -1,14 +1,17 @@
-// Faults that the simulation of the cold tier has found, each in a short history without chance.
+// Faults that the cold tier has had, each in a short history without chance.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FakeClock, SeededRandom } from '../../../src/common/index.ts';
+import { type Bucket, Catalog } from '../../../src/bucket/index.ts';
+import { FakeClock, GantryError, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
+import type { RawRead } from '../../../src/store/index.ts';
 import { ColdBroker, type ColdWorld } from './cold-broker.ts';
 import { COLD_FILE_BYTES, Disk, HOUR_MS, Model, RESERVED_HOURS } from './cold-model.ts';
 import { Objects } from './cold-objects.ts';
 import { Reader } from './cold-readers.ts';
+import { Replica } from './replica.ts';
 
 const FIRST_FILE = { start: 0, end: COLD_FILE_BYTES };
 
@@ -17,8 +20,11 @@ class Group {
   readonly clock = new FakeClock(undefined, { manual: true });
   readonly model = new Model();
   readonly objects = new Objects();
+  /** The lines that the brokers have logged. */
+  readonly said: string[] = [];
   readonly #world: ColdWorld = {
-    ...{ clock: this.clock, objects: this.objects, trace: undefined, onPut: () => {} },
+    ...{ clock: this.clock, objects: this.objects, onPut: () => {} },
+    trace: (line) => void this.said.push(line),
     random: new SeededRandom(1),
     fs: new MemoryFileSystem({ clock: this.clock }),
     sizes: { pieceBytes: 500, smallBytes: 1, smallPieces: 4, pageEntries: 64 },
@@ -162,4 +168,107 @@ test('a slave that does not know of a deletion gives no message of the new topic
   await group.index(master, 2);
   const reader = new Reader(group.model, slave, 'A');
   assert.ok((await group.run(reader.pull(reader.old[0]!, 32, 1 << 20))) > 0);
+});
+
+for (const hasOwnLog of [false, true]) {
+  const successor = hasOwnLog ? 'whose own messages reach into the backup' : 'that ends before the backup';
+  test(`a new master ${successor} keeps the repacked messages that are older than its log`, async () => {
+    const group = new Group();
+    const old = group.startMaster();
+    old.disk.keepMs = new Map([['A', 100 * HOUR_MS]]);
+    await group.index(old, 2);
+    const next = group.start(old, 1);
+    next.disk.keepMs = old.disk.keepMs;
+    await group.index(old, 4);
+    old.disk.minimum = 4 * COLD_FILE_BYTES;
+    group.clock.jump(RESERVED_HOURS * HOUR_MS);
+    await group.index(old, 4);
+    old.becomeSlave();
+    while (hasOwnLog && next.disk.end <= old.disk.end) group.model.send(next.disk, 'A', 0, 100);
+    next.config.gantryBucketTakeOver = 1;
+    next.becomeMaster(2);
+    await group.index(next, 5);
+    next.disk.minimum = 5 * COLD_FILE_BYTES;
+    await group.index(next, 5);
+    const reader = new Reader(group.model, next, 'A');
+    for (let offset = 0; offset < reader.old.length; )
+      offset = await group.run(reader.pull(reader.old[offset]!, 32, 1 << 20));
+  });
+}
+
+test('readers that retry while the index is in doubt cause one load of it in a second', async (t) => {
+  const group = new Group();
+  const [, next] = await beforeFork(group);
+  next.becomeMaster(2);
+  await group.upload(next, 3);
+  const reader = new Reader(group.model, group.start(next, 2), 'A');
+  const loads = t.mock.method(Catalog, 'load');
+  const pull = () => group.run(reader.pull(reader.old[0]!, 3, 1 << 20));
+  for (let n = 0; n < 5; n++) await assert.rejects(pull(), { code: 'BUCKET' });
+  assert.equal(loads.mock.callCount(), 1);
+});
+
+test('a master whose log is cut while it saves a catalog keeps the files that it then copies', async (t) => {
+  const group = new Group();
+  const old = group.startMaster();
+  const next = group.start(old);
+  while (next.disk.end <= COLD_FILE_BYTES) group.model.send(next.disk, 'A', 0, 100);
+  const { save } = Catalog.prototype;
+  t.mock.method(Catalog.prototype, 'save', async function (this: Catalog, bucket: Bucket) {
+    await save.call(this, bucket);
+    old.becomeSlave();
+    copy(old, next);
+  });
+  await group.index(old, 1);
+  assert.equal(old.cold.catalogNumber, 1);
+  assert.equal(old.cold.needed(FIRST_FILE), COLD_FILE_BYTES);
+});
+
+test('a slave whose first block is damaged still finds its log in the bucket', async (t) => {
+  const group = new Group();
+  const master = group.startMaster();
+  await group.index(master, 2);
+  const { readRaw } = Replica.prototype;
+  t.mock.method(Replica.prototype, 'readRaw', function (this: Disk, at: number, target: Uint8Array, done: RawRead) {
+    if (at > 0) return readRaw.call(this, at, target, done);
+    queueMicrotask(() => done(new GantryError('STORE_DAMAGED', 'a block fails its checksum'), 0));
+    return -1;
+  });
+  const slave = group.start(master);
+  await group.run(slave.cold.refresh());
+  assert.equal(slave.cold.needed(FIRST_FILE), 0);
+});
+
+test('a look-up by key on a new slave needs no index of later times, and loads a catalog that is too old', async () => {
+  const group = new Group();
+  const master = group.startMaster();
+  const firstMs = group.clock.now();
+  group.clock.jump(HOUR_MS);
+  await group.index(master, 1);
+  await group.upload(master, 3);
+  const slave = group.start(master, 2);
+  await group.run(new Reader(group.model, slave, 'A').byKey('k0', 0, firstMs, 32));
+  await group.index(master, 3);
+  slave.disk.minimum = 3 * COLD_FILE_BYTES;
+  await group.run(new Reader(group.model, slave, 'A').byKey('k0', 0, Infinity, 32));
+});
+
+test('a slave warns once that its readers skip older messages while the bucket is empty', async () => {
+  const group = new Group();
+  const slave = group.start(group.startMaster(), 1);
+  for (let n = 0; n < 2; n++) await group.run(slave.cold.refresh());
+  assert.equal(group.said.filter((line) => line.includes('skip the messages before offset 2048')).length, 1);
+});
+
+test("a new master warns if it can't compare the log in the bucket with its own", async () => {
+  const group = new Group();
+  const old = group.startMaster();
+  await group.index(old, 1);
+  old.becomeSlave();
+  const next = group.start(old, 2);
+  next.config.gantryBucketTakeOver = 1;
+  while (next.disk.end <= next.disk.minimum) group.model.send(next.disk, 'A', 0, 200);
+  next.becomeMaster(2);
+  await group.upload(next, 2);
+  assert.match(group.said.join('\n'), /which can't be compared with this store's/);
 });

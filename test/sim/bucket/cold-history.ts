@@ -7,10 +7,10 @@
 // every broker compare what they get with the model (cold-model.ts). At the end the troubles stop: every message must
 // be readable, and once it has expired, no object may be left of it.
 //
-// Two things never happen here, because the bucket can't tell then where two logs part. No slave is elected that is
-// behind by the bucket's whole retention time. And until a new master has stored a manifest, no log begins anew or
-// loses files to a full disk. Nor does either happen to a broker that takes the bucket for empty: its readers would
-// skip the missing files, although the master may still upload them.
+// The history avoids two limits of the cold tier. Until a new master has stored a manifest, no log begins anew or loses
+// files to a full disk, because the bucket could not tell then where the two logs part. Nor does either happen to a
+// broker that takes the bucket for empty: its readers would skip the missing files, although the master may still
+// upload them.
 
 import assert from 'node:assert/strict';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -238,9 +238,7 @@ class ColdHistory {
     const { disk } = slave;
     const rivals = [...this.#rivals, this.#master.disk];
     const shared = Math.min(...rivals.map(({ frames }) => disk.sharedEnd(frames)));
-    const lastMs = disk.frames.findLast(({ end, message }) => end <= shared && message)?.message?.timeMs ?? 0;
-    const isStale = this.#clock.now() - lastMs > (RESERVED_HOURS - 1) * HOUR_MS;
-    if (!slave.isAlive || shared <= disk.minimum || isStale) return;
+    if (!slave.isAlive || shared <= disk.minimum) return;
     this.#totals.elections++;
     this.#world.trace?.(`${slave.name}: is elected, and shares the log up to ${shared}`);
     // A copy of each log is kept, since an old master that becomes a slave drops what the bucket may have of its log.

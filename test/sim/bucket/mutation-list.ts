@@ -54,7 +54,12 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('remove the manifest that holds a table', SWEEPER, '(!isFull && writer === thinnedWriter)', 'isFull'),
 
   coldFault('a file leaves before it is indexed', TIER, 'end <= range.to ? 0', 'start <= range.to ? 0'),
-  coldFault('a reader skips while the catalog is unknown', VIEW, "known === 'unknown' ||", ''),
+  coldFault(
+    'a reader skips while the catalog is unknown',
+    VIEW,
+    "if (known === 'unknown')",
+    "if (known === 'unknown') return undefined; else if (false)",
+  ),
   coldFault(
     'a reader skips what is not indexed yet',
     VIEW,
@@ -69,6 +74,7 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   coldFault('a sweep takes one section too many', CATALOG, 'below: first }', 'below: first + 1 }'),
   coldFault('the index ignores a fork', FORKS, 'at < catalog.log.to ?', 'false ?'),
   coldFault('queues keep their ends after a fork', FORKS, 'directory?.runOf(queue).end ?? 0', 'queue.end'),
+  coldFault('a fork drops the repacked messages before it', FORKS, 'packed?.runOf(queue).end ?? 0', '0'),
   coldFault('an id does not find a repacked message', LOOK_UPS, 'position >= catalog.log.from', 'true'),
   coldFault('a key does not find a repacked message', LOOK_UPS, '[catalog.log, packs]', '[catalog.log]'),
   coldFault('a key finds messages of a deleted topic', LOOK_UPS, 'unit >= first && unit < first + count', 'true'),
