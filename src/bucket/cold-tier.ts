@@ -115,8 +115,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   needed({ start, end }: { start: number; end: number }): number {
     const range = this.logRange;
-    // Files below `range.from` are not held back. A slave may have files that are older than the backup and will never
-    // be uploaded.
+    // `range.from` does not count here. A slave may have files that are older than the backup and will never be
+    // uploaded, and they must be able to leave.
     return range !== undefined && end <= range.to ? 0 : end - start;
   }
 

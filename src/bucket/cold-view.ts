@@ -82,9 +82,10 @@ export class ColdView {
     const { uploader, isMaster } = this.#deps;
     const { from, to } = catalog.log;
     if (!isMaster()) return { from, to: Math.max(from, Math.min(to, this.#matchedTo)) };
-    // A master that is not the backup's writer can't know that the bucket has the same files. Its range is empty.
+    // A master that is not the backup's writer can't know that the bucket has the same files. Its range ends at 0,
+    // so that it also keeps its files below `from`. It may have to upload those when it takes the backup over.
     const manifest = uploader.isWriter ? uploader.manifest : undefined;
-    return { from, to: manifest === undefined ? from : (forkIn(catalog, manifest) ?? to) };
+    return { from, to: manifest === undefined ? 0 : (forkIn(catalog, manifest) ?? to) };
   }
 
   /**

@@ -186,7 +186,9 @@ for (const hasOwnLog of [false, true]) {
     old.becomeSlave();
     while (hasOwnLog && next.disk.end <= old.disk.end) group.model.send(next.disk, 'A', 0, 100);
     next.config.gantryBucketTakeOver = 1;
+    await group.run(next.cold.refresh());
     next.becomeMaster(2);
+    assert.ok(next.cold.needed({ start: COLD_FILE_BYTES, end: 2 * COLD_FILE_BYTES }) > 0, 'its first file stays');
     await group.index(next, 5);
     next.disk.minimum = 5 * COLD_FILE_BYTES;
     await group.index(next, 5);

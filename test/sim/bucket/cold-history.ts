@@ -266,8 +266,9 @@ class ColdHistory {
   #removeFiles({ name, disk, cold }: ColdBroker): void {
     for (let end = disk.minimum + COLD_FILE_BYTES; end < disk.end; end += COLD_FILE_BYTES) {
       if (cold.needed({ start: disk.minimum, end }) > 0) return;
-      // A file that an election has dropped from the group's log is of no use to anybody.
-      if (disk.sharedEnd(this.#master.disk.frames) >= end) {
+      // A file that an election has dropped from the group's log is of no use to anybody. That includes a file to which
+      // the new master has added a filler of its own, although the bytes are then the same.
+      if (this.#master.disk.frames.includes(disk.frames.find((frame) => frame.end === end)!)) {
         assert.ok(this.#objects.uploadedEnd(disk) >= end, `a file leaves ${name} before its upload, up to ${end}`);
         assert.ok(this.#objects.indexedEnd(disk) >= end, `a file leaves ${name} before it is indexed, up to ${end}`);
       }
