@@ -207,7 +207,10 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     const { bucket, logger } = this.#deps;
     try {
       const catalog = await this.#view.forReading();
-      return catalog === undefined ? nothing : await read(catalog);
+      if (catalog === undefined) return nothing;
+      const result = await read(catalog);
+      await this.#view.confirmRead(catalog);
+      return result;
     } catch (error) {
       // The catalog may name sections that have expired since. A newer one tells the next try where the queue begins.
       if (this.#view.ageMs >= MIN_REFRESH_MS && !this.#upkeep.isStopped) this.refresh().catch(() => {});

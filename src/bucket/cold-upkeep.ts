@@ -127,7 +127,7 @@ export class ColdUpkeep {
     const fork = forkIn(catalog, manifest);
     if (fork !== undefined) {
       this.#token = this.#newToken();
-      await this.#change(catalog, (draft) => followFork(sections, draft, manifest, fork));
+      await this.#change(catalog, (draft) => followFork(sections, draft, manifest, fork, deletedBelow));
       const topics = [...catalog.packs].flatMap(([topic, { to }]) => (to > fork ? [topic] : []));
       if (topics.length > 0) {
         logger.warn(
@@ -191,7 +191,6 @@ export class ColdUpkeep {
     const reservedMs = store.config.gantryBucketReservedHours * HOUR_MS;
     const deps: ExpiryDependencies = {
       ...this.#deps.sections,
-      logger,
       token: this.#token,
       pause: this.#pause,
       nowMs: clock.now(),

@@ -74,18 +74,29 @@ export class ColdView {
     return this.#deps.clock.monotonic() - this.#refreshedAt;
   }
 
-  /** The physical offsets of this store's log that the bucket is known to have, with their index. */
+  /**
+   * The physical offsets of this store's log that the bucket is known to have, with their index. `to` may lie below
+   * `from`: what has expired in the bucket says nothing about the files of a log that parted from it earlier.
+   */
   get logRange(): { from: number; to: number } | undefined {
     const catalog = this.#catalog;
     if (catalog === 'none') return undefined;
     if (catalog === 'unknown') return { from: 0, to: 0 };
-    const { uploader, isMaster } = this.#deps;
     const { from, to } = catalog.log;
-    if (!isMaster()) return { from, to: Math.max(from, Math.min(to, this.#matchedTo)) };
+    if (!this.#deps.isMaster()) return { from, to: Math.min(to, this.#matchedTo) };
     // A master that is not the backup's writer can't know that the bucket has the same files. Its range ends at 0,
     // so that it also keeps its files below `from`. It may have to upload those when it takes the backup over.
-    const manifest = uploader.isWriter ? uploader.manifest : undefined;
+    const manifest = this.#ownManifest(catalog);
     return { from, to: manifest === undefined ? 0 : (forkIn(catalog, manifest) ?? to) };
+  }
+
+  /**
+   * Returns this broker's manifest if it is the backup's writer. A catalog of a later epoch shows that it no longer is,
+   * even if the uploader has not noticed yet.
+   */
+  #ownManifest(catalog: Catalog): Manifest | undefined {
+    const { isWriter, manifest } = this.#deps.uploader;
+    return isWriter && manifest !== undefined && catalog.epoch <= epochOf(manifest.writer) ? manifest : undefined;
   }
 
   /**
@@ -114,6 +125,19 @@ export class ColdView {
     if (!this.isInDoubt(catalog)) return catalog;
     const { url } = this.#deps.bucket;
     throw new GantryError('BUCKET', `the index in ${url} may be that of another log from ${this.#matchedTo} on`);
+  }
+
+  /**
+   * Call this after a read. The reader of the log moves to newer manifests by itself, so the read may have followed the
+   * catalog into the bytes of another log.
+   * @throws GantryError BUCKET if that is possible.
+   */
+  async confirmRead(catalog: Catalog): Promise<void> {
+    const { bucket, store } = this.#deps;
+    const log = await this.#deps.log();
+    const fork = log && forkIn(catalog, log.manifest);
+    if (fork !== undefined && fork < store.watermarks.minimum)
+      throw new GantryError('BUCKET', `a later master has replaced the log in ${bucket.url} from ${fork} on`);
   }
 
   /** Stores the writer's draft as the newest catalog, and uses it from then on. @throws as `Catalog.save` */
@@ -197,12 +221,26 @@ export class ColdView {
 
   /** Returns the physical offset up to which a catalog that was just loaded describes this store's log. */
   async #match(catalog: Catalog, log: BucketLog): Promise<number> {
-    const { store, uploader } = this.#deps;
-    const { isWriter, manifest } = uploader;
-    if (isWriter && manifest !== undefined) return forkIn(catalog, manifest) ?? catalog.log.to;
+    const { store } = this.#deps;
+    const manifest = this.#ownManifest(catalog);
+    if (manifest !== undefined) return forkIn(catalog, manifest) ?? catalog.log.to;
     await log.refresh();
     const end = forkIn(catalog, log.manifest) ?? catalog.log.to;
-    return end <= store.watermarks.minimum ? end : Math.min(end, (await compareLogs(log, store)).sharedEnd);
+    const { minimum } = store.watermarks;
+    const unprovenFrom = this.#laterFork(log.manifest);
+    if (end <= Math.min(minimum, unprovenFrom)) return end;
+    // The files that have left the disk can't be compared. If the bucket's log has forked within them, they are the
+    // bucket's only if a later record is in both logs.
+    const { sharedEnd, isProven } = await compareLogs(log, store);
+    return Math.min(end, sharedEnd, isProven ? end : unprovenFrom);
+  }
+
+  /** Returns the lowest fork since the writer that this store's note names, or Infinity if there is none. */
+  #laterFork({ forks, storeId }: Manifest): number {
+    const { fs, store } = this.#deps;
+    const note = forks.length === 0 ? undefined : readStoreNote(fs, store.config.storePathRootDir);
+    if (note?.storeId !== storeId) return Infinity;
+    return Math.min(...forks.filter(({ epoch }) => epoch > epochOf(note.writer)).map(({ at }) => at));
   }
 
   /** Returns whether the bucket has this store's log. If the two logs overlap, some of their bytes are compared. */

@@ -2,7 +2,7 @@
 // earlier time. What the cold tier has indexed from there on is wrong, and this file takes it out of the catalog.
 
 import { epochOf, type Manifest } from '../format/index.ts';
-import type { Catalog, Chain } from './catalog.ts';
+import type { Catalog, Chain, ColdQueue } from './catalog.ts';
 import { Section, type SectionDependencies } from './section.ts';
 
 /** Returns the start of the first file that the catalog describes wrongly, or undefined if there is none. */
@@ -17,6 +17,7 @@ export async function followFork(
   draft: Catalog,
   manifest: Manifest,
   at: number,
+  deletedBelow: (topic: string) => number,
 ): Promise<void> {
   for (const [topic, chain] of draft.packs) {
     if (chain.to <= at) continue;
@@ -28,13 +29,27 @@ export async function followFork(
   }
   const last = await lastBefore(deps, draft.log, at);
   const directory = await last?.directory();
+  cutChain(draft.log, last, at);
   for (const queue of draft.queues()) {
     queue.end = Math.max(queue.packedEnd, directory?.runOf(queue).end ?? 0);
-    if (queue.last >= at) queue.lastMs = 0;
-    queue.last = Math.min(queue.last, at - 1);
+    if (queue.last < at) continue;
+    // The place of a queue's last record costs GETs, so an upper bound stands in for it. That won't do if the topic was
+    // deleted before `at`, because the place tells whether the queue is older than the deletion.
+    const deletedAt = deletedBelow(queue.topic);
+    const exact = deletedAt > 0 && deletedAt < at ? await lastPosition(deps, draft, queue) : undefined;
+    queue.last = exact ?? at - 1;
+    queue.lastMs = 0;
   }
-  cutChain(draft.log, last, at);
   draft.epoch = epochOf(manifest.writer);
+}
+
+/** Returns the physical offset of a queue's last record, or undefined if the queue is empty. */
+async function lastPosition(deps: SectionDependencies, draft: Catalog, queue: ColdQueue): Promise<number | undefined> {
+  if (queue.first >= queue.end) return undefined;
+  const chain = queue.end > queue.packedEnd ? draft.log : draft.packs.get(queue.topic)!;
+  const hasEnd = async (section: Section) => (await section.directory()).runOf(queue).end >= queue.end;
+  const [units] = (await (await Section.first(deps, chain, chain.end, hasEnd))?.unitsOf([queue])) ?? [];
+  return units?.length ? units.position(units.length - 1) : undefined;
 }
 
 /**

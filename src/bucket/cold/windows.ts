@@ -3,7 +3,7 @@
 // of its queues. Only the extracts are cached. So a topic that is a hundredth of the log needs a hundredth of the
 // memory, and queues that are read at different places don't push each other out of the cache.
 
-import { assert } from '../../common/index.ts';
+import { GantryError } from '../../common/index.ts';
 import type { ByteCache } from './byte-cache.ts';
 import type { ColdQueue } from './catalog.ts';
 import { Extract, Pages } from './extract.ts';
@@ -123,10 +123,9 @@ export class Windows {
       await window.section.scanRecords(from, to, (bytes, at) => {
         for (const extract of extracts) extract.fill(bytes, at, this.#pages);
       });
-      assert(
-        extracts.every(({ isWhole }) => isWhole),
-        'a window lacks bytes of its records',
-      );
+      // A later master may have replaced the log since it was indexed, and may have a filler in the place of a record.
+      if (!extracts.every(({ isWhole }) => isWhole))
+        throw new GantryError('BUCKET', `the log in the bucket lacks records that ${window.section.key} lists`);
       for (const [i, { queue }] of parts.entries()) this.#keep(extractKey(window, queue), extracts[i]!);
       return new Map(parts.map(({ queue }, i) => [queue.id, extracts[i]!]));
     } finally {

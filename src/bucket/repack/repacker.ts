@@ -1,7 +1,7 @@
 // Copies the records of topics that are kept longer than the log out of the shared pieces, into sections of their own.
 // The shared pieces can then expire, and only the topics that are kept take up space in the bucket.
 
-import { assert, type Logger, viewOf } from '../../common/index.ts';
+import { GantryError, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { RecordProperties, topicSeeds } from '../../store/index.ts';
 import {
@@ -24,7 +24,6 @@ const RECORDS_PER_TURN = 2048;
 
 export interface RepackDependencies {
   readonly bucket: Bucket;
-  readonly logger: Logger;
   readonly token: string;
   /** Gives other work a turn. It rejects if the work must end. */
   pause(): Promise<void>;
@@ -91,11 +90,11 @@ export class Repacker {
       if (n % RECORDS_PER_TURN === 0) await this.#deps.pause();
       const { queue, units } = part;
       const outcome = readRecord(bytes, view, at, at + units.size(i), Verify.STRUCTURE, record);
-      assert(
-        outcome === RecordOutcome.RECORD,
-        'checked bytes that were indexed as a record are none',
-        this.#deps.logger,
-      );
+      // The bytes have passed their checksums, but a later master may have replaced the log since it was indexed.
+      if (outcome !== RecordOutcome.RECORD) {
+        const place = `${this.#deps.bucket.url} has no record at ${units.position(i)}`;
+        throw new GantryError('BUCKET', `the log in ${place}, where its index has one`);
+      }
       properties.scan(bytes, record.propertiesStart, record.propertiesEnd);
       const open = this.#open.get(topic) ?? { builder: new SectionBuilder(record.physicalOffset, true), to: 0 };
       this.#open.set(topic, open);

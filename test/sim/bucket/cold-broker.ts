@@ -3,7 +3,14 @@
 
 import { SlaveNote } from '../../../src/broker/backup/slave-note.ts';
 import { BucketLog, ColdTier, MemoryBucket, Uploader, type UploadSizes } from '../../../src/bucket/index.ts';
-import { type FakeClock, type Logger, type Random, silentLogger, type Timer } from '../../../src/common/index.ts';
+import {
+  type FakeClock,
+  type Logger,
+  type Random,
+  silentLogger,
+  type Timer,
+  withFailStop,
+} from '../../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { MessageStore } from '../../../src/store/index.ts';
 import { OlderReads, type OlderReadsDependencies } from '../../../src/store/read/older-reads.ts';
@@ -22,6 +29,8 @@ export interface ColdWorld {
   readonly trace: ((line: string) => void) | undefined;
   /** Called before each PUT of a broker. */
   onPut(broker: ColdBroker, key: string, body: Buffer): void;
+  /** Called when a broker breaks an invariant. */
+  onBroken(failure: Error): void;
 }
 
 interface Queue {
@@ -68,7 +77,8 @@ export class ColdBroker {
       gantryColdCacheBytes: [10_000, 40_000, LARGE_CACHE_BYTES][random.int(3)],
     });
     const say = (text: string): void => trace?.(`  ${this.name}: ${text}`);
-    const logger: Logger = { ...silentLogger, info: say, warn: say, error: say };
+    const logger = withFailStop({ ...silentLogger, info: say, warn: say, error: say });
+    logger.failStop.onFailure(world.onBroken);
     this.#clients = [this.#newClient(false), this.#newClient(true)];
     const [bucket, coldBucket] = this.#clients;
     this.older = this.#newOlderReads(logger);

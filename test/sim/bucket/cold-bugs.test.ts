@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { type Bucket, Catalog } from '../../../src/bucket/index.ts';
+import { type Bucket, Catalog, endOfKey } from '../../../src/bucket/index.ts';
 import { FakeClock, GantryError, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { RawRead } from '../../../src/store/index.ts';
@@ -23,7 +23,7 @@ class Group {
   /** The lines that the brokers have logged. */
   readonly said: string[] = [];
   readonly #world: ColdWorld = {
-    ...{ clock: this.clock, objects: this.objects, onPut: () => {} },
+    ...{ clock: this.clock, objects: this.objects, onPut: () => {}, onBroken: assert.ifError },
     trace: (line) => void this.said.push(line),
     random: new SeededRandom(1),
     fs: new MemoryFileSystem({ clock: this.clock }),
@@ -273,4 +273,111 @@ test("a new master warns if it can't compare the log in the bucket with its own"
   next.becomeMaster(2);
   await group.upload(next, 2);
   assert.match(group.said.join('\n'), /which can't be compared with this store's/);
+});
+
+test('a slave keeps a file of the new log, although the old log has expired past it', async () => {
+  const group = new Group();
+  const old = group.startMaster();
+  const next = group.start(old);
+  await group.index(old, 3);
+  old.disk.minimum = 2 * COLD_FILE_BYTES;
+  group.clock.jump(RESERVED_HOURS * HOUR_MS);
+  await group.index(old, 3);
+  old.becomeSlave();
+  next.config.gantryBucketTakeOver = 1;
+  next.becomeMaster(2);
+  await group.upload(next, 0);
+  while (next.disk.end <= COLD_FILE_BYTES) group.model.send(next.disk, 'A', 0, 100);
+  const slave = group.start(next);
+  await group.run(slave.cold.refresh());
+  assert.equal(slave.cold.logRange?.from, 2 * COLD_FILE_BYTES);
+  assert.equal(slave.cold.needed(FIRST_FILE), COLD_FILE_BYTES);
+});
+
+for (const isRepacked of [false, true]) {
+  test(`a topic that was deleted just before a fork stays deleted${isRepacked ? ', also if repacked' : ''}`, async () => {
+    const group = new Group();
+    const old = group.startMaster();
+    old.disk.keepMs = new Map([['A', 100 * HOUR_MS]]);
+    while (old.disk.end + 400 < COLD_FILE_BYTES) group.model.send(old.disk, 'A', 0, 200);
+    const next = group.start(old);
+    await group.index(old, 2);
+    if (isRepacked) {
+      old.disk.minimum = COLD_FILE_BYTES;
+      group.clock.jump(RESERVED_HOURS * HOUR_MS);
+      await group.index(old, 2);
+    }
+    old.becomeSlave();
+    // Both logs end their first file with the same filler, so they part only after the deletion.
+    next.disk.deletions = [{ topic: 'A', at: next.disk.end }];
+    group.model.send(next.disk, 'B', 0, 500);
+    Object.assign(next.disk, { confirmed: next.disk.end, minimum: old.disk.minimum, keepMs: old.disk.keepMs });
+    next.config.gantryBucketTakeOver = 1;
+    next.becomeMaster(2);
+    await group.index(next, 1);
+    assert.deepEqual(next.uploader.manifest?.forks, [{ epoch: 2, at: COLD_FILE_BYTES }]);
+    next.disk.minimum = COLD_FILE_BYTES;
+    await group.run(new Reader(group.model, next, 'A').byKey('k0', 0, Infinity, 32));
+  });
+}
+
+test('the readers of an old master wait while the bucket has another log in the place of its removed files', async () => {
+  const group = new Group();
+  const [old, next] = await beforeFork(group);
+  old.disk.minimum = 3 * COLD_FILE_BYTES;
+  next.becomeMaster(2);
+  await group.index(next, 2);
+  await group.run(old.cold.refresh());
+  const reader = new Reader(group.model, old, 'A');
+  await assert.rejects(group.run(reader.pull(reader.old[0]!, 32, 1 << 20)), /may be that of another log/);
+  // The old master's log is the group's again after the next election.
+  next.becomeSlave();
+  const heir = group.start(old);
+  heir.becomeMaster(3);
+  await group.index(heir, 3);
+  await group.run(old.cold.refresh());
+  assert.equal(await group.run(reader.pull(reader.old[0]!, 7, 1 << 20)), 6);
+});
+
+test('a deposed master gets ordinary errors if its index meets the log of its successor', async () => {
+  const group = new Group();
+  const old = group.startMaster();
+  old.disk.keepMs = new Map([['A', 100 * HOUR_MS]]);
+  const next = group.start(old);
+  await group.index(old, 2);
+  old.disk.minimum = 2 * COLD_FILE_BYTES;
+  // These records are so long that each leaves a filler where the old log has records.
+  for (let n = 0; n < 3; n++) group.model.send(next.disk, 'A', 0, 1200);
+  next.becomeMaster(2);
+  await group.upload(next, 2);
+  // A piece that is gone makes the old master read on with the newest manifest.
+  for (const key of group.objects.under('log/'))
+    if (key.endsWith(old.uploader.writer!) && endOfKey(key)! > COLD_FILE_BYTES) group.objects.delete(key);
+  const reader = new Reader(group.model, old, 'A');
+  await assert.rejects(group.run(reader.byId(reader.old.at(-1)!)), { code: 'REMOVED' });
+  await assert.rejects(group.run(reader.byKey('k0', 0, Infinity, 32)), /a later master has replaced the log/);
+  await assert.rejects(group.run(reader.pull(reader.old[0]!, 32, 1 << 20)), {
+    code: 'BUCKET',
+    message: /lacks records/,
+  });
+  group.clock.jump(RESERVED_HOURS * HOUR_MS);
+  await group.run(old.cold.look());
+  assert.match(group.said.join('\n'), /has no record at \d+, where its index has one/);
+});
+
+test("a master that has not noticed its successor does not take the successor's index for its own", async () => {
+  const group = new Group();
+  const old = group.startMaster();
+  const next = group.start(old);
+  await group.index(old, 1);
+  await group.upload(old, 2);
+  old.disk.minimum = COLD_FILE_BYTES;
+  group.model.send(next.disk, 'A', 0, 100);
+  next.becomeMaster(2);
+  await group.index(next, 2);
+  await group.run(old.cold.refresh());
+  assert.ok(old.uploader.isWriter);
+  assert.equal(old.cold.needed({ start: COLD_FILE_BYTES, end: 2 * COLD_FILE_BYTES }), COLD_FILE_BYTES);
+  const reader = new Reader(group.model, old, 'A');
+  await assert.rejects(group.run(reader.pull(reader.old[0]!, 32, 1 << 20)), /may be that of another log/);
 });

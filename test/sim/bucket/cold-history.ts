@@ -21,7 +21,7 @@ import { ColdBroker, type ColdWorld } from './cold-broker.ts';
 import { COLD_FILE_BYTES, Disk, HOUR_MS, KEYS, Model, RESERVED_HOURS, TAGS, TOPICS } from './cold-model.ts';
 import { Objects } from './cold-objects.ts';
 import { Reader } from './cold-readers.ts';
-import { QUEUES } from './replica.ts';
+import { type Frame, QUEUES } from './replica.ts';
 
 const EVENTS = 170;
 const BROKERS = 3;
@@ -46,6 +46,10 @@ class ColdHistory {
   #master: ColdBroker;
   /** The logs of earlier masters that the bucket may still follow, until the present one has stored a manifest. */
   #rivals: Disk[] = [];
+  /** The frames that an elected master has lacked. A later election may have brought them back. */
+  readonly #dropped = new Set<Frame>();
+  /** The furthest that any log has reached, even if it was cut since. */
+  #highestEnd = 0;
   /** The first rule that was broken in the background. */
   #broken: unknown;
   #isCalm = false;
@@ -62,6 +66,9 @@ class ColdHistory {
         trace?.(`  ${name}: put ${key}`);
         objects.noteSent(key, body, disk.frames);
         if (key.startsWith('cold/topics/')) this.#totals.repacked++;
+      },
+      onBroken: (failure) => {
+        this.#broken ??= failure;
       },
     };
     this.#master = this.#start(this.#newDisk());
@@ -159,6 +166,7 @@ class ColdHistory {
       this.#model.send(disk, TOPICS[skewed(TOPICS.length)]!, skewed(QUEUES), bodyBytes);
     }
     disk.confirmed = disk.end;
+    this.#highestEnd = Math.max(this.#highestEnd, disk.end);
   }
 
   #setKeep(disk: Disk, topic: string): void {
@@ -206,7 +214,8 @@ class ColdHistory {
   #follow(slave: ColdBroker, copiesAll: boolean): void {
     if (slave.term !== undefined) return;
     const [disk, source] = [slave.disk, this.#master.disk];
-    const shared = disk.sharedEnd(source.frames);
+    // Replication compares epochs, not bytes. So a filler of an earlier master goes, even if the new one has the same.
+    const shared = disk.frames.find((frame, i) => frame !== source.frames[i])?.start ?? disk.end;
     if (shared < Math.max(disk.minimum, source.minimum)) return this.#replace(slave);
     if (shared < disk.end) disk.cut(shared);
     const missing = source.frames.length - disk.frames.length;
@@ -243,6 +252,7 @@ class ColdHistory {
     this.#world.trace?.(`${slave.name}: is elected, and shares the log up to ${shared}`);
     // A copy of each log is kept, since an old master that becomes a slave drops what the bucket may have of its log.
     this.#rivals = [...rivals, Object.assign(this.#newDisk(), { frames: this.#master.disk.frames })];
+    for (const [i, frame] of this.#master.disk.frames.entries()) if (frame !== disk.frames[i]) this.#dropped.add(frame);
     const term = this.#master.term! + 1;
     this.#master = slave;
     slave.becomeMaster(term);
@@ -268,7 +278,11 @@ class ColdHistory {
       if (cold.needed({ start: disk.minimum, end }) > 0) return;
       // A file that an election has dropped from the group's log is of no use to anybody. That includes a file to which
       // the new master has added a filler of its own, although the bytes are then the same.
-      if (this.#master.disk.frames.includes(disk.frames.find((frame) => frame.end === end)!)) {
+      const last = disk.frames.find((frame) => frame.end === end)!;
+      // If a second election has brought the file back, the master in between may have taken it out of the bucket. Only
+      // the present master must know that. For the others it is enough that the file was once indexed there.
+      const wasSaved = disk !== this.#master.disk && this.#dropped.has(last) && this.#objects.wasIndexed(disk, end);
+      if (this.#master.disk.frames.includes(last) && !wasSaved) {
         assert.ok(this.#objects.uploadedEnd(disk) >= end, `a file leaves ${name} before its upload, up to ${end}`);
         assert.ok(this.#objects.indexedEnd(disk) >= end, `a file leaves ${name} before it is indexed, up to ${end}`);
       }
@@ -345,7 +359,7 @@ class ColdHistory {
     for (let n = 0; n < 10; n++) await this.#pass(1000);
     for (const broker of this.#processes) broker.deliverLate();
     // What an abandoned log has left in the bucket is removed when the group's log expires past it.
-    await this.#emptyDisks(Math.max(...this.#processes.map((broker) => broker.disk.end)));
+    await this.#emptyDisks(this.#highestEnd);
     await this.#finish(this.#readAll(this.#pick(this.#brokers)!));
 
     for (const broker of this.#brokers) if (broker !== this.#master) broker.kill();

@@ -17,6 +17,8 @@ export class Objects extends Map<string, Uint8Array> {
   readonly #sections = new Map<string, Uint8Array>();
   /** The log that the sender of each manifest and catalog had. The key is made by `nameOf`. */
   readonly #logs = new Map<string, readonly Frame[]>();
+  /** Every catalog that was ever stored. */
+  readonly #catalogs: Array<[key: string, body: Uint8Array]> = [];
 
   override set(key: string, body: Uint8Array): this {
     const writer = /^epochs\/(\d.*)/.exec(key)?.[1] ?? '';
@@ -25,6 +27,7 @@ export class Objects extends Map<string, Uint8Array> {
       if (Buffer.compare(this.#sections.get(key) ?? body, body) !== 0) this.reused ??= key;
       this.#sections.set(key, body);
     }
+    if (key.startsWith(CATALOGS)) this.#catalogs.push([key, body]);
     return super.set(key, body);
   }
 
@@ -43,7 +46,12 @@ export class Objects extends Map<string, Uint8Array> {
 
   /** Returns the offset up to which the newest catalog describes a disk's log. */
   indexedEnd(disk: Disk): number {
-    return this.#sharedEnd(disk, this.under(CATALOGS).at(-1), (catalog: { log: { to: number } }) => catalog.log.to);
+    return this.#sharedEnd(disk, this.under(CATALOGS).at(-1), endOfCatalog);
+  }
+
+  /** Returns whether any catalog so far has described a disk's log up to `end`. */
+  wasIndexed(disk: Disk, end: number): boolean {
+    return this.#catalogs.some(([key, body]) => this.#sharedEnd(disk, key, endOfCatalog, body) >= end);
   }
 
   /** Checks that nothing is left of the log below `start`, except for the repacked sections of `kept` topics. */
@@ -55,11 +63,15 @@ export class Objects extends Map<string, Uint8Array> {
     assert.ok(left.length === 0, `objects are left over: ${left.join(' ')}`);
   }
 
-  #sharedEnd<T>(disk: Disk, key: string | undefined, endOf: (document: T) => number): number {
+  #sharedEnd<T>(disk: Disk, key: string | undefined, endOf: (document: T) => number, stored?: Uint8Array): number {
     if (key === undefined) return 0;
-    const body = this.get(key)!;
+    const body = stored ?? this.get(key)!;
     return Math.min(endOf(decodeDocument('', key, body) as T), disk.sharedEnd(this.#logs.get(nameOf(key, body))!));
   }
+}
+
+function endOfCatalog(catalog: { log: { to: number } }): number {
+  return catalog.log.to;
 }
 
 /** Several writers may send a catalog under one key, so the checksum in the document's head is a part of the name. */

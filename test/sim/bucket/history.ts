@@ -20,7 +20,7 @@ import {
   verifyBucket,
   wholeFrom,
 } from '../../../src/bucket/index.ts';
-import { FakeClock, SeededRandom, silentLogger } from '../../../src/common/index.ts';
+import { FakeClock, SeededRandom, silentLogger, withFailStop } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { checkBucket, checkRestore, checkSuccession, jsonOf, type Sent } from './checks.ts';
 import { FILE_BYTES, lastIdOf, QUEUES, Replica } from './replica.ts';
@@ -134,13 +134,17 @@ class History {
       gantryBucketTakeOver: 0,
     };
     replica.restart();
+    const logger = withFailStop({ ...silentLogger, info: say, warn: say });
+    logger.failStop.onFailure((failure) => {
+      this.#broken ??= failure;
+    });
     const uploader = new Uploader({
       bucket: client,
       store: replica,
       fs: this.#fs,
       clock,
       random,
-      logger: { ...silentLogger, info: say, warn: say },
+      logger,
       config,
       term: () => term,
       tables: () => replica.tables(),
