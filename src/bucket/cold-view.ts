@@ -230,9 +230,10 @@ export class ColdView {
     const unprovenFrom = this.#laterFork(log.manifest);
     if (end <= Math.min(minimum, unprovenFrom)) return end;
     // The files that have left the disk can't be compared. If the bucket's log has forked within them, they are the
-    // bucket's only if a later record is in both logs.
+    // bucket's only if a later record is in both logs. The same goes for files on the disk that lie before the bucket's
+    // start: what has expired there may have been the log of a deposed master.
     const { sharedEnd, isProven } = await compareLogs(log, store);
-    return Math.min(end, sharedEnd, isProven ? end : unprovenFrom);
+    return Math.min(end, sharedEnd, isProven ? end : Math.min(minimum, unprovenFrom));
   }
 
   /** Returns the lowest fork since the writer that this store's note names, or Infinity if there is none. */

@@ -381,3 +381,20 @@ test("a master that has not noticed its successor does not take the successor's 
   const reader = new Reader(group.model, old, 'A');
   await assert.rejects(group.run(reader.pull(reader.old[0]!, 32, 1 << 20)), /may be that of another log/);
 });
+
+test("a slave keeps a file of its master's log when a deposed master's file in that place has expired", async () => {
+  const group = new Group();
+  const old = group.startMaster();
+  const [next, slave] = [group.start(old), group.start(old)];
+  await group.index(old, 2);
+  await group.run(slave.cold.refresh());
+  // The successor does not reach the bucket, so the old master goes on writing there.
+  while (next.disk.end <= 2 * COLD_FILE_BYTES) group.model.send(next.disk, 'A', 0, 100);
+  copy(slave, next);
+  old.disk.minimum = COLD_FILE_BYTES;
+  group.clock.jump(RESERVED_HOURS * HOUR_MS);
+  await group.run(old.cold.look());
+  assert.equal(old.uploader.manifest!.start, COLD_FILE_BYTES);
+  await group.run(slave.cold.refresh());
+  assert.equal(slave.cold.needed(FIRST_FILE), COLD_FILE_BYTES);
+});
