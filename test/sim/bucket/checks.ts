@@ -20,6 +20,11 @@ import { bytesOf, countsOf, FILE_BYTES, type Frame, lastIdOf, QUEUES } from './r
 export interface Sent {
   readonly manifest: Manifest;
   readonly frames: readonly Frame[];
+  /**
+   * Its PUT took effect over a day late, when a manifest with some of its tables had been thinned out already. It is
+   * due for removal itself, and a restore passes over it with a warning.
+   */
+  isOrphan?: boolean;
 }
 
 const noDamage = (damage: Error): never => assert.fail(damage.message);
@@ -49,6 +54,7 @@ export async function checkBucket(bucket: Bucket, sent: ReadonlyMap<string, Sent
   }
   assert.ok(manifest.progressAt <= manifest.end, 'progress is not ahead of the log');
   for await (const earlier of earlierManifests(bucket, manifest, Number.POSITIVE_INFINITY, noDamage)) {
+    if (earlier !== manifest && sent.get(manifestKey(earlier))!.isOrphan) continue;
     const lastId = (await jsonOf(bucket, earlier, 'config/consumerOffset.json'))?.['lastId'] ?? 0;
     const isInLog =
       lastId === 0 || frames.some(({ end, message }) => message?.id === lastId && end <= earlier.progressAt);

@@ -27,6 +27,7 @@ import { FILE_BYTES, lastIdOf, QUEUES, Replica } from './replica.ts';
 
 const MAX_LAG_MS = 1000;
 const EVENTS = 120;
+const DAY_MS = 24 * 3_600_000;
 
 /** One run of a broker as master. */
 interface Master {
@@ -228,7 +229,7 @@ class History {
       [2, 'an outage', () => Object.assign(client, { outage: this.#pick(['away', 'refusing', 'full']) })],
       [8, 'no outage', () => Object.assign(client, { outage: undefined })],
       [2, 'a pause', () => Object.assign(master, { pausedUntil: this.#clock.monotonic() + random.int(4000) })],
-      [4, 'late requests arrive', () => this.#pick(this.#masters)!.client.deliverLate()],
+      [4, 'late requests arrive', () => this.#deliverLate(this.#pick(this.#masters)!)],
       [2, 'a power cut', () => this.#cutPower(master)],
       [2, 'a failover', () => this.#failOver()],
       [1, 'a deposed master learns of it', () => isCurrent || this.#stop(master)],
@@ -251,6 +252,16 @@ class History {
       return this.#trace?.(
         `${replica.config.storePathRootDir}: ${name} ${JSON.stringify({ minimum, confirmed, flushed, end })}`,
       );
+    }
+  }
+
+  #deliverLate({ client }: Master): void {
+    const absent = [...this.#sent].filter(([key]) => !this.#objects.has(key));
+    client.deliverLate();
+    for (const [key, sent] of absent) {
+      const { tables, timeMs } = sent.manifest;
+      if (this.#objects.has(key) && timeMs <= this.#clock.now() - DAY_MS)
+        sent.isOrphan = tables.some((table) => !this.#objects.has(table.key));
     }
   }
 
@@ -354,7 +365,7 @@ class History {
     for (const master of this.#masters) if (master !== this.#master) this.#stop(master);
     Object.assign(client, { faults: undefined, outage: undefined });
     for (let n = 0; n < 10; n++) await this.#pass(500);
-    for (const master of this.#masters) master.client.deliverLate();
+    for (const master of this.#masters) this.#deliverLate(master);
     this.#send(replica, 1);
     Object.assign(replica, { confirmed: replica.end, consumed: replica.frames.length });
     for (let n = 0; uploader.manifest?.progressAt !== replica.end || uploader.status.state !== 'uploading'; n++) {
