@@ -9,11 +9,13 @@ import { after } from 'node:test';
 
 export const program: string = new URL('../../lib/gantry.js', import.meta.url).pathname;
 export const base: string = fs.mkdtempSync(`${tmpdir()}/gantry-cli-`);
-after(() => fs.rmSync(base, { recursive: true, force: true }));
 
 const runs: Run[] = [];
-after(() => {
-  for (const run of runs) run.child.kill('SIGKILL');
+// A server that still runs would make new files while the folder is being removed.
+after(async () => {
+  await Promise.all(runs.map((run) => run.stop('SIGKILL')));
+  // The child processes of a killed server stop by themselves, and write a few files as they do.
+  await fs.promises.rm(base, { recursive: true, force: true, maxRetries: 20 });
 });
 
 /** A running command with all that it has written. */
