@@ -26,7 +26,7 @@ const RIGHTS: readonly Right[] = [
   },
   {
     name: 'delete',
-    loss: 'nothing expires from the bucket, and in time old files cannot leave the disk',
+    loss: 'nothing expires from the bucket',
     // S3 checks the right whether or not the object exists, so no PUT is needed.
     use: (bucket) => bucket.delete('no-such-object'),
   },
