@@ -20,7 +20,7 @@ import { SharedBrokers } from './shared-brokers.ts';
 import type { Effort } from './workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [ROW…]
-  --table            the rows of docs/performance.md in short rounds; records them, and writes that page
+  --table            the rows of docs/internals/performance.md in short rounds; records them, and writes that page
   --page             measure nothing, only write the page from the record
   --record FILE      add each row to this JSON file when it is done (with --table or --page: bench/results.json)
   --quick            2 s a run, one round and little data: to see that it works
@@ -66,10 +66,10 @@ const processor = `${cpus().length} × ${cpus()[0]?.model}`;
 const machine = `${processor}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${release()}, Node ${process.version}`;
 
 if (values.help) process.stdout.write(`${USAGE}\n`);
-else if (values.page) writePage(readRecord(recordFile!), join(ROOT, 'docs'));
+else if (values.page) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
 else {
   const rows = await measureAll();
-  if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs'));
+  if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
   const results = rows.flatMap((row) => row.results);
   const withLines = results.map((result) => ({ ...result, lines: linesOf(result) }));
   const text = values.json ? JSON.stringify({ machine, results: withLines }, null, 2) : `${machine}\n${table(results)}`;

@@ -47,7 +47,7 @@ export interface Row {
   name: string;
   /** A row without a setup starts its own servers. */
   setup?: Setup;
-  /** The row is part of the table in docs/performance.md, with this many rounds. */
+  /** The row is part of the table in docs/internals/performance.md, with this many rounds. */
   tableRounds?: number;
   /** In the table's run, the row's JVM gets this many seconds of load if it is new, rather than the usual. */
   tableWarmSeconds?: number;

@@ -1,5 +1,5 @@
 // Writes what is derived from the tables of settings: the files in conf/, which explain every setting
-// that works, and the list in docs/compatibility.md of those that don't.
+// that works, and the list in docs/reference/compatibility.md of those that don't.
 // Run it after a change of a table: npm run conf
 
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -83,7 +83,7 @@ function comment(text: string): string[] {
   return [...lines, line];
 }
 
-export const COMPATIBILITY_PAGE = 'docs/compatibility.md';
+export const COMPATIBILITY_PAGE = 'docs/reference/compatibility.md';
 const GENERATED = /(?<=<!-- scripts\/make-conf\.ts writes from here\. -->\n).*(?=<!-- It writes up to here\. -->)/s;
 
 /** Returns the page with a current list of the missing settings between its two markers. */

@@ -1,4 +1,4 @@
-// Runs the commands of docs/backup.md one by one, with its folders moved into a temporary one.
+// Runs the commands of docs/operate/backup.md one by one, with its folders moved into a temporary one.
 
 import assert from 'node:assert/strict';
 import { exec } from 'node:child_process';
@@ -12,7 +12,7 @@ import { nodeFileSystem } from '../src/io/index.ts';
 import { base, program, Run } from '../src/tools/run.test.support.ts';
 
 const OWN_PORTS = ['--host', '127.0.0.1', '--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
-const page = readFileSync('docs/backup.md', 'utf8').replaceAll(/\/(var\/lib|mnt)\//g, `${base}/`);
+const page = readFileSync('docs/operate/backup.md', 'utf8').replaceAll(/\/(var\/lib|mnt)\//g, `${base}/`);
 const blocksOf = (language: string): string[] =>
   Array.from(page.matchAll(new RegExp(`\`\`\`${language}\n(.*?)\`\`\``, 'gs')), ([, code]) => code!);
 
@@ -32,7 +32,9 @@ async function untilBackedUp(): Promise<void> {
   await until(hasAll, { everyMs: 50 });
 }
 
-test('the commands of docs/backup.md bring a lost store back', { skip: process.platform === 'win32' }, async () => {
+test('the commands of docs/operate/backup.md bring a lost store back', {
+  skip: process.platform === 'win32',
+}, async () => {
   writeFileSync(`${base}/broker.conf`, `${blocksOf('properties')[0]}gantryBucketMaxLagMillis=1000\n`);
   let server: Run | undefined;
   let namesrv = '';

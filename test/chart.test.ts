@@ -19,7 +19,7 @@ after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 const PATH = process.env['PATH'] ?? '';
 /** No program sees the user's own cluster. */
 const env = { PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') };
-const page = readFileSync('docs/kubernetes.md', 'utf8');
+const page = readFileSync('docs/reference/helm-chart.md', 'utf8');
 const blocks = Array.from(page.matchAll(/```\w+\n(.*?)```/gs), ([, code]) => code!);
 const alerts = readFileSync('conf/alerts.yaml', 'utf8');
 
@@ -47,7 +47,9 @@ async function render(options: string) {
 
 test('the chart has the alerts of conf/, and each uses a known metric and links to a heading of the manual', () => {
   assert.equal(readFileSync('charts/gantry/files/alerts.yaml', 'utf8'), alerts);
-  const known = ['docs/monitoring.md', 'conf/grafana-dashboard.json'].map((path) => readFileSync(path, 'utf8')).join();
+  const known = ['docs/operate/monitoring.md', 'conf/grafana-dashboard.json']
+    .map((path) => readFileSync(path, 'utf8'))
+    .join();
   for (const { alert, expr, annotations } of parse(alerts).groups[0].rules) {
     for (const name of expr.match(/(gantry|rocketmq)_\w+/g) ?? []) assert.match(known, RegExp(`\\b${name}\\b`), alert);
     const [path, anchor] = annotations.runbook_url.split('#');

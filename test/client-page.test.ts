@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { clientPage } from './client-page.test.support.ts';
 
-test('the code of docs/client.md prints what the page says, and no warning', async () => {
+test('the code of docs/develop/client.md prints what the page says, and no warning', async () => {
   const { program, printed } = clientPage('.');
   const { code } = await transform(program, { loader: 'ts', target: 'node20' });
   // Within the package's folder, its own name leads to the bundle.

@@ -1,5 +1,5 @@
-// Runs the examples of docs/how-to.md in their order, against a `gantry start` with the settings that the page names.
-// Blocks of other languages than sh and ts are left out, because they need Java or RocketMQ's gRPC client.
+// Runs the examples of docs/develop/recipes.md in their order, against a `gantry start` with the settings that the page
+// names. Blocks of other languages than sh and ts are left out, because they need Java or RocketMQ's gRPC client.
 
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
@@ -24,7 +24,7 @@ function shell(line) {
 }
 `;
 
-const page = readFileSync('docs/how-to.md', 'utf8');
+const page = readFileSync('docs/develop/recipes.md', 'utf8');
 const blocks = Array.from(page.matchAll(/```(\w+)\n([\s\S]*?)```/g), ([, language, code]) => ({
   language,
   code: code!,
@@ -40,7 +40,7 @@ function program(): string {
   return SHELL + parts.join('');
 }
 
-test('the examples of docs/how-to.md print what the page says', async (context) => {
+test('the examples of docs/develop/recipes.md print what the page says', async (context) => {
   const dir = mkdtempSync(join(tmpdir(), 'gantry-how-to-'));
   const settings = join(dir, 'broker.conf');
   writeFileSync(settings, blocks.find(({ language }) => language === 'properties')!.code);

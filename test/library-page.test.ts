@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 
-test('the examples of docs/library.md print what the page says', async (context) => {
+test('the examples of docs/reference/library.md print what the page says', async (context) => {
   const dir = mkdtempSync(join(tmpdir(), 'gantry-library-'));
   context.after(() => rmSync(dir, { recursive: true }));
-  const examples = Array.from(readFileSync('docs/library.md', 'utf8').matchAll(/```ts\n([\s\S]*?)```/g));
+  const examples = Array.from(readFileSync('docs/reference/library.md', 'utf8').matchAll(/```ts\n([\s\S]*?)```/g));
   const program = examples.map(([, code]) => code!.replace("'./my-store'", JSON.stringify(dir))).join('');
   const printed = Array.from(program.matchAll(/\/\/ → (.*\n)/g), ([, line]) => line);
   // Within the package's folder, its own name leads to the bundle.

@@ -187,22 +187,22 @@ test("every line of a page's configuration files sets a setting that conf/ expla
   );
 });
 
-/** Returns the first two cells of each row of the tables in one section of docs/errors.md. */
+/** Returns the first two cells of each row of the tables in one section of docs/reference/error-codes.md. */
 function errorRows(heading: string): Array<[string, string]> {
-  const section = read('docs/errors.md')
+  const section = read('docs/reference/error-codes.md')
     .split(/^## /m)
     .find((text) => text.startsWith(heading))!;
   return Array.from(section.matchAll(/^\| ([-\d`][^|]*)\|([^|]*)\|/gm), ([, first, second]) => [first!, second!]);
 }
 
-test('docs/errors.md lists exactly the codes of the library', () => {
+test('docs/reference/error-codes.md lists exactly the codes of the library', () => {
   const listed = errorRows('Codes of the library').flatMap(([names]) => matches(names, /`(\w+)`/g));
   assert.deepEqual(listed.sort(), Object.keys(ErrorCode).sort());
 });
 
 const NUMBERED = { 'Exit codes': ExitCode, 'Response codes': ResponseCode, 'Codes over gRPC': Code };
 for (const [heading, codes] of Object.entries(NUMBERED)) {
-  test(`"${heading}" in docs/errors.md lists exactly the numbers and names of the source`, () => {
+  test(`"${heading}" in docs/reference/error-codes.md lists exactly the numbers and names of the source`, () => {
     const listed = errorRows(heading).flatMap(([numbers, names]) =>
       matches(names, /`(\w+)`/g).map((name, at) => [name, Number(numbers.split(',')[at])]),
     );
@@ -210,8 +210,8 @@ for (const [heading, codes] of Object.entries(NUMBERED)) {
   });
 }
 
-test('docs/library.md has a row for every entry point, and names only what that exports', async () => {
-  const rows = Array.from(read('docs/library.md').matchAll(/^\| `gantry(\/\w+)?` \|[^|]*\|([^|]*)\|/gm));
+test('docs/reference/library.md has a row for every entry point, and names only what that exports', async () => {
+  const rows = Array.from(read('docs/reference/library.md').matchAll(/^\| `gantry(\/\w+)?` \|[^|]*\|([^|]*)\|/gm));
   const entryPoints = Object.keys(JSON.parse(read('package.json')).exports).filter((key) => !key.endsWith('.json'));
   assert.deepEqual(rows.map(([, path]) => `.${path ?? ''}`).sort(), entryPoints.sort());
   for (const [, path = '/index', names] of rows) {

@@ -1,10 +1,10 @@
-// docs/mqadmin.md is made from the list of sub-commands; this says when it was forgotten.
+// docs/reference/mqadmin.md is made from the list of sub-commands; this says when it was forgotten.
 
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { PAGE, renderPage } from './interop/mqadmin/page.ts';
 
-test('docs/mqadmin.md is what the list of sub-commands says (node dist/test/interop/mqadmin/page.js makes it anew)', () => {
+test('the page of mqadmin is current (node dist/test/interop/mqadmin/page.js regenerates it)', () => {
   assert.equal(readFileSync(PAGE, 'utf8'), renderPage());
 });

@@ -10,7 +10,7 @@ image:
 brokers: 1
 # Brokers in each group. With three, one may be away.
 replicas: 3
-# Name servers, each with a controller inside. Changing their number takes the steps in docs/controller.md.
+# Name servers, each with a controller inside. Changing their number takes the steps in docs/reference/controller.md.
 controllers: 3
 # Proxies, which serve gRPC clients and all clients outside the cluster.
 proxies: 2
@@ -86,7 +86,7 @@ ports:
 storage:
   # The default is the cluster's default class.
   className: ""
-  # Kubernetes refuses a plain upgrade that changes a size. docs/kubernetes.md has the steps.
+  # Kubernetes refuses a plain upgrade that changes a size. docs/reference/helm-chart.md has the steps.
   broker: 50Gi
   controller: 1Gi
 

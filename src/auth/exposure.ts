@@ -13,7 +13,7 @@ export function exposureWarning(host: string, authenticates: boolean): string | 
   if (authenticates || !isExposed(host)) return undefined;
   return (
     `listening on ${host} without access control, so anyone who reaches it can read and change everything: ` +
-    'set authenticationEnabled=true and authorizationEnabled=true (docs/security.md), or use --host 127.0.0.1'
+    'set authenticationEnabled=true and authorizationEnabled=true (docs/operate/security.md), or use --host 127.0.0.1'
   );
 }
 
@@ -22,7 +22,7 @@ export function changeExposureWarning(host: string, server: string, requiresSign
   if (requiresSignature || !isExposed(host)) return undefined;
   return (
     `the ${server} listens on ${host} and asks for no signature, so anyone who reaches it can take brokers out of ` +
-    `service: set gantrySignatureRequired=true in the ${server}'s own file (docs/security.md)`
+    `service: set gantrySignatureRequired=true in the ${server}'s own file (docs/operate/security.md)`
   );
 }
 
@@ -45,7 +45,7 @@ export function reportExposure(
       text: `The port for replicas on ${host} bypasses access control: whoever can connect to it can read all messages.`,
       advice:
         'Set gantryHaLoginRequired=true if all replicas are Gantry brokers. Otherwise name the replicas in ' +
-        'gantryHaAllowedAddresses or gantryHaTrustedSubjects (docs/security.md).',
+        'gantryHaAllowedAddresses or gantryHaTrustedSubjects (docs/operate/security.md).',
     });
   }
   return exposure;

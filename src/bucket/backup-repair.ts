@@ -1,5 +1,5 @@
-// Finds objects of the backup that are lost or corrupt, and stores them again (docs/cold-tier.md, "Lost and corrupt
-// objects").
+// Finds objects of the backup that are lost or corrupt, and stores them again (docs/reference/cold-tier.md, "Lost and
+// corrupt objects").
 //
 //   a read, the indexer, the check before a file leaves the disk, or the scrub ─► damage ─┬─► a piece: from the disk
 //                                                                                         ├─► a page: from the pieces

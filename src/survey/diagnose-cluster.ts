@@ -150,7 +150,8 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
       severity: 'warning',
       figures: { address, reason: error },
       text: `The controller ${address} ${state}.${size > 1 ? ` ${spareText(size, absent.length)}` : ''}`,
-      advice: 'Start it, or check the network to it. If it is gone for good, replace it as docs/controller.md says.',
+      advice:
+        'Start it, or check the network to it. If it is gone for good, replace it (docs/reference/controller.md).',
     };
   }
   if (absent.length === 0 && size === 2) yield pairOfVoters('controllers');
@@ -193,7 +194,7 @@ function* unsigned(
       severity: 'warning',
       figures: { address },
       text: `The brokers check their users, but the ${kind} ${address} takes changes from anybody.`,
-      advice: 'Set gantrySignatureRequired=true there, as docs/security.md says.',
+      advice: 'Set gantrySignatureRequired=true there, as docs/operate/security.md says.',
     };
   }
 }

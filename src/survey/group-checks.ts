@@ -151,7 +151,7 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
     });
     if (replicas.length === 0) {
       const text = `The controller does not know ${address}, so it cannot elect it. It may have lost its store.`;
-      yield problem('unknown-to-controller', text, 'Read the logs of both, and see docs/controller.md.');
+      yield problem('unknown-to-controller', text, 'Read the logs of both, and see docs/reference/controller.md.');
     } else if (replicas.every(({ alive }) => alive === false)) {
       const text = `The controller gets no heartbeats from ${address}, so it cannot elect it.`;
       yield problem('unknown-to-controller', text, "Check that broker's controllerAddr, and the network between them.");

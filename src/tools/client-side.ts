@@ -33,10 +33,12 @@ export function withHint(namesrvAddr: string, error: unknown): unknown {
   if (code !== 'REMOTING_CONNECT' && code !== 'REMOTING_CLOSED') return error;
   if (message.includes(' gives no name servers: ')) return new CommandFailure(`${message}; -n names another one`);
   if (/certificate|TLS|SSL/.test(message)) {
-    return new CommandFailure(`${message}; docs/security.md explains GANTRY_TLS and the variables for certificates`);
+    return new CommandFailure(
+      `${message}; docs/operate/security.md explains GANTRY_TLS and the variables for certificates`,
+    );
   }
   if (code === 'REMOTING_CLOSED') {
-    return new CommandFailure(`${message}; if the server requires TLS, see GANTRY_TLS in docs/security.md`);
+    return new CommandFailure(`${message}; if the server requires TLS, see GANTRY_TLS in docs/operate/security.md`);
   }
   const entries = splitEntries(namesrvAddr);
   const isNameServer = entries.some((address) => message.includes(address));
@@ -64,7 +66,7 @@ export function refusalWithHint(text: string): CommandFailure {
     return new CommandFailure(`the broker asks for a user: set ${variables}`);
   if (text.includes('has no permission to access')) {
     return new CommandFailure(
-      `${text}; an administrator can grant it (docs/security.md), or set ${variables} to another user`,
+      `${text}; an administrator can grant it (docs/operate/security.md), or set ${variables} to another user`,
     );
   }
   return new CommandFailure(/User:|signature/.test(text) ? `${text}; check ${variables}` : text);

@@ -1,4 +1,5 @@
-// These are the ways in which a command ends. Scripts may rely on the codes, and docs/errors.md lists them.
+// These are the ways in which a command ends. Scripts may rely on the codes, and docs/reference/error-codes.md lists
+// them.
 
 import { errorText, GantryError } from '../common/index.ts';
 import { safeText } from './output/text.ts';

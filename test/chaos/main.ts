@@ -1,4 +1,5 @@
-// The command `npm run chaos`: real clusters under faults, with real clients. docs/chaos.md says what is checked.
+// The command `npm run chaos`: real clusters under faults, with real clients. docs/internals/chaos.md says what is
+// checked.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,4 +1,5 @@
-// Checks that programs, scripts and stores of each release work with today's package. docs/promises.md describes it.
+// Checks that programs, scripts and stores of each release work with today's package. docs/internals/promises.md
+// describes it.
 //
 //   npm run promises                        the quick checks of all releases
 //   npm run promises -- --full              the slow ones too

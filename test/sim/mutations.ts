@@ -1,7 +1,7 @@
 // Shows that the simulation can fail. `npm run mutations` puts each fault of mutation-list.ts into a copy of the
 // compiled engine, runs up to `--seeds` histories (default 300) on it, and prints which seed noticed first and what it
 // said. The exit code is 1 if a fault is not noticed, or if its place in the code is gone. `--only WORD` chooses the
-// mutations whose name holds a word, and `--markdown` prints the table of docs/reliability.md.
+// mutations whose name holds a word, and `--markdown` prints the results as a table.
 
 import { spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

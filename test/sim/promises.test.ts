@@ -1,5 +1,5 @@
-// A test for each cell of the table in docs/reliability.md: what an acknowledged message survives on a single broker.
-// What replicas add is tested in cluster/.
+// A test for each cell of the table in docs/concepts/guarantees.md: what an acknowledged message survives on a single
+// broker. What replicas add is tested in cluster/.
 
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';

@@ -1,6 +1,6 @@
-// Chooses where the credentials for S3 come from, and keeps them fresh (docs/backup.md, "Credentials"). A file is read
-// again once a minute, and whenever the credentials expire or are refused. A service is asked again before they expire.
-// If that fails, the previous credentials stay in use until the server refuses them.
+// Chooses where the credentials for S3 come from, and keeps them fresh (docs/reference/bucket.md, "Credentials"). A
+// file is read again once a minute, and whenever the credentials expire or are refused. A service is asked again before
+// they expire. If that fails, the previous credentials stay in use until the server refuses them.
 
 import { durationText, errorText, timeText } from '../../common/index.ts';
 import { awsContainerRole, awsProfile } from './aws-roles.ts';

@@ -3,7 +3,7 @@
 //
 //   - parsing, checks and `gantry config explain` read it as a `Setting`;
 //   - `ConfigOf` makes it a field of a type such as MessageStoreConfig, and `defaultsOf` gives that field its default;
-//   - scripts/make-conf.ts writes it into conf/ or, if it has `missing`, into docs/compatibility.md.
+//   - scripts/make-conf.ts writes it into conf/ or, if it has `missing`, into docs/reference/compatibility.md.
 //
 // To add a setting, add a row. To make a missing one work, remove `missing` from its row. Then read the new field in
 // the code, and run scripts/make-conf.ts.

@@ -118,7 +118,7 @@ export class DamageBook {
       text: `The log is damaged in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
       advice:
         'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then, a replica that lacks them ' +
-        `copies nothing from there on. If no copy exists, see "If no copy has the bytes" in docs/self-repair.md.${this.#offer}`,
+        `copies nothing from there on. If no copy exists, see "If no copy has the bytes" in docs/reference/self-repair.md.${this.#offer}`,
     });
   }
 }

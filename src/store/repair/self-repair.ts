@@ -1,4 +1,4 @@
-// Runs self-repair in an open store (docs/self-repair.md).
+// Runs self-repair in an open store (docs/reference/self-repair.md).
 //
 //   new bytes, still in memory ──► sums (sum-table.ts) ◄── compared by ──┬── the background pass (pass.ts)
 //                                                                        ├── reads from the disk (read-guard.ts)

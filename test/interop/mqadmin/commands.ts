@@ -1,5 +1,5 @@
 // Every sub-command of RocketMQ's mqadmin: what is run, in this order, and what differs with Gantry. The scenario `mqadmin` runs the list
-// against a Java cluster and against Gantry; the table of docs/mqadmin.md is made from it (page.ts).
+// against a Java cluster and against Gantry; the table of docs/reference/mqadmin.md is made from it (page.ts).
 
 /** One call. `{x}` stands for a value of the system that is asked. */
 export interface Run {
@@ -38,7 +38,7 @@ function works(name: string, runs: readonly Words[], more: Partial<Command> = {}
 }
 
 const LIVE = '-g G-AdminLive';
-const CONTAINER = 'It goes to [`gantry container`](cluster.md#a-broker-container).';
+const CONTAINER = 'It goes to [`gantry container`](local-cluster.md#a-broker-container).';
 const BROKER = '-b {broker}';
 const SYSTEM_TOPIC = {
   note: 'The refusal of a system topic also names the setting that causes it.',

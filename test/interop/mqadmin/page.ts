@@ -1,4 +1,5 @@
-// Writes docs/mqadmin.md from the list of sub-commands. Run it after a change of the list: node dist/test/interop/mqadmin/page.js
+// Writes docs/reference/mqadmin.md from the list of sub-commands. Run it after a change of the list: node
+// dist/test/interop/mqadmin/page.js
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,7 +7,7 @@ import { ROOT } from '../toolchain.ts';
 import { ALL_COMMANDS } from './commands.ts';
 
 /** Where it lies. */
-export const PAGE: string = join(ROOT, 'docs/mqadmin.md');
+export const PAGE: string = join(ROOT, 'docs/reference/mqadmin.md');
 
 const HEAD = `# mqadmin
 

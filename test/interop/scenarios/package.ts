@@ -1,5 +1,6 @@
-// The package as others get it: packed, installed in a folder outside this repository, and used as docs/test-broker.md says. Every recipe of
-// that page is run as it stands there, and so is the code of docs/client.md.
+// The package as others get it: packed, installed in a folder outside this repository, and used as
+// docs/develop/testing.md says. Every recipe of that page is run as it stands there, and so is the code of
+// docs/develop/client.md.
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
@@ -42,7 +43,7 @@ async function project(env: Env, ...tools: string[]): Promise<string> {
   const tarball = readdirSync(env.dir).find((name) => name.endsWith('.tgz'))!;
   writeFileSync(join(folder, 'package.json'), '{ "private": true }\n');
   await run(folder, 'npm', 'install', '--no-audit', '--no-fund', join(env.dir, tarball), ...tools);
-  const page = readFileSync(join(ROOT, 'docs/test-broker.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/develop/testing.md'), 'utf8');
   for (const [, name, text] of page.matchAll(/<!-- file: (\S+) -->\n```\w+\n([\s\S]*?)```/g)) {
     mkdirSync(join(folder, dirname(name!)), { recursive: true });
     writeFileSync(join(folder, name!), text!);
