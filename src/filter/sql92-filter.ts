@@ -6,7 +6,8 @@
 import { indexOfByte, sameBytes } from '../common/index.ts';
 import { compareDoubles, isInt, javaDouble, plainInteger } from './java-number.ts';
 import { compareValues, equalValues, FAILED, JavaNumber, type JavaValue } from './java-value.ts';
-import { type Expression, type Order, type Part, parseSql92, refusal } from './sql92-tree.ts';
+import { type Order, type Part, refusal } from './sql92-parser.ts';
+import { type Expression, parseSql92 } from './sql92-tree.ts';
 
 /** What an expression says of a message. */
 export const Verdict = { NO: 0, YES: 1, NULL: 2, FAIL: 3 } as const;

@@ -1,8 +1,25 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tokensOf } from './sql92-lexer.ts';
+import { Kind, tokenAt } from './sql92-lexer.ts';
 
-test('a letter stands for each token, words whatever their case, blanks and comments for none', () => {
+/** A letter for each value of `Kind`. */
+const LETTERS = '........NAOBITFUSCWEdf.si=!>g<l(,)+-';
+
+/** Returns a letter and the text of each token. An invalid token is a question mark, and ends the list. */
+function tokensOf(text: string): { letters: string; images: string[] } {
+  const images: string[] = [];
+  let letters = '';
+  for (let at = 0; ; ) {
+    const token = tokenAt(text, at);
+    if (token.kind === Kind.EOF) return { letters, images };
+    if (token.kind === Kind.NOTHING) return { letters: `${letters}?`, images };
+    letters += LETTERS[token.kind]!;
+    images.push(token.image);
+    at = token.at + token.image.length;
+  }
+}
+
+test('keywords are tokens whatever their case, and blanks and comments are skipped', () => {
   const text = "not a1 >= -1.5e3 -- to the end of the line\r\nAnd b_$ <>/* here */'it''s' OR 01 BETWEEN 2L";
   assert.deepEqual(tokensOf(text), {
     letters: 'Nig-fAi!sOddBd',

@@ -1,7 +1,5 @@
 // Splits an SQL92 expression into tokens. Keywords ignore case, blanks and comments are skipped, and the longest match
 // wins. RocketMQ calls this SelectorParserTokenManager.
-//
-// Each token becomes one letter for the parser, which keeps expressions with thousands of terms fast.
 
 /** The kinds are those of RocketMQ's SelectorParserConstants. NOTHING stands for a place where no token begins. */
 export const Kind = {
@@ -36,9 +34,6 @@ export const Kind = {
   MINUS: 35,
 } as const;
 
-/** The letter that stands for each kind of token in sql92.peggy. The index is the value in `Kind`. */
-const LETTERS = '........NAOBITFUSCWEdf.si=!>g<l(,)+-';
-const NOTHING_LETTER = '?';
 const WORDS = new Map<string, number>(
   (['NOT', 'AND', 'OR', 'BETWEEN', 'IN', 'TRUE', 'FALSE', 'NULL', 'IS'] as const).map((word) => [word, Kind[word]]),
 );
@@ -94,20 +89,6 @@ export function tokenAt(text: string, from: number): Token {
   const end = endOf(text, at);
   const image = text.slice(at, end);
   return { kind: end === at ? Kind.NOTHING : kindOf(image), image, at };
-}
-
-/** Returns one letter and the text of each token, for the parser. Stops at the first invalid token. */
-export function tokensOf(text: string): { letters: string; images: string[] } {
-  const images: string[] = [];
-  let letters = '';
-  for (let at = 0; ; ) {
-    const token = tokenAt(text, at);
-    if (token.kind === Kind.EOF) return { letters, images };
-    if (token.kind === Kind.NOTHING) return { letters: letters + NOTHING_LETTER, images };
-    letters += LETTERS[token.kind]!;
-    images.push(token.image);
-    at = token.at + token.image.length;
-  }
 }
 
 /** Returns the position after blanks and comments. A line comment must end with a line break. */

@@ -1,7 +1,7 @@
 // Builds the tree of an SQL92 expression and checks its operand types. Error texts are RocketMQ's, because clients show
 // them. RocketMQ has this in SelectorParser, ComparisonExpression and UnaryExpression.
 
-import { GantryError } from '../common/index.ts';
+import type { GantryError } from '../common/index.ts';
 import {
   compareValues,
   decimalValue,
@@ -11,12 +11,7 @@ import {
   type JavaValue,
   valueText,
 } from './java-value.ts';
-import { syntaxComplaint } from './sql92-complaint.ts';
-import { tokensOf } from './sql92-lexer.ts';
-import { sql92Parser } from './sql92-parser.ts';
-
-export type Order = '>' | '>=' | '<' | '<=';
-export type Part = 'CONTAINS' | 'STARTSWITH' | 'ENDSWITH';
+import { type Order, type Part, parse, type Raw, refusal } from './sql92-parser.ts';
 
 /** An expression whose types are checked. `cast` is a property that is used where a boolean is expected. */
 export type Expression =
@@ -29,21 +24,6 @@ export type Expression =
   | { kind: 'part'; what: Part; not: boolean; of: Expression; text: string }
   | { kind: 'in'; not: boolean; of: Expression; texts: string[] };
 
-/** The generated parser returns this. */
-type Raw =
-  | { kind: 'text' | 'decimal' | 'float'; text: string }
-  | { kind: 'boolean'; value: boolean }
-  | { kind: 'null' }
-  | { kind: 'property'; name: string }
-  | { kind: 'negate' | 'not'; of: Raw }
-  | { kind: 'and' | 'or'; items: Raw[] }
-  | { kind: 'equal' | 'notEqual'; left: Raw; right: Raw }
-  | { kind: 'isNull' | 'isNotNull'; left: Raw }
-  | { kind: 'order'; op: Order; left: Raw; right: Raw }
-  | { kind: 'part'; what: Part; not: boolean; left: Raw; text: string }
-  | { kind: 'between'; not: boolean; left: Raw; low: Raw; high: Raw }
-  | { kind: 'in'; not: boolean; left: Raw; texts: string[] };
-
 const NULL: Expression = { kind: 'constant', value: null };
 
 /**
@@ -52,21 +32,6 @@ const NULL: Expression = { kind: 'constant', value: null };
  */
 export function parseSql92(text: string): Expression {
   return asBoolean(checked(parse(text)));
-}
-
-function parse(text: string): Raw {
-  try {
-    const { letters, images } = tokensOf(text);
-    return sql92Parser.parse(letters, { images }) as Raw;
-  } catch (error) {
-    if (error instanceof RangeError) throw error;
-    throw refusal(syntaxComplaint(text));
-  }
-}
-
-/** Returns the error that refuses an expression. `text` is in RocketMQ's words. */
-export function refusal(text: string): GantryError {
-  return new GantryError('SUBSCRIPTION', text, { responseCode: 23 });
 }
 
 function wrong(text: string): GantryError {
