@@ -123,7 +123,7 @@ export class CopyStatus {
   }
 }
 
-function isAway(error: unknown): boolean {
+export function isAway(error: unknown): boolean {
   if (!(error instanceof GantryError)) return false;
   return error.code === 'REMOTING_CONNECT' || error.code === 'REMOTING_CLOSED' || error.message === NO_MASTER;
 }

@@ -9,7 +9,7 @@ import { type Clock, GantryError, type Logger, waitFor } from '../../../common/i
 import type { MessageStore } from '../../../store/index.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { Rounds } from '../role/rounds.ts';
-import { CopyStatus } from './copy-status.ts';
+import { CopyStatus, isAway } from './copy-status.ts';
 import type { StateKind } from './kind.ts';
 import { addPart, type Pass, StateReader } from './state-reader.ts';
 
@@ -37,6 +37,11 @@ type Waiting = Pass & { readonly askedAtMs: number };
 const POLL_MS = 200;
 /** After a failure everything must be copied again, so the pause is longer than usual. */
 const RETRY_MS = 1000;
+/**
+ * A master that has lost its power leaves a half-open connection, on which an answer is awaited until it times out.
+ * Once the machine is back, any write resets that connection. So while an answer is this late, a short request is sent.
+ */
+const PROBE_MS = 400;
 /** How often, in ms, to check whether the log has caught up with the waiting changes. */
 const LOOK_MS = 10;
 
@@ -56,6 +61,8 @@ export class StateCopy {
    */
   #waiting: Waiting[] = [];
   #hasFailed = false;
+  /** Whether the last round has failed only for lack of a master, which costs that master nothing. */
+  #wasAway = false;
   /** When whole tables and statistics were last asked for. */
   #wholeAtMs = Number.NEGATIVE_INFINITY;
 
@@ -100,7 +107,7 @@ export class StateCopy {
 
   #pauseMs(): number {
     const { gantrySlaveSyncInterval } = this.#deps.config;
-    if (this.#hasFailed) return Math.min(gantrySlaveSyncInterval, RETRY_MS);
+    if (this.#hasFailed) return Math.min(gantrySlaveSyncInterval, this.#wasAway ? POLL_MS : RETRY_MS);
     if (!this.#reader.hasFeed && this.#waiting.length === 0) return gantrySlaveSyncInterval;
     // A round that leaves changes waiting for a log that is on its way has had its pause already.
     return this.#waiting.length > 0 && this.#isFollowing() ? 0 : Math.min(gantrySlaveSyncInterval, POLL_MS);
@@ -108,12 +115,14 @@ export class StateCopy {
 
   async #round(): Promise<void> {
     this.#hasFailed = false;
+    this.#wasAway = false;
     try {
       await this.#ask();
       await this.#adoptWaiting();
     } catch (error) {
       // Each change is sent only once.
       this.#hasFailed = true;
+      this.#wasAway = isAway(error);
       this.restart();
       this.#status.failed(titlesOf(this.#adopter.kinds), error);
     }
@@ -125,10 +134,13 @@ export class StateCopy {
     const { dispatched } = store.watermarks;
     const isDue = askedAtMs - this.#wholeAtMs >= config.gantrySlaveSyncInterval;
     if (isDue) this.#wholeAtMs = askedAtMs;
-    const pass = await this.#read(dispatched, isDue).catch((error: unknown) => {
-      this.isReachable = false;
-      throw error;
-    });
+    const probe = peerClock.every(PROBE_MS, () => void this.#master.haAddress().catch(() => {}));
+    const pass = await this.#read(dispatched, isDue)
+      .catch((error: unknown) => {
+        this.isReachable = false;
+        throw error;
+      })
+      .finally(() => probe.cancel());
     this.#checkLog(pass.logEnd, dispatched);
     // A master without a journal overrides what its predecessors wrote there, so that must be adopted first.
     if (pass.journal === undefined && this.#isFollowing() && (await this.#adopter.replay())) return this.restart();
