@@ -16,7 +16,7 @@ test('on a real disk, a moved store stays its own, and a backup is noticed where
   renameSync(`${folder}/first`, `${folder}/store`);
   assert.deepEqual(at('store').read(), origin);
   copy('store', 'backup');
-  assert.deepEqual([at('backup').exists, at('backup').read()], [true, undefined]);
+  assert.deepEqual([at('backup').identity !== undefined, at('backup').read()], [true, undefined]);
   at('store').write(origin);
   copy('backup', 'store');
   assert.equal(at('store').read(), undefined);

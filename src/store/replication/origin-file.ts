@@ -41,8 +41,9 @@ export class OriginFile {
     this.#path = `${this.#folder}/replica`;
   }
 
-  get exists(): boolean {
-    return this.#fs.stat(this.#path) !== undefined;
+  /** Differs between any two copies of the file. It is undefined if there is no file. */
+  get identity(): string | undefined {
+    return this.#fs.stat(this.#path) && this.#identityOf(this.#path);
   }
 
   /** Returns undefined if the file is missing, damaged or a copy. @throws GantryError IO */

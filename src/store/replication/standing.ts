@@ -40,8 +40,8 @@ const MEASURE_MS = 250;
 export class Standing {
   /** What the last run left. It is undefined if this store is empty, a copy, or new to Gantry's replication. */
   readonly origin: Origin | undefined;
-  /** Whether this store is the copy of one that ran in a group. */
-  readonly isCopy: boolean;
+  /** If this store is restored, or the copy of one that ran in a group, this tells it from all other such copies. */
+  readonly copyId: string | undefined;
   /** Set from when the log begins anew until the state that belongs to it has been copied. */
   awaitsSnapshot = false;
   readonly #deps: StandingDependencies;
@@ -63,8 +63,12 @@ export class Standing {
     this.#diskFault = diskFault;
     this.#file = new OriginFile(deps.fs, deps.config.storePathRootDir);
     this.origin = this.#file.read();
-    this.isCopy = this.origin === undefined && this.#file.exists;
+    this.copyId = this.origin === undefined ? this.#file.identity : undefined;
     this.#startedAt = deps.clock.monotonic();
+  }
+
+  get isCopy(): boolean {
+    return this.copyId !== undefined;
   }
 
   get trust(): Trust {

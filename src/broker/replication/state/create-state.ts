@@ -41,7 +41,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     ...deps,
     table,
     isMaster,
-    isRestored: () => store.replication.standing.isCopy,
+    copyId: () => store.replication.standing.copyId,
     hasReplicas: () => state.hasReplicas(),
   });
   const backupOnly = (name: string, list: NonNullable<StateKind['files']>): StateKind => {

@@ -15,7 +15,8 @@ export interface SettingDependencies {
   readonly settings: RuntimeConfig;
   readonly table: EntryTable;
   isMaster(): boolean;
-  isRestored(): boolean;
+  /** Identifies a store that was restored or copied. */
+  copyId(): string | undefined;
   /** Whether this broker is a master that has, or should have, replicas. */
   hasReplicas(): boolean;
 }
@@ -79,15 +80,18 @@ export class SettingKind implements StateKind {
    * group without a file of its own. A setting that has another value than at the last start stays as it is.
    */
   restore(): void {
-    const { isRestored, settings, table } = this.#deps;
+    const { settings, table } = this.#deps;
+    const copyId = this.#deps.copyId();
     for (const key of [...table.keys()]) {
       const entry = table.entry(key)!;
-      const isLost = isRestored() || (!settings.hasOwnFile && entry['inGroup'] === true);
+      // Each copy makes a change only once, because its file keeps it. A copy of that copy may have another file.
+      const isRestored = copyId !== undefined && (entry['restoredIn'] !== copyId || !settings.hasOwnFile);
+      const isLost = isRestored || (!settings.hasOwnFile && entry['inGroup'] === true);
       // The file of a restored broker may be the original one, which has none of the saved changes.
-      const bases = [readText(entry, 'atStart'), isRestored() ? readText(entry, 'original') : undefined];
+      const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
       if (!isLost || !bases.includes(this.#valueOf(key))) continue;
       this.#change(key, readText(entry, 'value') ?? '');
-      table.adoptEntry(key, settings.hasOwnFile ? { ...entry, atStart: null, original: null } : entry);
+      table.adoptEntry(key, isRestored ? { ...entry, restoredIn: copyId } : entry);
     }
   }
 
