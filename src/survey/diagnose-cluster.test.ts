@@ -29,6 +29,7 @@ class Scripted {
   notInSync: string[] = [];
   stopped: object[] = [];
   logBegins: Record<string, number> = {};
+  firstMs = -1;
   logEnds: Record<string, number> = {};
   settings: Record<string, string>;
 
@@ -97,6 +98,7 @@ class Scripted {
         return {
           table: {
             commitLogMinOffset: `${this.logBegins[address] ?? 0}`,
+            earliestMessageTimeStamp: `${this.firstMs}`,
             commitLogMaxOffset: `${this.logEnds[address] ?? 100}`,
           },
         };
@@ -113,6 +115,18 @@ const STATES: Array<[string, Record<string, string>, (cluster: Scripted) => unkn
   ['a whole group under controllers', CONTROLLED, () => {}, []],
   ['a whole DLedger group', LEDGER, () => {}, []],
   ['a slave that has only the last file', {}, (c) => (c.logBegins[B] = 50), [`g at ${B}: replica-incomplete`]],
+  [
+    'a slave that lacks only expired messages',
+    { fileReservedTime: '72' },
+    (c) => Object.assign(c, { logBegins: { [B]: 50 }, firstMs: new FakeClock().now() - 73 * 3_600_000 }),
+    [],
+  ],
+  [
+    'a slave that lacks messages which are about to expire',
+    { fileReservedTime: '72' },
+    (c) => Object.assign(c, { logBegins: { [B]: 50 }, firstMs: new FakeClock().now() - 71 * 3_600_000 }),
+    [`g at ${B}: replica-incomplete`],
+  ],
   [
     'a group that was stopped',
     {},

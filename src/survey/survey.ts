@@ -8,6 +8,8 @@ import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { type AdminRequests, PROMPT_MS, type Reported } from './requests.ts';
 import { type BrokerPlace, type Routes, routesAt } from './routes.ts';
 
+const HOUR_MS = 3_600_000;
+
 export interface SurveyOptions {
   readonly requests: AdminRequests;
   readonly clock: Clock;
@@ -289,22 +291,26 @@ export function replicaPlaces(controllers: readonly ControllerGroup[], members: 
  * meanwhile is not reported as behind.
  */
 async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberState[]): Promise<MemberState[]> {
-  const logOf = async ({ address }: MemberState): Promise<{ begin: number; end: number }> => {
+  const logOf = async ({ address }: MemberState): Promise<{ begin: number; end: number; firstMs: number }> => {
     type Info = { table: Record<string, string> };
     const info = await requests.json<Info>(address, 'GET_BROKER_RUNTIME_INFO').catch(() => undefined);
-    return { begin: Number(info?.table['commitLogMinOffset']), end: Number(info?.table['commitLogMaxOffset']) };
+    const of = (name: string): number => Number(info?.table[name]);
+    return { begin: of('commitLogMinOffset'), end: of('commitLogMaxOffset'), firstMs: of('earliestMessageTimeStamp') };
   };
   const masters = group.filter(({ isMaster }) => isMaster);
   if (masters.length !== 1 || group.length === 1) return group;
   const target = await logOf(masters[0]!);
   const isBackedUp = masters[0]!.report?.broker.bucket?.state === 'uploading';
+  const expiredToMs = clock.now() - Number(masters[0]!.settings.get('fileReservedTime')) * HOUR_MS;
   const follow = async (slave: MemberState): Promise<MemberState> => {
     for (let look = 0; ; look++) {
-      const { begin, end } = await logOf(slave);
+      const { begin, end, firstMs } = await logOf(slave);
       const missingBytes = target.end - end;
       // A log without files begins at -1.
       // With a bucket, the members remove their files at different times, and the backup has the older log.
-      const missingOldBytes = target.begin < 0 || isBackedUp ? 0 : begin - target.begin;
+      // A master that has copied its log keeps expired messages longer, since the age of a file counts from its last write.
+      const hasExpired = firstMs > 0 && firstMs <= expiredToMs;
+      const missingOldBytes = target.begin < 0 || isBackedUp || hasExpired ? 0 : begin - target.begin;
       if (!(missingBytes > 0)) return missingOldBytes > 0 ? { ...slave, missingOldBytes } : slave;
       if (look === CATCH_UP_LOOKS) return { ...slave, missingBytes };
       await new Promise<void>((resolve) => clock.after(CATCH_UP_MS / CATCH_UP_LOOKS, resolve));
