@@ -1,9 +1,9 @@
 // Deliberate engine bugs that the simulation must detect. Each replaces texts in the compiled code, so production code
 // needs no switch. Each text must occur exactly once, so an outdated mutation is noticed at once.
 
+import { CLUSTER_MUTATIONS } from './brokers/election-mutations.ts';
 import { STATE_MUTATIONS } from './brokers/mutation-list.ts';
 import { BUCKET_MUTATIONS } from './bucket/mutation-list.ts';
-import { CLUSTER_MUTATIONS } from './cluster/mutation-list.ts';
 import { DLEDGER_MUTATIONS } from './dledger/mutation-list.ts';
 import { RAFT_MUTATIONS } from './raft/mutation-list.ts';
 

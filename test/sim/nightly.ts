@@ -9,10 +9,10 @@
 //   --damage refuse|cut|skip         flips bits of durable records too, and implies --plain
 //   --recovery                       lets starts save their progress all the time, and interrupts most of them
 //   --no-self-repair                 turns self-repair off. Otherwise half of the seeds have it, in the histories of
-//                                    one store and of --cluster
+//                                    one store
 //   --kinds, --pop, --compaction     simulate all kinds of queues, pops, or a compacted topic
-//   --cluster, --raft, --dledger     simulate a master with two slaves and a controller, a Raft group, or a DLedger
-//                                    group on real stores
+//   --cluster, --raft, --dledger     simulate the elections of three real brokers, a Raft group, or a DLedger group
+//                                    on real stores
 //   --bucket                         simulates masters that upload to a bucket which fails, and restores a store;
 //                                    each seed then runs the history of --cold too
 //   --cold                           simulates a group whose old messages are read from a bucket which fails
@@ -20,11 +20,11 @@
 import { mock } from 'node:test';
 import { parseArgs } from 'node:util';
 import { FailStop } from '../../src/common/assert.ts';
+import { runElectionsHistory } from './brokers/elections.ts';
 import { runBrokersHistory } from './brokers/history.ts';
 import { MODES } from './brokers/set-up.ts';
 import { runColdHistory } from './bucket/cold-history.ts';
 import { runBucketHistory } from './bucket/history.ts';
-import { runClusterHistory } from './cluster/history.ts';
 import { runCompactionHistory } from './compaction-history.ts';
 import { runLedgerHistory } from './dledger/history.ts';
 import { type HistoryOptions, SEGMENTS, type SegmentsUnderTest } from './history-options.ts';
@@ -113,9 +113,8 @@ const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
   if (values.cold) return await runColdHistory(seed, more.trace);
   if (values.dledger) return await runLedgerHistory(seed, more.trace);
   if (values.raft) return runRaftHistory(seed, more.trace);
-  // Eight seeds in a row have it, because the mode of a cluster is the seed modulo 8.
   const selfRepair = !values['no-self-repair'] && seed % 16 >= 8;
-  if (values.cluster) return await runClusterHistory(seed, more.trace, selfRepair);
+  if (values.cluster) return await runElectionsHistory(seed, more.trace);
   if (values.kinds) return await runKindsHistory(seed);
   if (values.compaction) return await runCompactionHistory(seed, more);
   return values.pop ? await runPopHistory(seed, more) : await runHistory(seed, { ...more, selfRepair });

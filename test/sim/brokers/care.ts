@@ -3,7 +3,7 @@
 
 import assert from 'node:assert/strict';
 import type { Machine } from './machine.ts';
-import type { Model } from './model/model.ts';
+import type { World } from './model/feature.ts';
 import { attempt, type Operator, type Problem } from './operator.ts';
 
 const LOOK_MS = 300;
@@ -38,7 +38,9 @@ const STEPS: readonly Step[] = [
   },
 ];
 
-export async function untilHealthy(model: Model): Promise<void> {
+export type Care = Pick<World, 'count' | 'operator' | 'time' | 'trace'>;
+
+export async function untilHealthy(model: Care): Promise<void> {
   const { operator, time, trace } = model;
   const startedAt = time.elapsed;
   let since = new Map<string, number>();

@@ -14,7 +14,7 @@ import {
 import { Controller } from '../../../src/controller/index.ts';
 import { readWhole, saveDurably } from '../../../src/io/index.ts';
 import { NameServer } from '../../../src/namesrv/index.ts';
-import { defaultStoreConfig, type MessageStoreConfig } from '../../../src/store/index.ts';
+import { defaultStoreConfig, type MessageStore, type MessageStoreConfig } from '../../../src/store/index.ts';
 import { brokerIdOf, haPortOption } from '../../../src/tools/start-replication.ts';
 import { forkRandom, Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { INNER_LOGIN, type SetUp } from './set-up.ts';
@@ -83,6 +83,11 @@ export class Cluster {
     return this.brokers.find((broker) => addressOf(broker) === address);
   }
 
+  /** Returns the store of a broker that has started and still runs. */
+  storeOf({ process, server }: Machine): MessageStore | undefined {
+    return process.isAlive && server instanceof Broker ? server.internals.store : undefined;
+  }
+
   /** Returns the bucket as the present process of a machine reaches it. */
   bucketFor({ process }: Machine): MemoryBucket {
     const { time } = this.#around;
@@ -100,7 +105,12 @@ export class Cluster {
     if (broker.disk.stat(CONFIG_FILE) === undefined) {
       const { namesrvAddr, setUp } = this;
       const own = { brokerName: BROKER_NAME, brokerIP1: broker.ip, storePathRootDir: STORE, namesrvAddr };
-      const all = Object.entries({ ...setUp.settings, ...own, ...this.groupSettings(broker) });
+      const all = Object.entries({
+        ...setUp.settings,
+        ...own,
+        ...this.groupSettings(broker),
+        ...setUp.overrides?.broker,
+      });
       saveDurably(broker.disk, CONFIG_FILE, all.map(([key, value]) => `${key}=${value}\n`).join(''));
     }
     return readBrokerSettings({ file: { path: CONFIG_FILE, text: configTextOf(broker) }, strict: true });
@@ -129,15 +139,16 @@ export class Cluster {
           dLegerSelfId: `n${brokers.indexOf(broker)}`,
         };
       case 'pair': {
-        const [brokerRole, brokerId] = broker === this.fixedMaster ? ['SYNC_MASTER', '0'] : ['SLAVE', '1'];
-        return { brokerRole, brokerId, totalReplicas: '2', inSyncReplicas: '2' };
+        const id = brokers.filter((one) => one !== this.fixedMaster).indexOf(broker) + 1;
+        const brokerRole = id === 0 ? 'SYNC_MASTER' : 'SLAVE';
+        return { brokerRole, brokerId: String(id), totalReplicas: String(brokers.length), inSyncReplicas: '2' };
       }
     }
   }
 
   #startController(at: number, { network, ...deps }: ProcessDependencies): Promise<Controller> {
     const own = replicaSettings({ controllers: this.controllerAddresses, replicas: this.brokers.length }).controllers;
-    const texts = { ...own[at], ...(this.setUp.hasUsers && INNER_LOGIN) };
+    const texts = { ...own[at], ...(this.setUp.hasUsers && INNER_LOGIN), ...this.setUp.overrides?.controller };
     const overrides = Object.entries(texts).map(([key, value]) => ({ key, value, from: 'the set-up' }));
     return Controller.start({ settings: readNamesrvSettings({ overrides }), storePath: '/data/raft', network, deps });
   }

@@ -1,7 +1,9 @@
-// The faults that may strike at any time and in any combination. None of them destroys what a disk has made durable.
+// The faults of a history. Those of `strike` come at any time and in any combination, and none of them destroys what a
+// disk has made durable. A disk is lost only in a healthy group.
 
 import type { Random } from '../../../src/common/index.ts';
-import type { Cluster } from './cluster.ts';
+import { backupOf, restore } from '../cluster/backup.ts';
+import { type Cluster, STORE } from './cluster.ts';
 import { forkRandom, type Machine, type Surroundings } from './machine.ts';
 import { pick } from './model/feature.ts';
 import { attempt, type Operator } from './operator.ts';
@@ -58,6 +60,48 @@ export class Faults {
     }
     await Promise.all(lasting);
     network.isRough = false;
+  }
+
+  crash(machine: Machine): void {
+    machine.end(this.#cluster.setUp.syncs && this.#random.int(2) === 0 ? 'power cut' : 'kill');
+  }
+
+  /** One disk is emptied or put back from a copy, while other machines may be off. They start again in any order. */
+  async loseDisk(): Promise<void> {
+    const [time, random, { members, setUp }] = [this.#around.time, this.#random, this.#cluster];
+    const victim = pick(random, members);
+    const backup = random.int(2) === 0 ? undefined : backupOf(victim.disk, STORE);
+    const isPair = setUp.mode === 'pair';
+    if (!isPair && random.int(2) === 0) pick(random, members).process.pause(3500);
+    await time.sleep(300 + random.int(3000));
+    const struck = members.filter((machine) => machine === victim || (!isPair && random.int(2) === 0));
+    for (const machine of struck) {
+      this.crash(machine);
+      await time.sleep(random.int(2) * random.int(700));
+    }
+    const how = backup === undefined ? 'empty' : setUp.waitsForEver && !isPair ? 'snapshot' : 'copy';
+    this.#around.trace?.(
+      `--- the disk of ${victim.name} is lost (${how}), and ${struck.map(({ name }) => name)} are off`,
+    );
+    if (how === 'empty') victim.replaceDisk();
+    else restore(victim.disk, backup!, how, STORE);
+    while (struck.length > 0) {
+      await time.sleep(200 + random.int(3000));
+      struck.splice(random.int(struck.length), 1)[0]!.start();
+    }
+  }
+
+  async loseController(): Promise<void> {
+    const [controller] = this.#cluster.controllers as [Machine];
+    controller.replaceDisk();
+    const restarted = this.#cluster.members.filter(
+      () => !this.#cluster.setUp.waitsForEver && this.#random.int(3) === 0,
+    );
+    for (const broker of restarted) this.crash(broker);
+    for (const machine of [controller, ...restarted]) {
+      await this.#around.time.sleep(this.#random.int(1000));
+      machine.start();
+    }
   }
 
   #anyBroker(): Machine {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { runElectionsHistory } from './elections.ts';
 import { runBrokersHistory } from './history.ts';
 
 // A history takes seconds, so this has only one. `npm run sim -- --brokers` runs many, in all modes.
@@ -12,4 +13,11 @@ test("clients can't tell a pair from one broker that never fails, and the seed r
     assert.ok(report['acknowledged messages']! > 20 && report['audits']! > 3, JSON.stringify(report));
   }
   assert.deepEqual(traces[0], traces[1]);
+});
+
+test('three brokers lose nothing through crashes and partitions, and end with the same log', async () => {
+  const report = await runElectionsHistory(0).catch((cause: unknown) => {
+    throw new Error('replay: npm run sim -- --cluster --seed 0', { cause });
+  });
+  assert.ok(report['acknowledged messages']! > 20, JSON.stringify(report));
 });

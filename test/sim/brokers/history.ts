@@ -7,7 +7,6 @@ import { restoreStore } from '../../../src/bucket/index.ts';
 import { type Random, SeededRandom } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
 import { defaultSettings } from '../../../src/offline/index.ts';
-import { backupOf, restore } from '../cluster/backup.ts';
 import { untilHealthy } from './care.ts';
 import { addressOf, Cluster, STORE } from './cluster.ts';
 import { Faults } from './faults.ts';
@@ -104,13 +103,13 @@ class History {
       faults,
       ['days pass', () => this.#passDays(), false],
       ['days pass while a member is away', () => this.#passDaysWithout(), false],
-      ['a disk is lost', () => this.#loseDisk()],
+      ['a disk is lost', () => this.#faults.loseDisk()],
       ['all disks are replaced, one by one', () => this.#replaceDisks()],
       ['another member leads', () => this.#letAnotherLead()],
     ];
     if (hasBucket) chapters.push(['the group is restored from the bucket', () => this.#restoreGroup(), false]);
     if (mode === 'controller' && controllers === 1)
-      chapters.push(['the controller loses its disk', () => this.#loseController()]);
+      chapters.push(['the controller loses its disk', () => this.#faults.loseController()]);
     return chapters;
   }
 
@@ -151,10 +150,6 @@ class History {
     return untilHealthy(this.#model);
   }
 
-  #crash(machine: Machine): void {
-    machine.end(this.#cluster.setUp.syncs && this.#random.int(2) === 0 ? 'power cut' : 'kill');
-  }
-
   /** Lets enough time pass for files to leave the disk. A day at most passes at once, so services can keep up. */
   async #passDays(): Promise<void> {
     const days = this.#cluster.setUp.hasBucket ? 1 + this.#random.int(2) : 4;
@@ -174,7 +169,7 @@ class History {
     const { members, setUp } = this.#cluster;
     const master = await this.#operator.master();
     const absent = pick(this.#random, setUp.mode === 'pair' ? members.filter((one) => one !== master) : members);
-    this.#crash(absent);
+    this.#faults.crash(absent);
     this.#model.startLoad(STEADY_MS);
     await this.#time.sleep(3000);
     // Without a bucket, a slave that lacks expired files stops, as the manual says. A DLedger member begins anew.
@@ -197,31 +192,6 @@ class History {
     for (const broker of cluster.brokers) broker.start();
   }
 
-  /** One disk is emptied or put back from a copy, while other machines may be off. They start again in any order. */
-  async #loseDisk(): Promise<void> {
-    const [time, random, { members, setUp }] = [this.#time, this.#random, this.#cluster];
-    const victim = pick(random, members);
-    const backup = random.int(2) === 0 ? undefined : backupOf(victim.disk, STORE);
-    const isPair = setUp.mode === 'pair';
-    if (!isPair && random.int(2) === 0) pick(random, members).process.pause(3500);
-    await time.sleep(300 + random.int(3000));
-    const struck = members.filter((machine) => machine === victim || (!isPair && random.int(2) === 0));
-    for (const machine of struck) {
-      this.#crash(machine);
-      await time.sleep(random.int(2) * random.int(700));
-    }
-    const how = backup === undefined ? 'empty' : setUp.waitsForEver && !isPair ? 'snapshot' : 'copy';
-    this.#around.trace?.(
-      `--- the disk of ${victim.name} is lost (${how}), and ${struck.map(({ name }) => name)} are off`,
-    );
-    if (how === 'empty') victim.replaceDisk();
-    else restore(victim.disk, backup!, how, STORE);
-    while (struck.length > 0) {
-      await time.sleep(200 + random.int(3000));
-      struck.splice(random.int(struck.length), 1)[0]!.start();
-    }
-  }
-
   /** The operator goes on to the next disk as soon as `doctor` says that the group is healthy. */
   async #replaceDisks(): Promise<void> {
     const left = this.#cluster.members.slice(0, 3);
@@ -237,19 +207,6 @@ class History {
     broker.replaceDisk();
     await this.#time.sleep(this.#random.int(500));
     broker.start();
-  }
-
-  async #loseController(): Promise<void> {
-    const [controller] = this.#cluster.controllers as [Machine];
-    controller.replaceDisk();
-    const restarted = this.#cluster.members.filter(
-      () => !this.#cluster.setUp.waitsForEver && this.#random.int(3) === 0,
-    );
-    for (const broker of restarted) this.#crash(broker);
-    for (const machine of [controller, ...restarted]) {
-      await this.#time.sleep(this.#random.int(1000));
-      machine.start();
-    }
   }
 
   /**

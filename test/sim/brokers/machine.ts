@@ -69,6 +69,11 @@ export class Machine {
     return !this.process.hasEnded;
   }
 
+  /** It is undefined until the start has ended. */
+  get server(): object | undefined {
+    return this.#server;
+  }
+
   /** Begins a new process, for the caller to run something in. */
   boot(): ProcessDependencies {
     const { network, time } = this.#around;

@@ -32,6 +32,8 @@ export interface SetUp {
   readonly keepMs: number;
   /** What all brokers share, whatever their group is. */
   readonly settings: SettingTexts;
+  /** These replace any other value, also those with which nothing is lost. */
+  readonly overrides?: { readonly broker: SettingTexts; readonly controller: SettingTexts };
 }
 
 /** Small files, so that they fill up and expire, and short periods, because simulated seconds are what a seed costs. */
@@ -85,9 +87,10 @@ const USERS = {
   ...INNER_LOGIN,
 };
 
-export function drawSetUp(mode: Mode, random: Random): SetUp {
+export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}): SetUp {
   const oneIn = (n: number): boolean => random.int(n) === 0;
-  const [hasBucket, hasUsers, syncs, waitsForEver] = [oneIn(2), oneIn(3), !oneIn(5), oneIn(4)];
+  const { hasBucket = oneIn(2), hasUsers = oneIn(3) } = fixed;
+  const [syncs, waitsForEver] = [!oneIn(5), oneIn(4)];
   const keepHours = hasBucket ? 720 : 72;
   const settings = {
     ...SMALL_AND_QUICK,

@@ -24,10 +24,9 @@ export type Running = HAOptions & { clock: Life; fs: FileSystem };
 export class Machine {
   readonly name: string;
   readonly fs: MemoryFileSystem;
+  readonly root: string = ROOT;
   /** Warnings and errors of all its lives. */
   readonly warnings: string[] = [];
-  /** Whether its stores keep checksums and run the background pass. They fetch nothing from other machines. */
-  selfRepair = false;
   life: Life;
   store: MessageStore | undefined;
   readonly #network: Network;
@@ -60,7 +59,6 @@ export class Machine {
       random,
       memoryBytes: 1 << 26,
       processId: 1,
-      ...(this.selfRepair ? { repair: {} } : {}),
     });
     return { ...around, store: this.store, network: this.#network.of(this.name, clock) };
   }
@@ -73,21 +71,24 @@ export class Machine {
     if (how === 'kill') this.#network.reset(this.name);
   }
 
-  /** Sends a message to the topic T. Resolves with the answer that a producer would get. */
   send(body: Uint8Array, queueId = 0): Promise<PutResult> {
-    const store = this.store!;
-    const place = { topic: 'T', topicBytes: Buffer.from('T'), queueId, bornHost: HOST, storeHost: HOST };
-    const result = new PutResult();
-    store.put(Object.assign(new PutRequest(), place, { body, bodyEnd: body.length }), result);
-    if (result.status !== PutMessageStatus.PUT_OK) return Promise.resolve(result);
-    return new Promise((resolve) => {
-      store.whenDurable(store.watermarks.wrote, true, (status) => resolve(Object.assign(result, { status })));
-    });
+    return send(this.store!, body, queueId);
   }
 
   log(): LogContent {
     return readLog(this.fs, `${ROOT}/commitlog`);
   }
+}
+
+/** Sends a message to the topic T. Resolves with the answer that a producer would get. */
+export function send(store: MessageStore, body: Uint8Array, queueId: number): Promise<PutResult> {
+  const place = { topic: 'T', topicBytes: Buffer.from('T'), queueId, bornHost: HOST, storeHost: HOST };
+  const result = new PutResult();
+  store.put(Object.assign(new PutRequest(), place, { body, bodyEnd: body.length }), result);
+  if (result.status !== PutMessageStatus.PUT_OK) return Promise.resolve(result);
+  return new Promise((resolve) => {
+    store.whenDurable(store.watermarks.wrote, true, (status) => resolve(Object.assign(result, { status })));
+  });
 }
 
 /** Promises of a process that has ended must not touch the disk any more. */

@@ -57,7 +57,12 @@ export function queueOf(topic: string, queueId = 0): MessageQueue {
   return { topic, brokerName: BROKER_NAME, queueId };
 }
 
-export async function createTopic({ operator }: World, topic: string, queues: number, attributes = ''): Promise<void> {
+export async function createTopic(
+  { operator }: Pick<World, 'operator'>,
+  topic: string,
+  queues: number,
+  attributes = '',
+): Promise<void> {
   const settings = { readQueueNums: queues, writeQueueNums: queues, perm: 6, topicFilterType: 'SINGLE_TAG' };
   await operator.ask('UPDATE_AND_CREATE_TOPIC', {
     topic,
