@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { readBrokerSettings } from '../common/config/index.ts';
-import { readWhole } from '../io/index.ts';
+import { silentLogger } from '../common/index.ts';
+import { MemoryFileSystem, readWhole } from '../io/index.ts';
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
 import type { Broker } from './broker.ts';
 import { BrokerFixture, FakeChannel } from './broker-fixture.test.support.ts';
 import { Group, stored, TOPIC } from './replication/role/group.test.support.ts';
+import { RuntimeConfig } from './runtime-config.ts';
 import { registerProcessors } from './simple-processors.ts';
 import { groupSnapshots } from './snapshot/index.ts';
 
@@ -140,4 +142,25 @@ test('members still hear of each other after realTimeNotifyConsumerChange is tur
   assert.equal(channel.sent.length, 0);
   clock.advance(15_000);
   assert.deepEqual(channel.sent, [{ code: RequestCode.NOTIFY_CONSUMER_IDS_CHANGED, ext: { consumerGroup: 'G' } }]);
+});
+
+test('a request names a new address server only if the file allows that', () => {
+  const url = 'http://127.0.0.1:1/rocketmq/nsaddr';
+  const configOf = (text: string): ((change: string) => unknown) => {
+    const settings = readBrokerSettings({ file: { path: '/broker.conf', text } });
+    const fs = new MemoryFileSystem();
+    const config = new RuntimeConfig({ fs, logger: silentLogger, nowMs: 0, settings, tables: [], blackList: '' });
+    return (change) => config.update(Buffer.from(change), 'a test', 0);
+  };
+  const others = [
+    `namesrvAddr=127.0.0.1:2;${url}2`,
+    'rmqAddressServerDomain=127.0.0.1:2',
+    'rmqAddressServerSubGroup=x',
+  ];
+  const closed = configOf(`namesrvAddr=${url}\n`);
+  for (const change of others) assert.throws(() => closed(change), /only with gantryAddressServerChangeEnable=true/);
+  assert.throws(() => closed('gantryAddressServerChangeEnable=true'), /cannot be changed by a request/);
+  for (const value of ['127.0.0.1:2', url]) assert.deepEqual(closed(`namesrvAddr=${value}`), ['namesrvAddr']);
+  const open = configOf('gantryAddressServerChangeEnable=true\n');
+  for (const change of others) assert.deepEqual(open(change), [change.split('=')[0]]);
 });

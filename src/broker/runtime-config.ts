@@ -6,6 +6,7 @@
 // values. RocketMQ calls this Configuration.
 
 import { availableParallelism } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
 import {
   type Change,
   type ChangePlan,
@@ -15,7 +16,7 @@ import {
   type Settings,
   type SettingValue,
 } from '../common/config/index.ts';
-import { errorText, GantryError, type Logger } from '../common/index.ts';
+import { errorText, GantryError, type Logger, lookupOf, splitEntries } from '../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
 import { DataVersion } from './data-version.ts';
 
@@ -40,6 +41,8 @@ export class RuntimeConfig {
   readonly dataVersion: DataVersion;
   readonly #options: RuntimeConfigOptions;
   readonly #hasPopDatabase: boolean;
+  /** The entries of namesrvAddr at the start. A request may go back to a URL among them. */
+  readonly #firstNameServers: readonly string[];
   #beforeChange: ((key: string, value: SettingValue) => void) | undefined;
 
   constructor(options: RuntimeConfigOptions) {
@@ -47,6 +50,7 @@ export class RuntimeConfig {
     this.#hasPopDatabase = ['popConsumerKVServiceInit', 'popConsumerKVServiceEnable'].some(
       (key) => this.value(key) === true,
     );
+    this.#firstNameServers = splitEntries(options.settings.text('namesrvAddr') ?? '');
     this.dataVersion = new DataVersion(options.nowMs);
     for (const table of options.tables) options.settings.follow(table);
   }
@@ -113,6 +117,7 @@ export class RuntimeConfig {
     this.#requireAllowed(entries);
     const plan = settings.plan(entries, from, isLive);
     const { changes, remark } = plan;
+    for (const change of changes) this.#requireKnownAddressServer(change);
     const values = Object.fromEntries(changes.map(({ key, value }) => [key, value]));
     accept?.(Object.keys(values), { ...settings.saved(), ...values });
     if (values['popConsumerKVServiceEnable'] === true && !this.#hasPopDatabase) {
@@ -159,6 +164,20 @@ export class RuntimeConfig {
     }
   }
 
+  /** The broker fetches the URL of an address server, so a request that names one could reach any host behind it. */
+  #requireKnownAddressServer({ key, value }: Change): void {
+    const isNewUrl = (entry: string): boolean =>
+      lookupOf(entry)?.kind === 'http' && !this.#firstNameServers.includes(entry);
+    const isNew =
+      key === 'namesrvAddr'
+        ? splitEntries(String(value ?? '')).some(isNewUrl)
+        : key.startsWith('rmqAddressServer') && value !== this.value(key);
+    if (!isNew || this.value('gantryAddressServerChangeEnable') === true) return;
+    throw refusal(
+      `${key} names a new address server, which a request may do only with gantryAddressServerChangeEnable=true in the configuration file`,
+    );
+  }
+
   #save(changes: readonly Change[], ifFailed: string): void {
     const { settings, fs, logger } = this.#options;
     const path = settings.file?.path;
@@ -173,7 +192,11 @@ export class RuntimeConfig {
     try {
       const { text, encoding } = decodeProperties(readWhole(fs, path) ?? new Uint8Array(0));
       const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
+      const before = fs.stat(path)?.permissions;
       saveDurably(fs, path, Buffer.from(edited, encoding));
+      if (before !== undefined && !isDeepStrictEqual(fs.stat(path)?.permissions, before)) {
+        logger.warn(`${path} is saved, but this process may not give it back to its owner ${before.uid}:${before.gid}`);
+      }
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       throw new GantryError(error.code, `${ifFailed}: ${errorText(error)}`, {

@@ -55,6 +55,13 @@ export interface SyncLane {
   close(): Promise<void>;
 }
 
+export interface Permissions {
+  /** The bits that chmod sets. */
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+}
+
 export interface FileStat {
   size: number;
   isDirectory: boolean;
@@ -68,12 +75,18 @@ export interface FileStat {
   bornMs?: number;
   /** Identifies the partition, if the system reports it. */
   device?: number;
+  /** The mode and the owner, if the system has them. */
+  permissions?: Permissions | undefined;
 }
 
 /** With `read` and `write` the file must exist, and `create` makes it if it is absent. `read` allows no writes. */
 export type OpenMode = 'read' | 'write' | 'create';
 
 export interface FileSystem {
+  /**
+   * With `create`, a file that is named after another one plus `.tmp`, `.next`, `.new` or `.bak` gets the permissions of
+   * that file before anything is written. So a rewrite under such a name keeps the mode and the owner.
+   */
   open(path: string, mode: OpenMode): FileHandle;
   /** Returns undefined if there is nothing at that path. */
   stat(path: string): FileStat | undefined;
@@ -90,6 +103,11 @@ export interface FileSystem {
   /** Removes a folder and all below it; nothing happens if it is not there. */
   removeTree(path: string): void;
   rename(from: string, to: string): void;
+  /**
+   * Sets the mode and the owner, as far as the system lets this process. If the group can't be set, the file's present
+   * group gets no access.
+   */
+  setPermissions?(path: string, permissions: Permissions): void;
   /** Makes names in this folder durable. */
   syncDirectory(path: string): void;
   /**

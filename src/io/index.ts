@@ -7,6 +7,7 @@ export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.
 export { MemoryFileSystem } from './memory-file-system.ts';
 export { ANY_NAME, foldName, holdsAnyName, type NameRules, nameFault, whyForbidden } from './name-rules.ts';
 export { nodeFileSystem } from './node-file-system.ts';
+export { copyPermissions, isOpenToOthers, makePrivateDirectory } from './permissions.ts';
 export { isAlive, parentOf, startMark } from './process-identity.ts';
 export { StateFile } from './state-file.ts';
 export { makeDirectoryDurably, readWhole, saveDurably, writeWhole } from './whole-file.ts';

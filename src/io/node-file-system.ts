@@ -8,6 +8,7 @@ import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from
 import { ioError } from './io-error.ts';
 import { loadFileMapper } from './mmap.ts';
 import { probeNameRules } from './node-name-rules.ts';
+import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { adviseRandom } from './read-advice.ts';
 
@@ -140,14 +141,15 @@ async function syncFolderOf(path: string): Promise<void> {
 
 export const nodeFileSystem: FileSystem = {
   open(path, mode) {
-    return attempt('open', path, () => new NodeFileHandle(path, fs.openSync(path, FLAGS[mode], 0o644)));
+    const open = mode === 'create' ? openOrCreate : fs.openSync;
+    return attempt('open', path, () => new NodeFileHandle(path, open(path, FLAGS[mode])));
   },
 
   stat(path): FileStat | undefined {
     const stat = attempt('look at', path, () => fs.statSync(path, { throwIfNoEntry: false }));
     if (stat === undefined) return undefined;
     const { size, mtimeMs: modifiedMs, ino: id, birthtimeMs: bornMs, dev: device } = stat;
-    return { size, isDirectory: stat.isDirectory(), modifiedMs, id, bornMs, device };
+    return { size, isDirectory: stat.isDirectory(), modifiedMs, id, bornMs, device, permissions: permissionsOf(stat) };
   },
 
   list(path) {
@@ -184,6 +186,10 @@ export const nodeFileSystem: FileSystem = {
 
   rename(from, to) {
     attempt('rename', from, () => fs.renameSync(from, to));
+  },
+
+  setPermissions(path, permissions) {
+    attempt('set the permissions of', path, () => setPermissions(path, permissions));
   },
 
   syncDirectory(path) {

@@ -5,7 +5,7 @@ import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
 import { makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
-import { isLightQueue } from '../store/index.ts';
+import { isLightQueue, makeStoreDirectory } from '../store/index.ts';
 import { STORE_FILES, storeFileOf } from '../tables/index.ts';
 import { checkStore } from './check.ts';
 import { compareLogs, copyLog } from './convert-log.ts';
@@ -31,6 +31,7 @@ export async function convertStore(store: StoreDirectory, target: string, option
     if (fs.stat(path) !== undefined) throw new GantryError('IO', `${path} exists; remove it, or choose another name`);
   }
   try {
+    makeStoreDirectory(fs, { ...store.given, storePathRootDir: staging });
     const records = await build(store, staging, options);
     const copy = openCopy(store, staging);
     await copyTimerRows(store, staging, (onRecord) => compareLogs(store, copy, options.progress, onRecord));

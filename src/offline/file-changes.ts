@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
-import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../io/index.ts';
+import { copyPermissions, type FileHandle, type FileSystem, makeDirectoryDurably } from '../io/index.ts';
 import { readAt } from './verify/index.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
@@ -53,6 +53,7 @@ export function moveDurably(fs: FileSystem, from: string, to: string): void {
     if (!isOtherDisk || stat?.isDirectory !== false) throw error;
     fs.remove(`${to}.part`);
     copyRange(fs, { path: from, byte: 0 }, { path: `${to}.part`, byte: 0 }, stat.size);
+    copyPermissions(fs, from, `${to}.part`);
     fs.rename(`${to}.part`, to);
     fs.syncDirectory(dirname(to));
     fs.remove(from);

@@ -5,7 +5,7 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import { crc32, errorText, GantryError } from '../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
+import { copyPermissions, type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
 import { allFolders, type FolderList, hasSeveralFolders, refuseHalfChangedStore } from '../store/index.ts';
 import { changeFile, copyRange, moveDurably } from './file-changes.ts';
 import type { StoreDirectory } from './store-directory.ts';
@@ -35,7 +35,9 @@ export class Journal {
     this.staging = `${folder}/new`;
   }
 
+  /** What replaces a file or folder gets its permissions. */
   move(from: string, to: string): void {
+    copyPermissions(this.#fs, to, from);
     this.setAside(to);
     this.#note({ op: 'move', path: this.#relative(from), to: this.#relative(to) });
     moveDurably(this.#fs, from, to);
@@ -49,8 +51,8 @@ export class Journal {
   /** Swaps a part of the store for what was built in `staging`. */
   install(name: string): void {
     const [built, path] = [`${this.staging}/${name}`, `${this.#store.root}/${name}`];
-    this.setAside(path);
-    if (this.#fs.stat(built) !== undefined) this.move(built, path);
+    if (this.#fs.stat(built) === undefined) return this.setAside(path);
+    this.move(built, path);
   }
 
   replace(path: string, content: Uint8Array | string): void {
@@ -71,6 +73,7 @@ export class Journal {
   keep(path: string, byte: number, length: number): void {
     const copy = this.#placeFor(path);
     copyRange(this.#fs, { path, byte }, { path: copy, byte: 0 }, length);
+    copyPermissions(this.#fs, path, copy);
     this.#note({
       op: 'keep',
       path: this.#relative(path),
@@ -120,6 +123,8 @@ export async function journaled(
   store.requireFolders();
   const folder = `${store.root}/gantry/journal/${lastNumber(store) + 1}`;
   makeDirectoryDurably(fs, `${folder}/old`);
+  // The journal holds copies of messages, so it is as private as the log.
+  copyPermissions(fs, store.log.folder, folder);
   try {
     addEntry(fs, folder, { op: 'begin', command, time: store.clock.now(), newest: store.logEnd().time ?? 0 });
     await change(new Journal(store, folder));

@@ -70,7 +70,7 @@ export function initCluster(options: InitOptions, environment: EnvironmentVariab
   const hosts = [...new Set(servers.map(({ host }) => host))];
   const warnings = new Set(plan.warnings);
   const files = [
-    ...servers.flatMap((server) => [configurationOf(server, warnings), unitOf(server)]),
+    ...servers.flatMap((server) => [configurationOf(server, warnings), unitOf(server, wish)]),
     ...hosts.map((host) => ({ host, name: CLIENT_FILE, text: clientEnvironment(plan, wish) })),
   ];
   const folderOf = (host: string): string => (only === undefined ? join(out, host) : out);
@@ -131,8 +131,10 @@ function configurationOf({ host, kind, settings }: PlannedServer, warnings: Set<
   return { host, name, text };
 }
 
-function unitOf({ host, kind, listen, port }: PlannedServer): HostFile {
+function unitOf({ host, kind, listen, port }: PlannedServer, { settings }: ClusterWish): HostFile {
   const { file, title } = SERVERS[kind];
+  // All units of a machine share the state directory, so they must agree on its mode.
+  const isOpen = /^true$/i.test(settings['gantryStoreReadableByOthers'] ?? '');
   const listens = kind === 'proxy' ? ` --host ${listen}` : '';
   // systemd stops units in the reverse of their order, so a stopping broker can still reach the controller on its
   // machine.
@@ -149,6 +151,8 @@ After=network-online.target${after}
 [Service]
 User=gantry
 StateDirectory=gantry
+StateDirectoryMode=${isOpen ? '0755' : '0750'}
+UMask=${isOpen ? '0022' : '0027'}
 WorkingDirectory=/var/lib/gantry
 ExecStart=/usr/bin/env gantry ${kind} -c ${CONF_FOLDER}/${file}${listens} --log-json
 ${kind === 'broker' ? handover : ''}Restart=on-failure
@@ -185,7 +189,7 @@ function nextSteps({ namesrvAddr }: ClusterPlan, { secrets, store, tls }: Cluste
   return `
 Copy each folder to its machine, which needs gantry on its PATH. There, as root and in that folder:
 
-  useradd --system gantry
+  useradd --system --user-group gantry
   install -d -o gantry ${CONF_FOLDER} && cp * ${CONF_FOLDER} && chown gantry ${CONF_FOLDER}/*
   cp *.service /etc/systemd/system && systemctl enable --now *.service
 

@@ -1,13 +1,13 @@
 // Plans and opens one broker: the read-only checks, the store's lock, and the broker with its monitoring.
 
-import { mkdirSync, rmdirSync, statSync } from 'node:fs';
+import { rmdirSync, statSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, systemClock, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { Monitoring } from '../metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
-import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
+import { defaultStoreConfig, type MessageStoreConfig, makeStoreDirectory } from '../store/index.ts';
 import {
   type AdvertisedAddress,
   chooseAdvertisedAddress,
@@ -70,10 +70,16 @@ export async function planBroker(
   return { settings, host, name: settings.text('brokerName') ?? name, store, address };
 }
 
+export function makeDirectoryOf({ store, settings }: Pick<BrokerPlan, 'store' | 'settings'>): void {
+  const gantryStoreReadableByOthers = settings.value('gantryStoreReadableByOthers') === true;
+  makeStoreDirectory(nodeFileSystem, { storePathRootDir: store, gantryStoreReadableByOthers });
+}
+
 /** Creates the directory and takes the lock. Until `keep` is called, a failed start removes what was created. */
-export function takeStore(store: string, running: Running): { keep(): void } {
+export function takeStore(plan: BrokerPlan, running: Running): { keep(): void } {
+  const { store } = plan;
   const isNew = statSync(store, { throwIfNoEntry: false }) === undefined;
-  mkdirSync(store, { recursive: true });
+  makeDirectoryOf(plan);
   let started = false;
   if (isNew) running.push(() => void (started || removeIfEmpty(store)));
   const lock = lockStore(store);

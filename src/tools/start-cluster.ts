@@ -27,6 +27,7 @@ import {
   startReplicas,
   writeLayout,
 } from './container/index.ts';
+import { makeDirectoryOf } from './open-broker.ts';
 import { checkStoreDirectory } from './preflight.ts';
 import { run } from './run-server.ts';
 import type { Running } from './running.ts';
@@ -147,6 +148,7 @@ function makeFolders(
     const advice = 'repeat "gantry groups set" for those that have settings of their own';
     logger.warn(`consumer groups are not copied from RocksDB to ${added.join(', ')}: ${advice}`);
   }
+  makeDirectoryOf({ store, settings });
   writeLayout(store, layout);
   for (const folder of folders) if (folder !== store && made.includes(folder)) inherit(store, folder);
   return {

@@ -51,7 +51,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
   const plan = await planBroker(settings, host, options, name);
   const front = await planFront(options, environment, host, plan.store);
   return run(options, [settings, front.namesrv, front.proxy], async (running, logger) => {
-    const undoStore = takeStore(plan.store, running);
+    const undoStore = takeStore(plan, running);
     const { namesrv: own, controller } = await openNames(front, settings, running, logger);
     if (isEmptyMaster(settings, plan.store)) await delay(SLAVES_REGISTER_MS);
     const { broker, facts } = await openBroker(plan, own, environment, running, logger);
@@ -77,7 +77,7 @@ export async function startBroker(options: BrokerOptions, environment: Environme
     );
   }
   return run(options, [settings], async (running, logger) => {
-    const undoStore = takeStore(plan.store, running);
+    const undoStore = takeStore(plan, running);
     const { broker, facts } = await openBroker(plan, undefined, environment, running, logger);
     undoStore.keep();
     const dashboard = settings.isGiven('gantryDashboardPort')

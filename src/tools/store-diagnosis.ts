@@ -8,7 +8,7 @@ import {
   type StoreDirectory,
   type StoreSettings,
 } from '../offline/index.ts';
-import { RESTORE_STATE } from '../store/index.ts';
+import { allFolders, privacyFindings, RESTORE_STATE } from '../store/index.ts';
 import type { Remark } from './output/findings.ts';
 import { openStore, type StoreOptions } from './store/open.ts';
 
@@ -35,6 +35,7 @@ export async function diagnoseStore(directory: string, options: StoreOptions): P
     ...libraryOf(inspection, 'warning'),
     ...diskOf(inspection, settings),
     ...backlogsOf(inspection),
+    ...privacyFindings(store.fs, settings, allFolders(store.log.folders)),
     ...lastStopOf(inspection),
   ];
 }

@@ -1,7 +1,7 @@
 // Collects the broker's own part of a snapshot. Its cost stays small, however many topics and groups there are.
 
 import type { Histogram } from '../../common/index.ts';
-import { decidingDisk } from '../../store/index.ts';
+import { allFolders, decidingDisk, logFoldersOf, privacyFindings } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messageAt } from '../store-reads.ts';
 import { type ReplicationSource, replicationState } from './replication.ts';
@@ -55,7 +55,10 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
     revive: [...context.revive.progress()],
     replication: replicationState(context),
     start: { clean, tookMs, scannedBytes, reason },
-    standing: context.logger.findings?.list() ?? [],
+    standing: [
+      ...(context.logger.findings?.list() ?? []),
+      ...privacyFindings(context.fs, store.config, allFolders(logFoldersOf(store.config))),
+    ],
   };
 }
 

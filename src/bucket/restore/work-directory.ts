@@ -15,6 +15,7 @@ import {
   type FolderList,
   folderToWrite,
   logFoldersOf,
+  protectNewStore,
   RESTORE_STATE,
   segmentName,
 } from '../../store/index.ts';
@@ -49,6 +50,7 @@ const LOG_FILE = /^\d{20}$/;
 export class WorkDirectory {
   readonly #fs: FileSystem;
   readonly #root: string;
+  readonly #settings: StoreSettings;
   readonly #folders: FolderList;
   readonly #fileSize: number;
   readonly #entriesFrom: number;
@@ -58,6 +60,7 @@ export class WorkDirectory {
   /** Changes nothing. @throws GantryError CONFIG_VALUE if the directory holds anything but an unfinished restore. */
   constructor(fs: FileSystem, settings: StoreSettings, entriesFrom: number | undefined) {
     this.#fs = fs;
+    this.#settings = settings;
     this.#root = settings.storePathRootDir;
     this.#folders = logFoldersOf(settings);
     this.#fileSize = settings.mappedFileSizeCommitLog;
@@ -121,6 +124,7 @@ export class WorkDirectory {
     for (const folder of allFolders(this.#folders)) {
       this.#remove(folder, (name) => LOG_FILE.test(name) && (Number(name) < plan.from || Number(name) >= fetched));
     }
+    protectNewStore(fs, this.#settings, allFolders(this.#folders));
     if (fetched % this.#fileSize === 0) return;
     const last = fs.open(this.pathOfLogFile(this.#baseOf(fetched)), 'write');
     try {

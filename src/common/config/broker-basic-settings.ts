@@ -92,6 +92,12 @@ export const BASICS = {
     default: 'nsaddr',
     text: 'Group of name servers that the HTTP server is asked for. The path is /rocketmq/ and this name.',
   },
+  gantryAddressServerChangeEnable: {
+    type: 'bool',
+    default: false,
+    config: 'none',
+    text: 'Whether a request may name a new address server, by a URL in namesrvAddr or by rmqAddressServerDomain or rmqAddressServerSubGroup. Whoever may change settings can then make the broker fetch any URL.',
+  },
   rocketmqHome: {
     type: 'text',
     default: null,

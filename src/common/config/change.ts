@@ -27,6 +27,7 @@ export const NAMES_A_PATH: RegExp = /Path|Dir$|Home$/;
 const NAMES_A_BUCKET =
   /^gantryBucket(Endpoint|Region|Addressing|Credentials\w+|InstanceRole|Encryption\w*|SecretsKeyFile)?$/;
 
+const GRANTS_ACCESS = ['gantryStoreReadableByOthers', 'gantryAddressServerChangeEnable'];
 const PROTECTING_PARTS = ['TLS', 'access control', 'signatures', 'Dashboard'];
 
 /** Says why a setting may be changed only by somebody who can edit the file. Returns undefined for most settings. */
@@ -34,7 +35,7 @@ export function dangerOf({ key, fixed, secret }: Setting, tables: readonly Setti
   const protects = tables.some(
     ({ part, settings }) => PROTECTING_PARTS.includes(part) && settings.some((setting) => setting.key === key),
   );
-  if (protects || secret) return 'it decides who gets access';
+  if (protects || secret || GRANTS_ACCESS.includes(key)) return 'it decides who gets access';
   if (NAMES_A_PATH.test(key) || NAMES_A_BUCKET.test(key)) return 'it decides where files are read and written';
   return fixed ? 'the files that are stored already depend on it' : undefined;
 }

@@ -225,6 +225,11 @@ export const FILES = {
     live: true,
     text: 'With transientStorePoolEnable: let a new message start a write at once. With false it waits for commitIntervalCommitLog.',
   },
+  gantryStoreReadableByOthers: {
+    type: 'bool',
+    default: false,
+    text: "Whether every user of the machine may read the messages of a new or restored store. With false only the owner and the group may. An existing store keeps its modes, and with true doctor doesn't note them.",
+  },
   warmMapedFileEnable: {
     type: 'bool',
     default: false,

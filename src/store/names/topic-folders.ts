@@ -92,6 +92,8 @@ export class TopicFolders implements FileSystem {
   syncDirectoryLater: FileSystem['syncDirectoryLater'] = (path, done) =>
     this.#fs.syncDirectoryLater(this.#real(path), done);
   createSized: FileSystem['createSized'] = (path, length, done) => this.#fs.createSized(this.#real(path), length, done);
+  setPermissions: NonNullable<FileSystem['setPermissions']> = (path, permissions) =>
+    this.#fs.setPermissions?.(this.#real(path), permissions);
   bootId: FileSystem['bootId'] = () => this.#fs.bootId();
   openLimit: FileSystem['openLimit'] = () => this.#fs.openLimit?.() ?? Infinity;
   openSyncLane: FileSystem['openSyncLane'] = (logger) => this.#fs.openSyncLane(logger);

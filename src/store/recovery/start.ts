@@ -49,6 +49,7 @@ import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
 import { assertFitsLog } from '../cut/invariants.ts';
 import { reserveOffsets, savedConfirmOffset } from '../cut/unconfirmed.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import { protectNewStore } from '../folders/index.ts';
 import type { IndexService } from '../index-file/index.ts';
 import { removeSums } from '../repair/index.ts';
 import { segmentAt } from '../segment/index.ts';
@@ -224,7 +225,9 @@ function cutSums({ fs, root, checkpoint, mender }: FoundStore, end: number): voi
 /**
  * Makes the store's folders and the file `abort`. A start that finds this file knows that there was no orderly stop.
  */
-function markRunning({ fs, root, folders, files, clean }: FoundStore, processId: number): void {
+function markRunning({ config, fs, root, folders, files, clean }: FoundStore, processId: number): void {
+  const isNew = files.length === 0 && fs.stat(`${root}/consumequeue`) === undefined;
+  if (isNew) protectNewStore(fs, config, folders.list.writable);
   for (const folder of [`${root}/consumequeue`, `${root}/index`, `${root}/gantry`]) {
     makeDirectoryDurably(fs, folder);
   }

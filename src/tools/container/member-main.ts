@@ -80,7 +80,7 @@ async function openMember(
   const isShared = ownNamesrvAddr !== undefined;
   const settings = memberSettings(spec, process.env, { isShared });
   const plan = await planBroker(settings, listenHost(settings), {}, hostBrokerName());
-  const undoStore = takeStore(plan.store, running);
+  const undoStore = takeStore(plan, running);
   const counts = isShared ? new Monitoring(settings.fill(defaultMetricsConfig()), systemClock, logger) : undefined;
   const { broker, facts } = await openBroker(plan, ownNamesrvAddr, process.env, running, logger, {
     counts,

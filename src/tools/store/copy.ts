@@ -3,7 +3,7 @@
 import { createWriteStream, existsSync, openSync, statSync } from 'node:fs';
 import { finished } from 'node:stream/promises';
 import { countOf, countText } from '../../common/index.ts';
-import { MemoryFileSystem, makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
+import { MemoryFileSystem, nodeFileSystem } from '../../io/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import {
   exportedMessages,
@@ -16,6 +16,7 @@ import {
   StoreDirectory,
   storeSource,
 } from '../../offline/index.ts';
+import { makeStoreDirectory } from '../../store/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { print, printJson, safeText, table } from '../output/index.ts';
 import { jsonLine } from './message-text.ts';
@@ -61,7 +62,7 @@ export async function exportStore(
 async function writeLines(messages: Iterable<StoredMessage>, path: string | undefined): Promise<number> {
   if (path === undefined) return await new LineWriter().writeAll(messages, jsonLine);
   if (existsSync(path)) throw new CommandFailure(`${path} exists; choose a new file`);
-  const file = createWriteStream(path, { fd: openSync(path, 'wx'), flush: true });
+  const file = createWriteStream(path, { fd: openSync(path, 'wx', 0o640), flush: true });
   const written = new LineWriter(file).writeAll(messages, jsonLine).finally(() => file.end());
   const [count] = await Promise.all([written, finished(file)]);
   return count;
@@ -96,13 +97,10 @@ async function copyInto(
 }
 
 async function openTarget(directory: string, options: ImportOptions): Promise<StoreDirectory> {
-  if (options.write) makeDirectoryDurably(nodeFileSystem, directory);
+  const given = await givenSettings(directory, options);
+  if (options.write) makeStoreDirectory(nodeFileSystem, { ...given, storePathRootDir: directory });
   else if (!existsSync(directory)) {
-    return new StoreDirectory(
-      new MemoryFileSystem({ directories: ['/new'] }),
-      '/new',
-      await givenSettings(directory, options),
-    );
+    return new StoreDirectory(new MemoryFileSystem({ directories: ['/new'] }), '/new', given);
   }
   const store = await openDirectory(directory, options);
   if (!store.looksLikeStore) requireEmpty(directory);

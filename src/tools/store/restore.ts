@@ -23,8 +23,8 @@ import {
   systemRandom,
   timeText,
 } from '../../common/index.ts';
-import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
-import { RESTORE_STATE } from '../../store/index.ts';
+import { nodeFileSystem } from '../../io/index.ts';
+import { makeStoreDirectory, RESTORE_STATE } from '../../store/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { furtherBackupsText } from '../further-backups.ts';
 import { facts, Progress, print, printJson, safeText } from '../output/index.ts';
@@ -54,7 +54,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
   const bucket = bucketOf(options);
   const settings = configFile === undefined ? undefined : await givenSettings(root, { configFile });
   const isNew = !existsSync(root);
-  makeDirectoryDurably(nodeFileSystem, root);
+  makeStoreDirectory(nodeFileSystem, { ...settings, storePathRootDir: root });
   const lock = lockStore(root);
   const bar = new Progress('fetching', bytesText);
   const warnings: string[] = [];
