@@ -53,6 +53,8 @@ const MAX_REPLICA_SETS = 10_000;
  * A forgotten replica set is rebuilt this long after its first heartbeats. By then every running broker has sent one.
  */
 const RELEARN_MS = 3000;
+const IF_LOST =
+  'If the replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master';
 
 export class ControllerCore {
   readonly liveness: Liveness;
@@ -141,7 +143,8 @@ export class ControllerCore {
     const winner = isFirst || designateElect ? this.#named(set, brokerId, isFirst) : this.#winner(set);
     if (winner === undefined) {
       const code = brokerId === -1 ? 'CONTROLLER_MASTER_NOT_AVAILABLE' : 'CONTROLLER_ELECT_MASTER_FAILED';
-      const why = designateElect ? `broker ${brokerId} is not both alive and in sync` : this.whyNoMaster(set);
+      const notInSync = `broker ${brokerId} is not both alive and in sync${this.#hasMaster(set) ? '' : `. ${IF_LOST}`}`;
+      const why = designateElect ? notInSync : this.whyNoMaster(set);
       return refusal(code, `${brokerName}: ${why}`);
     }
     const next = elected(set, winner);
@@ -156,7 +159,7 @@ export class ControllerCore {
       return `broker ${incomplete} has the newest log, but has not copied the rest of its master's state (${force})`;
     const inSync = set.syncStateSet.filter((id) => this.liveness.isAlive(set.brokerName, id));
     if (inSync.length === 0)
-      return `no replica is both alive and in sync; one of the brokers [${set.syncStateSet}] must come back`;
+      return `no replica is both alive and in sync; one of the brokers [${set.syncStateSet}] must come back. ${IF_LOST}`;
     return `the brokers [${inSync}] have restarted, and their logs must be compared with those of [${absent}] (${force})`;
   }
 

@@ -31,7 +31,7 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       figures: {},
       text: 'No member that answers is the master, so this group takes no messages.',
       advice:
-        'Start the missing members. An election needs a majority of a DLedger group, or a controller and a replica in sync.',
+        'Start the missing members. An election needs a majority of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.',
     };
   } else if (addresses.length > 1) {
     yield {

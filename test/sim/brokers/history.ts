@@ -4,7 +4,7 @@
 
 import assert from 'node:assert/strict';
 import { restoreStore } from '../../../src/bucket/index.ts';
-import { type Random, SeededRandom } from '../../../src/common/index.ts';
+import { errorText, type Random, SeededRandom } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
 import { defaultSettings } from '../../../src/offline/index.ts';
 import { untilHealthy } from './care.ts';
@@ -273,14 +273,24 @@ class History {
     if (takeOver !== undefined) cluster.edit(first, { gantryBucketTakeOver: String(takeOver) });
     for (const machine of [...cluster.controllers, first]) machine.start();
     await time.sleep(1000);
-    // The manual names this step for a controller that waits for replicas that are gone.
-    while (cluster.setUp.mode === 'controller' && (await attempt(this.#operator.findMaster())) === undefined) {
-      await attempt(this.#operator.elect(first, true));
-      await time.sleep(500);
-    }
+    if (cluster.setUp.mode === 'controller') await this.#electRestored(first);
     for (const machine of cluster.members) machine.start();
     await this.#healthy();
     await model.connect();
+  }
+
+  /** The manual names the election as a step of the restore. A further step must be named by its refusal. */
+  async #electRestored(broker: Machine): Promise<void> {
+    const operator = this.#operator;
+    let isUnclean = false;
+    for (; (await attempt(operator.findMaster())) === undefined; await this.#time.sleep(500)) {
+      const refusal = await operator.elect(broker, true).catch(errorText);
+      if (isUnclean || !refusal?.includes('set enableElectUncleanMaster=true')) continue;
+      isUnclean = true;
+      this.#model.count('operator steps: allow an unclean election');
+      await operator.allowUnclean(true);
+    }
+    if (isUnclean) await operator.allowUnclean(false);
   }
 
   /** Lets all waiting messages fall due, and expects them. */

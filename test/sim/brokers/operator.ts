@@ -215,18 +215,14 @@ export class Operator {
     const leader = members.find(({ isLeader }) => isLeader);
     if (leader === undefined || brokerId === undefined) throw new GantryError('RESPONSE', 'no such replica');
     const fields = { clusterName: CLUSTER_NAME, brokerName: BROKER_NAME, brokerId, designateElect: true };
-    try {
-      await this.requests.ask(leader.address, 'CONTROLLER_ELECT_MASTER', fields);
-    } catch (error) {
-      // For this refusal after a restore, the manual names `gantry replicas delete --all --living` and a restart.
-      if (isForced && String(error).includes('not both alive and in sync')) {
-        const all = { ...fields, brokerControllerIdsToClean: '', isCleanLivingBroker: true };
-        await this.requests.ask(leader.address, 'CLEAN_BROKER_DATA', all);
-        broker.end('kill');
-        broker.start();
-      }
-      throw error;
-    }
+    await this.requests.ask(leader.address, 'CONTROLLER_ELECT_MASTER', fields);
+  }
+
+  /** Sets enableElectUncleanMaster on all controllers. @throws GantryError */
+  async allowUnclean(isAllowed: boolean): Promise<void> {
+    const body = `enableElectUncleanMaster=${isAllowed}\n`;
+    for (const address of this.#cluster.controllerAddresses)
+      await this.requests.ask(address, 'UPDATE_CONTROLLER_CONFIG', null, { body });
   }
 
   /** Does `gantry config set` at one broker. @throws GantryError */
