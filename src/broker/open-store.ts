@@ -80,7 +80,7 @@ function missingText(tables: readonly ConfigManager[]): string {
   const files = tables.map(({ path }) => path).join(', ');
   return (
     `the store holds messages, but ${files} ${tables.length === 1 ? 'does' : 'do'} not exist: topics are hidden until they are created again, ` +
-    'groups begin anew, and delayed messages may come twice. If there is a copy of the folder config, stop, and put it back'
+    'groups begin from scratch, and delayed messages may come twice. If there is a copy of the folder config, stop, and put it back'
   );
 }
 

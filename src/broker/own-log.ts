@@ -32,8 +32,8 @@ export class OwnLog implements MessageSink {
   }
 
   /**
-   * The records before this offset also survive a power cut. A service may save its progress only when the records that
-   * it has stored for that progress are all before this offset.
+   * The records before this offset also survive a power failure. A service may save its progress only when the records
+   * that it has stored for that progress are all before this offset.
    */
   get safeEnd(): number {
     return Math.min(this.keptEnd, this.sink.watermarks.flushed);

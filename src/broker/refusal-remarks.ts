@@ -16,8 +16,7 @@ export function byTopicPermission(text: string, { perm }: TopicConfig): string {
 /** Adds the reason to the refusal of a group that does not exist and was not created by the request. */
 export function byMissingGroup(text: string, group: string): string {
   const why =
-    groupNameFault(group) ??
-    `autoCreateSubscriptionGroup is false; create it with mqadmin updateSubGroup, or "gantry groups create ${group}"`;
+    groupNameFault(group) ?? `autoCreateSubscriptionGroup is false; create it with "gantry groups create ${group}"`;
   return `${text} (${why})`;
 }
 

@@ -331,7 +331,7 @@ function readAdvice(error: unknown): string {
   if (error instanceof BucketDamage)
     return 'The master rebuilds a lost index. Put any other object back from a copy, or move the groups past it with "gantry reset".';
   if (!(error instanceof MissingBackup))
-    return 'They go on when the bucket answers. "gantry backup status" tells more.';
+    return 'They continue when the bucket answers. "gantry backup status" tells more.';
   return (
     'Check gantryBucket and its mount. To give the old messages up instead, give the master an empty prefix, and set ' +
     'gantryBucketTakeOver to the number that "gantry doctor" then names.'

@@ -46,9 +46,12 @@ export class ColdView {
    * messages that an election has dropped. That ends when the new master has corrected it and it is loaded again.
    */
   #matchedTo = 0;
-  /** Counts how often the local log was cut. A comparison of the two logs is worthless if a cut happened during it. */
+  /**
+   * Counts how often the local log was truncated. A comparison of the two logs is worthless if a truncation happened
+   * during it.
+   */
   #cuts = 0;
-  /** Where the local log began when the last load began. It is undefined if the log was cut since. */
+  /** Where the local log began when the last load began. It is undefined if the log was truncated since. */
   #loadedAtMinimum: number | undefined;
 
   constructor(deps: ColdViewDependencies) {
@@ -160,7 +163,10 @@ export class ColdView {
     this.#use(draft, draft.log.to, cuts);
   }
 
-  /** `matchedTo` was true when the log had been cut `cuts` times. After a later cut, it can't raise what is known. */
+  /**
+   * `matchedTo` was true when the log had been truncated `cuts` times. After a later truncation, it can't raise what is
+   * known.
+   */
   #use(catalog: Catalog, matchedTo: number, cuts: number): void {
     this.#catalog = catalog;
     this.#matchedTo = cuts === this.#cuts ? matchedTo : Math.min(matchedTo, this.#matchedTo);

@@ -30,7 +30,7 @@ export type Rules<T> = { readonly [Name in keyof T]-?: Rule };
 
 export type Warn = (text: string) => void;
 
-/** A text in an error is cut after this many characters. */
+/** A text in an error is truncated after this many characters. */
 const MAX_SHOWN = 60;
 
 /** Returns a short description of any value. It never shows what is inside an object, which may be large or secret. */

@@ -27,7 +27,7 @@ test('a finding is logged once, stands with its newest text, and is logged again
   clearFinding(logger, 'stale', 'topics');
   clearFinding(logger, 'stale', 'topics');
   assert.deepEqual(standing(), []);
-  assert.deepEqual(lines.texts(), ['It is stale. Copy it.', 'This is over: It is staler.']);
+  assert.deepEqual(lines.texts(), ['It is stale. Copy it.', 'Resolved: It is staler.']);
 });
 
 test('findings of one kind are limited, and those that have ended make room', async () => {

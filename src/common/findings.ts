@@ -60,7 +60,7 @@ export class StandingFindings {
     const standing = subjects?.get(subject);
     if (subjects === undefined || standing === undefined) return;
     subjects.delete(subject);
-    this.#logger.info(`This is over: ${standing.finding.text}`, { finding: id });
+    this.#logger.info(`Resolved: ${standing.finding.text}`, { finding: id });
   }
 
   /** Removes a finding without logging that it is over. It is for a part that stops while the trouble remains. */

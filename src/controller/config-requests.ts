@@ -36,7 +36,7 @@ export async function updateConfig(
   // A change that left the group without a majority could not even be undone.
   const reachable = await Promise.all(Object.values(members).map(isReachable));
   if (2 * reachable.filter(Boolean).length <= reachable.length) {
-    return refusal('CONTROLLER_INVALID_REQUEST', 'no majority of these controllers can be reached; start them first');
+    return refusal('CONTROLLER_INVALID_REQUEST', 'no quorum of these controllers can be reached; start them first');
   }
   return (await member.changeMembers(members))
     ? DONE

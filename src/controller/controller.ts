@@ -371,7 +371,7 @@ export class Controller {
     this.#options.events?.electionEnded(set.clusterName, brokerName, result);
     if (masterEpoch > epochBefore + 1) {
       logger.warn(
-        `${brokerName}: this controller had lost its state, and goes on from the epochs that the brokers know`,
+        `${brokerName}: this controller had lost its state, and continues from the epochs that the brokers know`,
       );
     }
     if (masterBrokerId === undefined) {

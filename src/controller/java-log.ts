@@ -74,7 +74,7 @@ function* entriesIn(fs: FileSystem, folder: string): Generator<EntryHead & { bod
         // Zeros or a filler end the entries of a file.
         if (view.getInt32(0) === 0 || view.getInt32(0) === -1) break;
         const head = readEntryHead(view, 0);
-        if (headBytesAt(view, 0) === 0 || head.size > MAX_EVENT_BYTES) throw new Error('its head is damaged');
+        if (headBytesAt(view, 0) === 0 || head.size > MAX_EVENT_BYTES) throw new Error('its head is corrupt');
         const body = Buffer.alloc(head.size - ENTRY_HEAD_BYTES);
         file.readSync(body, 0, body.length, at + ENTRY_HEAD_BYTES);
         yield { ...head, body };

@@ -18,7 +18,7 @@ test('the commit index neither falls nor passes the log, and a committed entry i
   assert.equal(log.commit, 1);
   assert.throws(() => Object.assign(log, { commit: 0 }), /never falls/);
   assert.throws(() => Object.assign(log, { commit: 2 }), /never passes/);
-  assert.throws(() => log.add({ index: 1, term: 2 }), /never cut/);
+  assert.throws(() => log.add({ index: 1, term: 2 }), /never truncated/);
 });
 
 test('a decision may not lower an epoch, change the master within one, or leave the master out of the set', () => {

@@ -71,19 +71,19 @@ export function readRecords(file: Buffer): Buffer[] {
   const parts: Buffer[] = [];
   for (let at = 0; at < file.length; ) {
     const end = at + HEAD > file.length ? Number.POSITIVE_INFINITY : at + HEAD + file.readUInt16LE(at + 4);
-    if (end > file.length) throw new Error(`the record at byte ${at} is cut off`);
+    if (end > file.length) throw new Error(`the record at byte ${at} is truncated`);
     const type = file[at + 6];
     const expected: unknown[] =
       parts.length === 0 ? [Fragment.WHOLE, Fragment.FIRST] : [Fragment.MIDDLE, Fragment.LAST];
     if (!expected.includes(type) || checksum(file.subarray(at + 6, end)) !== file.readUInt32LE(at)) {
-      throw new Error(`the record at byte ${at} is damaged`);
+      throw new Error(`the record at byte ${at} is corrupt`);
     }
     parts.push(file.subarray(at + HEAD, end));
     if (type === Fragment.WHOLE || type === Fragment.LAST) records.push(Buffer.concat(parts.splice(0)));
     const leftInBlock = BLOCK - (end % BLOCK);
     at = leftInBlock < HEAD ? end + leftInBlock : end;
   }
-  if (parts.length > 0) throw new Error('its last record is cut off');
+  if (parts.length > 0) throw new Error('its last record is truncated');
   return records;
 }
 

@@ -208,7 +208,7 @@ export class NameServerList implements NameServerSource {
       subject: entry.text,
       severity: isEmpty ? 'error' : 'warning',
       text: `T${error.slice(1)}. ${outcome}`,
-      advice: 'It is asked again every few seconds. Mend it, or name the servers in namesrvAddr.',
+      advice: 'It is asked again every few seconds. Repair it, or name the servers in namesrvAddr.',
     });
   }
 

@@ -113,7 +113,7 @@ function decodeText(bytes: Uint8Array): string {
   if (bad >= 0 && !isValid(bytes, encoding)) {
     throw new GantryError('CONFIG_FILE', `line ${lineAt(text, bad)}: it is no ${encoding.toUpperCase()} text`);
   }
-  // A power cut may leave zeros after the written text.
+  // A power failure may leave zeros after the written text.
   return text.replace(/\0+$/, '');
 }
 

@@ -37,7 +37,7 @@ type Leave = ((random: Random) => void) | undefined;
 export class MemoryFileSystem implements FileSystem {
   /** If true, file syncs report success and do nothing, like a disk with a lying cache. Directory syncs still work. */
   syncLies = false;
-  /** If true, a write interrupted by a kill or power cut may be partly applied. Otherwise it is lost completely. */
+  /** If true, a write interrupted by a kill or power failure may be partly applied. Otherwise it is lost completely. */
   tearsInterrupted = false;
   /** Called before each operation that is attempted, for tests that count operations. */
   onOperation: ((operation: Operation, path: string) => void) | undefined;
@@ -304,7 +304,7 @@ export class MemoryFileSystem implements FileSystem {
     return this.#down;
   }
 
-  /** Returns the number of open handles. A power cut or kill closes all. */
+  /** Returns the number of open handles. A power failure or kill closes all. */
   get openHandles(): number {
     return this.#openHandles;
   }
@@ -316,9 +316,9 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /**
-   * Simulates a power cut and reboot. The seed keeps all, part or none of each unsynced or in-flight write, length and
-   * name. Faults, holds and the power-off count are cleared, and all handles become invalid. `unit` is the size of an
-   * atomic write: a sector (default) or a page.
+   * Simulates a power failure and reboot. The seed keeps all, part or none of each unsynced or in-flight write, length
+   * and name. Faults, holds and the power-off count are cleared, and all handles become invalid. `unit` is the size of
+   * an atomic write: a sector (default) or a page.
    */
   powerCut(random: Random, unit?: number): void {
     this.#boots++;
@@ -332,8 +332,8 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /**
-   * Fails the operations that the last kill or power cut has interrupted. Otherwise they never end, and code that is
-   * still in this process and waits for them can't be stopped.
+   * Fails the operations that the last kill or power failure has interrupted. Otherwise they never end, and code that
+   * is still in this process and waits for them can't be stopped.
    */
   failInterrupted(): void {
     for (const { fail } of this.#interrupted.splice(0)) this.#schedule(fail);
@@ -349,7 +349,7 @@ export class MemoryFileSystem implements FileSystem {
 
   // --- For MemoryFileHandle
 
-  /** Returns the number of power cuts and kills so far. A handle from before the last one is dead. */
+  /** Returns the number of power failures and kills so far. A handle from before the last one is dead. */
   get epoch(): number {
     return this.#epoch;
   }

@@ -1,8 +1,8 @@
 // These are the parts of the in-memory disk (memory-file-system.ts): sparse byte arrays, and files and directories that
 // track their unsynced changes.
 //
-// A file is held twice: `seen` is what programs read, `durable` is what a power cut leaves for certain. The difference
-// between the two is `unsynced`, the list of writes and length changes since the last sync, in order.
+// A file is held twice: `seen` is what programs read, `durable` is what a power failure leaves for certain. The
+// difference between the two is `unsynced`, the list of writes and length changes since the last sync, in order.
 
 import { assert, type Random } from '../common/index.ts';
 
@@ -161,7 +161,7 @@ export class FileNode {
     if (random !== undefined) keepSome(this.#durable, covered, random);
   }
 
-  /** Simulates a power cut, in which some of the unsynced changes have reached the disk. */
+  /** Simulates a power failure, in which some of the unsynced changes have reached the disk. */
   powerCut(random: Random, unit?: number): void {
     keepSome(this.#durable, this.#unsynced, random, unit);
     this.#unsynced = [];
@@ -184,8 +184,8 @@ export class FileNode {
 }
 
 /**
- * Simulates a mapping. Each disk operation looks for changed pages. After a power cut, each unsynced page may be in any
- * state that was seen.
+ * Simulates a mapping. Each disk operation looks for changed pages. After a power failure, each unsynced page may be in
+ * any state that was seen.
  */
 export class MemoryMapping {
   readonly node: FileNode;

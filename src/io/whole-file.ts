@@ -19,7 +19,7 @@ export function readWhole(fs: FileSystem, path: string): Uint8Array | undefined 
   }
 }
 
-/** Writes a file in place, without any promise about a power cut. */
+/** Writes a file in place, without any promise about a power failure. */
 export function writeWhole(fs: FileSystem, path: string, content: Uint8Array | string, sync = false): void {
   const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
   const file = fs.open(path, 'create');
@@ -57,9 +57,9 @@ function parentOf(path: string): string {
 }
 
 /**
- * Saves `content` so that `loadSaved` finds either the old or the new content after a power cut at any point. It writes
- * and syncs a new file, renames the old one to `.bak`, renames the new one into place, and syncs the folder. RocketMQ
- * instead renames the old file first and then writes in place, so that for a while only `.bak` exists.
+ * Saves `content` so that `loadSaved` finds either the old or the new content after a power failure at any point. It
+ * writes and syncs a new file, renames the old one to `.bak`, renames the new one into place, and syncs the folder.
+ * RocketMQ instead renames the old file first and then writes in place, so that for a while only `.bak` exists.
  */
 export function saveDurably(fs: FileSystem, path: string, content: Uint8Array | string): void {
   const folder = parentOf(path);

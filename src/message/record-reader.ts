@@ -23,7 +23,7 @@ import { crcPropertyMatches } from './property-crc.ts';
 
 /** What the bytes at a position are. */
 export const RecordOutcome = {
-  /** A sound record of `view.totalSize` bytes was found. */
+  /** An intact record of `view.totalSize` bytes was found. */
   RECORD: 0,
   /** The filler at the end of a file was found. `view.totalSize` is its length. */
   BLANK: 1,

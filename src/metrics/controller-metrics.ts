@@ -62,7 +62,7 @@ export class ControllerMetrics implements ControllerEvents {
       counter('request_total', 'Requests', [...this.#requests.values()]),
       histogram('request_latency', 'Time from a request to its answer', [...this.#requestTimes.values()], US),
       counter('dledger_op_total', 'Decisions that were put into the log', [...this.#appends.values()]),
-      histogram('dledger_op_latency', 'Time until a majority has a decision', [[APPEND, this.#appendTimes]], US),
+      histogram('dledger_op_latency', 'Time until a quorum has a decision', [[APPEND, this.#appendTimes]], US),
       counter('election_total', 'Elections of a master', [...this.#elections.values()]),
     ];
   }

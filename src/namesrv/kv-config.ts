@@ -1,5 +1,5 @@
 // Holds the settings that clients keep at the name server, by namespace. RocketMQ calls this KVConfigManager. Each
-// change saves the whole table as `{"configTable":{namespace:{key:value}}}`. A power cut leaves the old or the new
+// change saves the whole table as `{"configTable":{namespace:{key:value}}}`. A power failure leaves the old or the new
 // table.
 
 import { FieldError, type JsonObject, type Kept, type Logger, toJson, withKept } from '../common/index.ts';

@@ -50,7 +50,7 @@ function checkCanConvert(store: StoreDirectory): void {
   checkCanBuild(store, hasTimer(store) ? ['queues', 'index', 'timer'] : ['queues', 'index']);
   requireNoRowTransactions(store);
   if (!marks.isClean)
-    throw new GantryError('STORE_DAMAGED', `${root} was not closed in order; start and stop its broker`);
+    throw new GantryError('STORE_DAMAGED', `${root} was not shut down gracefully; start and stop its broker`);
   if (fs.list(`${root}/compaction/compactionLog`).length > 0) {
     throw new GantryError('CONFIG_UNSUPPORTED', `${root} has compacted topics, whose logs cannot be converted`);
   }

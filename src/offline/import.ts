@@ -61,7 +61,7 @@ export async function importMessages(
   if (faults.length > 0 || lag > 0)
     throw new GantryError(
       'STORE_DAMAGED',
-      `${root} is damaged, or its queues lag; run gantry store repair --dry-run first`,
+      `${root} is corrupt, or its queues lag; run gantry store repair --dry-run first`,
     );
   if (!write || result.messages === 0) return result;
 

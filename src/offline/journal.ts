@@ -272,7 +272,7 @@ function readEntries(fs: FileSystem, folder: string): Array<Entry & { at: number
   return lines.map((line, i) => {
     const entry = parseEntry(line);
     if (entry === undefined)
-      throw new GantryError('STORE_DAMAGED', `${path}: line ${i + 1} is damaged; nothing was undone`);
+      throw new GantryError('STORE_DAMAGED', `${path}: line ${i + 1} is corrupt; nothing was undone`);
     const at = end;
     end += Buffer.byteLength(line) + 1;
     return { ...entry, at };

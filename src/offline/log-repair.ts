@@ -16,7 +16,7 @@ export interface Step {
   run(journal: Journal): unknown;
 }
 
-/** Returns why the log can't be repaired, or undefined if it is repairable or sound. */
+/** Returns why the log can't be repaired, or undefined if it is repairable or intact. */
 export function logObstacle(
   store: StoreDirectory,
   { faults, damage }: StoreReport,
@@ -32,11 +32,11 @@ export function logObstacle(
   if (log.headBytes > 0 && faults.some(({ of }) => of === 'log'))
     return 'this is a DLedger log: copy it from another member';
   if (damage.every(({ isTail }) => isTail)) return undefined;
-  if (store.isReplicated) return 'other brokers have the same log: copy the damaged file from one of them';
+  if (store.isReplicated) return 'other brokers have the same log: copy the corrupt file from one of them';
   if (hitsBatchQueue(store, damage))
-    return 'records of a batch queue cannot be replaced: restore the file from a copy, or export the sound messages';
+    return 'records of a batch queue cannot be replaced: restore the file from a copy, or export the intact messages';
   if (skipDamaged) return undefined;
-  return 'sound records follow the damage: restore the file from a copy, or give up the damaged messages with --skip-damaged';
+  return 'intact records follow the corruption: restore the file from a copy, or discard the corrupt messages with --skip-damaged';
 }
 
 /**
@@ -68,7 +68,7 @@ export function logSteps(store: StoreDirectory, { damage, end }: StoreReport): S
   };
   return [
     ...steps,
-    { text: `cut ${countOf(length, 'byte')} off the log at offset ${end}; no sound record follows`, run: cut },
+    { text: `truncate the log by ${countOf(length, 'byte')} at offset ${end}; no intact record follows`, run: cut },
   ];
 }
 
@@ -141,7 +141,7 @@ function replaceStep({ root, log, queues, writableFs: fs }: StoreDirectory, dama
     .map((one) => `; ${one.topic} queue ${one.queueId} offset ${one.queueOffset}`);
   const more = lost.length > NAMED_MESSAGES ? '; and more' : '';
   return {
-    text: `put marked records in ${countOf(damage.length, 'damaged place')}, giving up ${countOf(lost.length, 'message')}${names.join('')}${more}`,
+    text: `put marked records in ${countOf(damage.length, 'corrupt place')}, discarding ${countOf(lost.length, 'message')}${names.join('')}${more}`,
     run(journal) {
       let next = 0;
       for (const { start, end } of runs) {

@@ -39,7 +39,7 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   for (const path of otherDatabases(store).filter((one) => faults.some(({ file }) => file === one))) {
     const otherwise = path.endsWith('kvStore')
       ? 'move it away, and reset the groups that pop'
-      : 'start Gantry, which builds it from the log when it meets the damage';
+      : 'start Gantry, which builds it from the log when it meets the corruption';
     plan.advice.push(`restore ${path} from a copy, or ${otherwise}`);
   }
   const obstacle = logObstacle(store, report, options.skipDamaged === true);
@@ -63,10 +63,10 @@ export function planRepair(store: StoreDirectory, report: StoreReport, options: 
   const ofCompaction = faults.filter(({ file }) => file.startsWith(`${store.root}/compaction/compaction`));
   if (ofCompaction.length > 0) {
     plan.steps.push({
-      text: 'move damaged queue files of compaction logs aside',
+      text: 'move corrupt queue files of compaction logs aside',
       run: (journal) => moveDerivedAside(store, journal, ofCompaction),
     });
-    plan.advice.push('start Gantry on this store once: it mends compaction logs, which a Java broker does not');
+    plan.advice.push('start Gantry on this store once: it repairs compaction logs, which a Java broker does not');
   }
   return plan;
 }
@@ -136,7 +136,7 @@ function planDatabases(store: StoreDirectory, { steps, advice }: RepairPlan): vo
   }
   if (unreadable.size > 0 || faults.length === 0) return;
   steps.push({
-    text: `write topics, groups and offsets again, without ${countOf(faults.length, 'damaged row')}`,
+    text: `write topics, groups and offsets again, without ${countOf(faults.length, 'corrupt row')}`,
     run: (journal) => store.reread().tables.replace(journal, {}),
   });
 }

@@ -68,7 +68,7 @@ export class MessageFinder {
     else yield* this.#within([Math.max(from, start), end]);
   }
 
-  /** Returns the wanted messages of the record at a physical offset, or undefined if no sound record begins there. */
+  /** Returns the wanted messages of the record at a physical offset, or undefined if no intact record begins there. */
   at(offset: number): StoredMessage[] | undefined {
     const cursor = new LogCursor(this.#store.log);
     return Number.isSafeInteger(offset) && cursor.at(offset) ? this.#wantedOf(cursor) : undefined;

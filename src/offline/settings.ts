@@ -108,7 +108,7 @@ export function queueKindsOf({ savedQueues, given, tables }: StoreDirectory): re
   return kinds.length === 0 || (isStated && wanted.includes(savedQueues.main)) ? wanted : kinds;
 }
 
-/** A single file may have been cut, so its size is trusted only if it is a round number. */
+/** A single file may have been truncated, so its size is trusted only if it is a round number. */
 function believable(sizes: readonly number[], multipleOf: number): number | undefined {
   const size = commonSize(sizes);
   if (size === undefined) return undefined;

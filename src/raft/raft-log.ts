@@ -71,7 +71,7 @@ export class RaftLog {
   /** §5.3: an entry that is already here stays. One that conflicts goes, with all after it. */
   add(entry: Entry): void {
     if (this.termAt(entry.index) === entry.term) return;
-    assert(entry.index > this.#commit, 'a committed Raft entry is never cut');
+    assert(entry.index > this.#commit, 'a committed Raft entry is never truncated');
     this.#entries.length = entry.index - this.snapshot.index - 1;
     this.#entries.push(entry);
     this.#unsavedAfter(entry.index - 1);

@@ -196,7 +196,7 @@ export class RaftNode {
   /** §5.3: takes the leader's entries if this log has the entry before them. */
   #append({ term, prevIndex, prevTerm, entries, commit, read }: Append): Message {
     const { log } = this;
-    assert(this.#leadership === undefined, 'a Raft leader never cuts its own log');
+    assert(this.#leadership === undefined, 'a Raft leader never truncates its own log');
     if (prevIndex < log.commit) return { type: 'accepted', term, index: log.commit, read };
     if (log.termAt(prevIndex) !== prevTerm) {
       const hintIndex = log.lastPossibleMatch(prevIndex, prevTerm);

@@ -55,7 +55,7 @@ function decodeFields(buffer: Buffer, start: number, end: number, view: HeaderVi
   let absent = false;
   let at = start;
   while (at < end) {
-    if (end - at < 2) throw malformed('a field is cut');
+    if (end - at < 2) throw malformed('a field is truncated');
     const keyLength = i16(buffer, at);
     const keyStart = at + 2;
     if (keyLength < 0 || keyLength > end - keyStart - 4) throw malformed('a key is longer than the header');
@@ -87,7 +87,7 @@ function parseFields(buffer: Buffer, start: number, end: number, view: HeaderVie
   const fields: Record<string, string> = {};
   let at = start;
   while (at < end) {
-    if (end - at < 2) throw malformed('a field is cut');
+    if (end - at < 2) throw malformed('a field is truncated');
     const keyEnd = at + 2 + i16(buffer, at);
     if (keyEnd < at + 2 || keyEnd + 4 > end) throw malformed('a key is longer than the header');
     const valueEnd = keyEnd + 4 + i32(buffer, keyEnd);

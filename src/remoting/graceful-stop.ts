@@ -17,7 +17,7 @@ export async function waitForClientsToLeave(
 ): Promise<void> {
   const seconds = (): number =>
     settings.value('enableShutdownGracefully') === true ? Number(settings.value('shutdownWaitTimeSeconds')) : 0;
-  if (seconds() > 0) logger.info(`serving for another ${seconds()} s before the stop (shutdownWaitTimeSeconds)`);
+  if (seconds() > 0) logger.info(`serving for another ${seconds()} s before the shutdown (shutdownWaitTimeSeconds)`);
   for (let waited = 0; waited < seconds(); waited++) {
     await new Promise<void>((resolve) => clock.after(1000, resolve));
     onSecond();

@@ -65,7 +65,7 @@ function openNative(
     if (!(error instanceof GantryError) || error.code !== 'STORE_DAMAGED') throw error;
     // This throws if the damage is not in the WAL.
     const reader = new NativeEngine(library, path, { ...options, readOnly: true }, exists, 'kSkipAnyCorruptedRecords');
-    const text = `${error.message}, in its write-ahead log. The changes in the damaged block are lost`;
+    const text = `${error.message}, in its write-ahead log. The changes in the corrupt block are lost`;
     damageLogger.error(readOnly ? text : `${text}; the log is kept in ${path}.damaged-wal`, { code: error.code });
     if (readOnly) return reader;
     void reader.close();

@@ -39,7 +39,7 @@ import { TimeSurvey } from './time-order/index.ts';
  * get an answer.
  */
 export interface LogWatcher {
-  /** The log now ends at `offset`: what came after it could not be written, or was cut. */
+  /** The log now ends at `offset`: what came after it could not be written, or was truncated. */
   cut?(offset: number, reason: string): void;
   topicDeleted?(topic: string): void;
 }
@@ -137,7 +137,7 @@ export class Engine {
       beforeCut: (offset) => this.#repair?.beforeCut(offset),
       onCut: (offset) => {
         this.#repair?.cut(offset);
-        this.#logCut(offset, 'the log was cut');
+        this.#logCut(offset, 'the log was truncated');
       },
     };
     this.replication = new Replication(cutting);
@@ -192,7 +192,7 @@ export class Engine {
       onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
       onNoFile: (error) => this.disk.writeFailed(cannotWrite(error)),
       lane: this.#lane,
-      // A stop or a cut must not wait for a checkpoint that may never come.
+      // A stop or a truncation must not wait for a checkpoint that may never come.
       mayCommitInto: (base) =>
         this.derived.mayCommitInto(base) || (this.turns.quietWaits > 0 && this.derived.trouble !== undefined),
       onCommitted: () => this.turns.committedLater(),
@@ -317,7 +317,7 @@ export class Engine {
 
   #syncFailed(error: GantryError): void {
     const reason = `a sync of the CommitLog failed: ${error.message}`;
-    const advice = 'no more sends are taken, reads go on. Restart the broker when the disk is sound';
+    const advice = 'no more sends are taken, reads continue. Restart the broker when the disk is healthy';
     this.#deps.logger.error(`${reason}; ${advice}`);
     this.#logCut(this.log.wrote, reason);
     this.acks.syncFailed(this.log.wrote, reason);

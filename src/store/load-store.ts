@@ -62,7 +62,7 @@ export interface StoreDependencies {
   filterBits?: FilterBits;
   /**
    * Turns self-repair on, unless gantrySelfRepair is false. `sources` finds other copies of the log, from which damage
-   * is mended. Without `sources`, damage to the log is only reported.
+   * is repaired. Without `sources`, damage to the log is only reported.
    */
   repair?: { readonly sources?: FindSources | undefined } | undefined;
 }
@@ -96,8 +96,8 @@ export interface StoreParts {
   /** Undefined if self-repair is off. */
   mender: Mender | undefined;
   /**
-   * If the index is turned off, this cuts its files back to the log's end. Otherwise the start that turns it on again
-   * would trust keys of records that are gone. @throws GantryError IO, DISK_FULL.
+   * If the index is turned off, this truncates its files back to the log's end. Otherwise the start that turns it on
+   * again would trust keys of records that are gone. @throws GantryError IO, DISK_FULL.
    */
   cutIdleIndex: (offset: number) => Promise<void>;
 }
@@ -260,7 +260,7 @@ function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions
   };
 }
 
-/** Cuts the files of an index that is turned off. @throws GantryError IO, DISK_FULL. */
+/** Truncates the files of an index that is turned off. @throws GantryError IO, DISK_FULL. */
 async function cutIdleIndex(options: IndexOptions, offset: number): Promise<void> {
   if (options.fs.list(options.path).length === 0) return;
   try {

@@ -354,7 +354,7 @@ export class MessageStore {
     this.#observer.onLightArrival = listener;
   }
 
-  /** Adds a listener that is told when the log is cut or a topic is deleted. */
+  /** Adds a listener that is told when the log is truncated or a topic is deleted. */
   watchLog(watcher: LogWatcher): void {
     this.#engine.watchers.push(watcher);
   }
@@ -471,7 +471,7 @@ export class MessageStore {
    * Copies the log's bytes from `offset` on to `target`, for a replica. It copies as many as fit, are written and are
    * in memory, and returns their number, which is 0 if there is nothing new. If they must be read from disk, it returns
    * -1, and `done` gets their number later. Leave `target` alone until then. `done` gets the error REMOVED if the log
-   * begins after `offset`, or was cut meanwhile. With `isPaced`, the read is throttled to
+   * begins after `offset`, or was truncated meanwhile. With `isPaced`, the read is throttled to
    * `gantryColdReadBytesPerSecond`.
    */
   readRaw(offset: number, target: Uint8Array, done: RawRead, isPaced = true): number {
@@ -533,8 +533,8 @@ export class MessageStore {
   }
 
   /**
-   * Cuts the log where a record or the filler of a file starts, with everything derived from it, durably. Returns false
-   * and changes nothing if `offset` is no such place. Nothing may be stored meanwhile. RocketMQ calls this
+   * Truncates the log where a record or the filler of a file starts, with everything derived from it, durably. Returns
+   * false and changes nothing if `offset` is no such place. Nothing may be stored meanwhile. RocketMQ calls this
    * truncateFiles.
    * @throws GantryError IO, DISK_FULL: part of the log's end may be gone.
    */

@@ -90,7 +90,7 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
   }
 }
 
-/** A broker group that has left in good order may have been retired, so this is only a note. */
+/** A broker group that has left gracefully may have been retired, so this is only a note. */
 function* stoppedGroups({ members, nameServers }: Survey): Iterable<Finding> {
   const names = new Set(nameServers.flatMap(({ routes }) => routes?.stopped ?? []).map(({ brokerName }) => brokerName));
   for (const { brokerName } of members) names.delete(brokerName);
@@ -99,7 +99,7 @@ function* stoppedGroups({ members, nameServers }: Survey): Iterable<Finding> {
       id: 'group-stopped',
       severity: 'note',
       figures: { brokerName },
-      text: `${brokerName} was stopped in good order within the last day. Nobody can read its messages.`,
+      text: `${brokerName} was shut down gracefully within the last day. Nobody can read its messages.`,
       advice: 'Start it, unless it was retired.',
     };
   }
@@ -122,7 +122,7 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
     id: 'member-missing',
     severity: 'warning',
     figures: { reason },
-    text: `${isReplica ? 'The controller counts on this broker' : 'This broker left without an orderly stop'}, and it does not answer: ${reason}.`,
+    text: `${isReplica ? 'The controller counts on this broker' : 'This broker left without a graceful shutdown'}, and it does not answer: ${reason}.`,
     advice: isReplica
       ? 'Start it. If it is gone for good, remove it with "gantry replicas delete".'
       : 'Start it. If it is gone for good, the name servers forget it after a day, or at their restart.',
@@ -139,7 +139,7 @@ function* controllerFindings({ members, sets }: ControllerGroup): Iterable<Findi
       severity: 'error',
       figures: {},
       text: 'No controller leads, so no master can be replaced, and sends stop if a slave fails.',
-      advice: 'Start a majority of the controllers. If they run, check the network between them, and from here.',
+      advice: 'Start a quorum of the controllers. If they run, check the network between them, and from here.',
     };
   }
   const size = Math.max(members.length, ...members.map(({ peers }) => peers.length));

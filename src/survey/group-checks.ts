@@ -31,7 +31,7 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       figures: {},
       text: 'No member that answers is the master, so this group takes no messages.',
       advice:
-        'Start the missing members. An election needs a majority of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.',
+        'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.',
     };
   } else if (addresses.length > 1) {
     yield {
@@ -88,8 +88,8 @@ function* ledgerMembers(members: readonly MemberState[], present: readonly Membe
 /** Says how many more failures a group can survive before it loses its majority. */
 export function spareText(size: number, missing: number): string {
   const spare = size - missing - ((size >> 1) + 1);
-  if (spare < 0) return 'The others are no majority.';
-  return spare === 0 ? 'The next failure ends the majority.' : `The others survive ${countOf(spare, 'more failure')}.`;
+  if (spare < 0) return 'The others have no quorum.';
+  return spare === 0 ? 'The next failure loses the quorum.' : `The others survive ${countOf(spare, 'more failure')}.`;
 }
 
 export function pairOfVoters(who: string): Finding {
@@ -97,7 +97,7 @@ export function pairOfVoters(who: string): Finding {
     id: 'no-spare',
     severity: 'warning',
     figures: {},
-    text: `There are two ${who}. A majority needs both, so no failure is survived.`,
+    text: `There are two ${who}. A quorum needs both, so no failure is survived.`,
     advice: 'Add a third.',
   };
 }

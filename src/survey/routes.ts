@@ -15,9 +15,9 @@ export interface RoutedBroker extends BrokerPlace {
 export interface Routes {
   /** The brokers are sorted by name, and within a name the master comes first. */
   readonly brokers: readonly RoutedBroker[];
-  /** These brokers left without an orderly stop and have not come back. A Java name server reports none. */
+  /** These brokers left without a graceful shutdown and have not come back. A Java name server reports none. */
   readonly lost: readonly BrokerPlace[];
-  /** These brokers left in good order and have not come back. */
+  /** These brokers left gracefully and have not come back. */
   readonly stopped: readonly BrokerPlace[];
 }
 

@@ -21,7 +21,9 @@ import { type CheckEntry, TableRows } from './table-rows.ts';
 export interface OpenTable {
   readonly path: string;
   readonly rows: TableRows;
-  /** Logs damaged rows and saves a copy of them, and returns the sound rows. Returns undefined if there are no rows. */
+  /**
+   * Logs damaged rows and saves a copy of them, and returns the intact rows. Returns undefined if there are no rows.
+   */
   load(check?: CheckEntry): JsonObject | undefined;
   /** Exports the saved rows to the table's JSON file. */
   exportToJson(): void;

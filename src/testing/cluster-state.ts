@@ -47,7 +47,7 @@ export function whyNotReady(group: readonly Member[], routed: string | undefined
   if (running.length < minInSyncReplicas) {
     return `${brokerName} refuses sends, since minInSyncReplicas is ${minInSyncReplicas} (${statesOf(group)})`;
   }
-  return inSync.length > running.length ? `${master.name} still waits for a broker that is away` : undefined;
+  return inSync.length > running.length ? `${master.name} still waits for a broker that is unavailable` : undefined;
 }
 
 export function statesOf(group: readonly Member[]): string {

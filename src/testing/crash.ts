@@ -1,4 +1,4 @@
-// Leaves a broker's in-memory disk in the state that a kill or a power cut would cause.
+// Leaves a broker's in-memory disk in the state that a kill or a power failure would cause.
 
 import { is, type Random, type Rule } from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';

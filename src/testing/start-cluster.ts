@@ -127,8 +127,8 @@ async function open(
     );
     members.push(...groups.get(name)!);
   }
-  // The brokers are killed rather than stopped. Their disks are discarded anyway, and an orderly stop is slow, because
-  // masters wait for their slaves.
+  // The brokers are killed rather than stopped. Their disks are discarded anyway, and a graceful shutdown is slow,
+  // because masters wait for their slaves.
   const killAll = (): Promise<unknown> => Promise.all(members.map((member) => member.kill('kill')));
   undo.push(killAll);
   // The brokers of a group start one by one, so that the first is the master and their ids are their numbers.

@@ -69,7 +69,7 @@ export interface StartBrokerOptions {
    * stands still until the test moves it.
    */
   clock?: Clock;
-  /** Seeds the random choices, such as what survives a power cut. The default is 1, so runs are repeatable. */
+  /** Seeds the random choices, such as what survives a power failure. The default is 1, so runs are repeatable. */
   seed?: number;
   /** A random source to use instead of `seed`. */
   random?: Random;

@@ -111,8 +111,8 @@ export class TestBroker extends TestHelpers {
   }
 
   /**
-   * Simulates a kill or power cut of broker and name server; needs an in-memory disk. Returns a disk with the surviving
-   * data, for `startBroker({ disk })`.
+   * Simulates a kill or power failure of broker and name server; needs an in-memory disk. Returns a disk with the
+   * surviving data, for `startBroker({ disk })`.
    */
   async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
     if (seed !== undefined) checkArgument('seed', seed, is.number());

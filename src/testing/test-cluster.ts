@@ -94,7 +94,7 @@ export class TestCluster extends TestHelpers {
   // --- Faults
 
   /**
-   * Ends a broker as `kill -9` would, or as a power cut, which loses what was not synced. It stays down until
+   * Ends a broker as `kill -9` would, or as a power failure, which loses what was not synced. It stays down until
    * `restart`. The others notice immediately.
    */
   async kill(member: TestMember | string, kind: CrashKind = 'kill'): Promise<TestMember> {

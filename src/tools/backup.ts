@@ -61,12 +61,12 @@ export function verifyBackup(options: BucketOptions): Promise<void> {
     else {
       print(factsOf(bucket, manifest));
       for (const { text, range } of problems) {
-        print(safeText(`damaged: ${text}${range === undefined ? '' : ` (the log from ${range[0]} to ${range[1]})`}`));
+        print(safeText(`corrupt: ${text}${range === undefined ? '' : ` (the log from ${range[0]} to ${range[1]})`}`));
       }
       const checked = `${countOf(pieces, 'piece')} and ${countOf(manifests, 'manifest')}`;
       const cold =
         sections === 0 ? '' : `, and ${countOf(sections, 'section')} of the cold tier (${bytesText(sectionBytes)})`;
-      if (problemCount === 0) print(`All is ${options.quick ? 'there' : 'sound'}: ${checked}${cold}.`);
+      if (problemCount === 0) print(`All is ${options.quick ? 'there' : 'intact'}: ${checked}${cold}.`);
     }
     await nameFurtherBackups(bucket, 'verify', options);
     if (problemCount === 0) return;
@@ -159,6 +159,9 @@ function factsOf({ url }: Bucket, manifest: Manifest): string {
     ['complete up to', completeMs === 0 ? 'the first upload has not caught up yet' : timeText(completeMs)],
     ['log', `${bytesText(end - start)}, from ${start} to ${end}`],
     ['gaps', gaps.length === 0 ? undefined : `${gapText}; a restore begins at ${wholeFrom(manifest)}`],
-    ['cut', forks.length === 0 ? undefined : forks.map(({ at, epoch }) => `at ${at} in epoch ${epoch}`).join(', ')],
+    [
+      'truncated',
+      forks.length === 0 ? undefined : forks.map(({ at, epoch }) => `at ${at} in epoch ${epoch}`).join(', '),
+    ],
   ]);
 }

@@ -84,7 +84,7 @@ function endUnlessPipe(error: NodeJS.ErrnoException): void {
 
 const EXIT_CODES = `
 Exit codes:
-  0  done, or stopped by a signal in good order
+  0  done, or shut down gracefully by a signal
   1  could not start, or what was asked for did not happen; one line on stderr says why
   2  the command line cannot be understood`;
 

@@ -221,7 +221,8 @@ function metricsSettings(kind: ServerKind, first: number | undefined): SettingTe
 
 function warningsOf(wish: ClusterWish, controllers: readonly string[]): string[] {
   const warnings = weakenedSettings(wish.replicas, wish.settings);
-  if (controllers.length < 3) warnings.push('no master is elected while a controller is away; three can spare one');
+  if (controllers.length < 3)
+    warnings.push('no master is elected while a controller is unavailable; three can spare one');
   if (wish.secrets === undefined) warnings.push('whoever reaches these ports can read and change all; see --acl');
   return [...warnings, ...pathWarnings(wish)];
 }

@@ -96,7 +96,7 @@ test('drain shows a preview, names what it waits for, says when the broker may g
   await commit(1);
   assert.equal(await drain.end(), 0);
   assert.match(drain.stdout, /broker-a is drained, and may go\. It still holds Unread \(1\)\.\n$/);
-  assert.match(await run('drain broker-a --yes --timeout 0', 1), /the drain goes on, and waits for: Unread/);
+  assert.match(await run('drain broker-a --yes --timeout 0', 1), /the drain continues, and waits for: Unread/);
   assert.equal(JSON.parse(await run(`drain ${broker.address} --undo --json`)).isDraining, false);
   assert.equal(await group.send(broker), 0);
 });

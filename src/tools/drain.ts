@@ -47,10 +47,10 @@ export async function drain(cluster: Cluster, broker: string, options: DrainOpti
     finish(begun);
     return say(`${brokerName} is being drained. Run this command again to see how far it is.`);
   }
-  if (!isDraining) say('The drain has begun. It goes on after Ctrl-C; --undo ends it.');
+  if (!isDraining) say('The drain has begun. It continues after Ctrl-C; --undo ends it.');
   const last = await awaitEnd(cluster, broker, begun, options);
   finish(last);
-  if (!mayGo(last, options)) throw new CommandFailure(`the drain goes on, and waits for: ${waitText(last, options)}`);
+  if (!mayGo(last, options)) throw new CommandFailure(`the drain continues, and waits for: ${waitText(last, options)}`);
   const ignored = last.remains.map(({ count, name }) => `${name} (${countText(count)})`);
   say(`${brokerName} is drained, and may go.${ignored.length > 0 ? ` It still holds ${named(ignored)}.` : ''}`);
 }

@@ -5,7 +5,7 @@ import { errorText, GantryError } from '../common/index.ts';
 import { safeText } from './output/text.ts';
 
 export const ExitCode = {
-  /** The command has finished, or a signal has stopped it in good order. */
+  /** The command has finished, or a signal has stopped it gracefully. */
   OK: 0,
   /** It could not start, or what was asked for did not happen. One line on stderr says why. */
   FAILED: 1,

@@ -111,7 +111,7 @@ export async function checkPort(question: PortQuestion): Promise<void> {
     const target = LOOPBACK_OF[address] ?? address;
     probe.setTimeout(PROBE_MS, () => probe.destroy(new Error('a firewall drops the probe')));
     await once(probe.connect({ host: target, port: otherPort, localAddress: address, localPort: port }), 'connect');
-    // Reset the connection, because an orderly close would leave the port in the state TIME_WAIT.
+    // Reset the connection, because a graceful shutdown would leave the port in the state TIME_WAIT.
     await once(probe.resetAndDestroy(), 'close');
   } catch (error) {
     // Only a failure to listen or to bind is reported. Any other failure says nothing about the port.

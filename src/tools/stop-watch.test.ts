@@ -34,7 +34,7 @@ test('a stop in which nothing has moved for 10 s is given up, with what is left'
   const watch = new StopWatch(() => state, logger);
   assert.equal(ticks(watch, 100), 40);
   assert.deepEqual(logger.texts('error'), [
-    'the stop is given up: there was no progress for 10 s, and 3 files still have to be flushed to disk; the next start checks the store',
+    'the graceful shutdown is aborted: there was no progress for 10 s, and 3 files still have to be flushed to disk; the next start checks the store',
   ]);
 });
 
@@ -46,5 +46,5 @@ test('a stop with a step that fails ends with that failure, and is not taken for
     await stopInOrder(running, console).catch((error) => console.log(error.message));`;
   const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
   assert.match(stdout, /^the disk is full$/m);
-  assert.doesNotMatch(stderr, /given up/);
+  assert.doesNotMatch(stderr, /is aborted/);
 });

@@ -38,7 +38,7 @@ export class StopWatch {
     if (this.#stillTicks >= STILL_TICKS) {
       const seconds = (STILL_TICKS * STOP_TICK_MS) / 1000;
       this.#logger.error(
-        `the stop is given up: there was no progress for ${seconds} s${files === '' ? '' : `, and ${files}`}; the next start checks the store`,
+        `the graceful shutdown is aborted: there was no progress for ${seconds} s${files === '' ? '' : `, and ${files}`}; the next start checks the store`,
       );
       return false;
     }

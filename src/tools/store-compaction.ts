@@ -29,7 +29,7 @@ function textOf({ topic, queueId, files, compactedTo, faults }: CompactionReport
       ? `  ${name}  empty`
       : `  ${name}  ${count} records, ${bytes} bytes, messages ${firstOffset} to ${lastOffset}`,
   );
-  return [head, ...rows, ...faults.map((fault) => `  damaged: ${faultText(fault)}`), ''].join('\n');
+  return [head, ...rows, ...faults.map((fault) => `  corrupt: ${faultText(fault)}`), ''].join('\n');
 }
 
 function faultText({ file, byte, reason }: CompactionFault): string {

@@ -46,14 +46,14 @@ export function damageOf({ problems }: Inspection): Remark[] {
       id: 'damaged-file',
       severity: 'error',
       text: `${file}: ${reason}.`,
-      advice: '"gantry store verify" checks everything, and "gantry store repair" shows what it can mend.',
+      advice: '"gantry store verify" checks everything, and "gantry store repair" shows what it can repair.',
     }),
   );
   return firstFindings(remarks, MAX_OF_A_KIND);
 }
 
 export function foldersOf({ log }: StoreDirectory): Remark[] {
-  const advice = 'A start makes the folder if it is to get new files, and goes on without what it may have held.';
+  const advice = 'A start makes the folder if it is to get new files, and continues without what it may have held.';
   return log.warnings.map((text) => ({ id: 'log-folder', severity: 'warning', text: `${text}.`, advice }));
 }
 
@@ -67,7 +67,7 @@ export function* lastStopOf({ isClean }: Inspection): Iterable<Remark> {
   yield {
     id: 'not-stopped',
     severity: 'note',
-    text: 'A broker has the store open, or did not stop in order.',
+    text: 'A broker has the store open, or did not shut down gracefully.',
     advice: 'After a crash, the next start checks the end of the log, which takes longer.',
   };
 }

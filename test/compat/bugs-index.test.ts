@@ -133,7 +133,7 @@ for (const [name, position, value] of [
     assert.deepEqual(await offsetsOf(store, 'T', 'fresh'), [wroteOffset]);
     await store.close();
     assert.equal(packed(s.fs, ROOT, 'index').size, 2, 'new keys go to a fresh file');
-    assert.equal(s.logger.texts('warn').filter((text) => text.includes('damaged')).length, 1, 'reported once');
+    assert.equal(s.logger.texts('warn').filter((text) => text.includes('corrupt')).length, 1, 'reported once');
   });
 }
 

@@ -78,7 +78,7 @@ for (const { name, comparison, compareWith, cut, check } of CASES) {
     const opened = await openStore(fs, manifest.brokerConf, { gantryDamagedRecord: 'cut' });
     await assertArrivedAt(opened, java, comparison);
     await check?.(opened);
-    const reports = opened.logger.texts('warn').filter((text) => text.includes('the log is cut there'));
+    const reports = opened.logger.texts('warn').filter((text) => text.includes('the log is truncated there'));
     if (cut === undefined) assert.deepEqual(reports, []);
     else {
       assert.equal(reports.length, 1);
@@ -146,7 +146,7 @@ test('damage torn-tail: a last record with zeros in its properties is cut, where
   const torn = manifest.messages.at(-1)!;
   assert.equal(opened.store.watermarks.wrote, torn.physicalOffset);
   assert.equal(opened.store.maxOffsetInQueue(torn.topic, torn.queueId), torn.queueOffset);
-  assert.equal(opened.logger.texts('warn').filter((text) => text.includes('the log is cut there')).length, 1);
+  assert.equal(opened.logger.texts('warn').filter((text) => text.includes('the log is truncated there')).length, 1);
   await opened.store.close();
 });
 
@@ -160,7 +160,7 @@ for (const name of ['bad-crc-middle', 'bad-magic-middle']) {
       (error) =>
         error instanceof GantryError &&
         error.code === 'STORE_DAMAGED' &&
-        /byte 33674 \(offset 361354\).*17 sound records \(6577 bytes/.test(error.message),
+        /byte 33674 \(offset 361354\).*17 intact records \(6577 bytes/.test(error.message),
     );
     assert.deepEqual(hashes(), before);
     const { store } = await openStore(fs, manifest.brokerConf, { gantryDamagedRecord: 'skip' });

@@ -68,7 +68,7 @@ const LOADGEN_TOPIC = 'loadgen';
 const PROBE_LIFE = 1000;
 /** What a start after a kill may warn of, by what it shows; the rest of the list is about settings. */
 const EXPECTED_WARNINGS: ReadonlyArray<readonly [RegExp, keyof StartFindings | undefined]> = [
-  [/ the log is cut there$/, 'tornTails'],
+  [/ the log is truncated there$/, 'tornTails'],
   [/ kept aside/, undefined],
   // Killed between the two renames of a save: its answer had not been given.
   [/config\/\w+\.json does not exist: .*\.bak is used instead/, 'backupsUsed'],

@@ -156,10 +156,7 @@ describe('illegal messages are refused with the code and the words of Java', () 
         const answer = await ask(SEND, send(), 'x');
         assert.equal(answer.code, ResponseCode.TOPIC_NOT_EXIST);
         assert.match(answer.remark!, /^topic\[Orders\] not exist, apply first please!/);
-        assert.match(
-          answer.remark!,
-          /autoCreateTopicEnable is false; create it with mqadmin updateTopic -t Orders -c DefaultCluster/,
-        );
+        assert.match(answer.remark!, /autoCreateTopicEnable is false; create it with "gantry topics create Orders"/);
       },
       { config: { autoCreateTopicEnable: false } },
     ));

@@ -79,5 +79,5 @@ test('without a master, lag counts the slave, reset refuses, and doctor says why
 test('a master that was stopped in good order is named by doctor', async (t) => {
   const { b, gantry } = await twoMasters(t);
   await b.stop();
-  assert.match(await gantry.run('doctor'), /broker-b was stopped in good order/);
+  assert.match(await gantry.run('doctor'), /broker-b was shut down gracefully/);
 });

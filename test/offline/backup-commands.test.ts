@@ -46,11 +46,11 @@ test('status asks the broker or the bucket, and verify names a piece that is cut
 
   assert.match(await backup(0, 'status', '-b', broker.address), /broker-a +file:\S+ +uploading /);
   assert.equal(JSON.parse(await backup(0, 'status', '--from', url, '--json')).end, store.watermarks.wrote);
-  assert.match(await backup(0, 'verify', '--from', url), /All is sound: 1 piece/);
+  assert.match(await backup(0, 'verify', '--from', url), /All is intact: 1 piece/);
   const folder = join(base, 'bucket/log', '0'.repeat(20));
   truncateSync(join(folder, readdirSync(folder).find((name) => name.startsWith('0'))!), 10);
   assert.match(
     await backup(1, 'verify', '--quick', '--from', url),
-    /damaged: log\/\S+ in \S+ is cut.*\(the log from 0 to/,
+    /corrupt: log\/\S+ in \S+ is truncated.*\(the log from 0 to/,
   );
 });

@@ -185,7 +185,7 @@ test('a damaged journal undoes nothing', async () => {
   const store = features.open();
   flip(store.writableFs, `${await rebuilt(store, 'index')}/journal.jsonl`, 30);
   const before = fingerprint(store);
-  assert.throws(() => undoLast(store.reread(), true), /line 1 is damaged/);
+  assert.throws(() => undoLast(store.reread(), true), /line 1 is corrupt/);
   assert.deepEqual(fingerprint(store), before);
 });
 

@@ -33,7 +33,7 @@ test('a damaged store is shown, planned for, repaired and restored; only --write
   assert.deepEqual(await startCrcThread(nodeFileSystem, root, log, 2 ** 30)!.result(), checkCrcs(log));
   assert.match(run(1, 'verify', root), /00000: byte 0: the body CRC is wrong/);
   assert.match(run(1, 'cat', root, '--at', '0', '--hex'), /BODY .* wrong CRC/);
-  assert.match(run(1, 'repair', root, '--skip-damaged'), /giving up 1 message.*Nothing was changed/s);
+  assert.match(run(1, 'repair', root, '--skip-damaged'), /discarding 1 message.*Nothing was changed/s);
   assert.match(run(0, 'rebuild', root), /Nothing was changed/);
   assert.deepEqual(fingerprint(store), before);
   assert.match(run(0, 'repair', root, '--skip-damaged', '--write'), /Repaired/);

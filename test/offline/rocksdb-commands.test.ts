@@ -46,7 +46,7 @@ for (const name of ['550-rocksdb-crash', '550-combine-crash', '550-rdbv2-popkv']
     const source = golden(name);
     const store = source.open(nodeFileSystem, `${base}/${name}`);
     const before = fingerprint(store);
-    assert.match(run(0, `store verify ${store.root}`), /Nothing is damaged/);
+    assert.match(run(0, `store verify ${store.root}`), /Nothing is corrupt/);
     assert.deepEqual(fingerprint(store), before);
     const { settings } = await migrateStore(store, { to: 'file', write: true });
     assert.deepEqual(contentOf(store).queues, rangesOf(source.manifest.javaAfterStart!.queues));

@@ -63,7 +63,7 @@ test('such a log is converted and exported; an import and a repair change the ri
   flip(nodeFileSystem, paths[1]!, 90);
   writeFileSync(`${folders[0]}/${paths[1]!.slice(-20)}`, Buffer.alloc(65_536));
   const damaged = all();
-  assert.match(await gantry.run(`store repair ${store} --skip-damaged --write`), /giving up 1 message.*Repaired/s);
+  assert.match(await gantry.run(`store repair ${store} --skip-damaged --write`), /discarding 1 message.*Repaired/s);
   await gantry.run(`store undo ${store} --write`);
   assert.deepEqual(all(), damaged);
 });

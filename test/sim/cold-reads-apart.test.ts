@@ -75,7 +75,7 @@ it('a single read that fails or ends early is an error, and is not remembered', 
   const { small, puts } = await backlog(100);
   const whole = small.bytesOf(FILE);
   small.resize(FILE, puts[200]!.wroteOffset + 500);
-  await assert.rejects(firstFour(small), /it was cut/);
+  await assert.rejects(firstFour(small), /it was truncated/);
   small.overwrite(FILE, 0, whole);
   small.fs.fail({ operation: 'read', path: FILE });
   await assert.rejects(firstFour(small), { code: 'IO' });
@@ -85,7 +85,7 @@ it('a single read that fails or ends early is an error, and is not remembered', 
 it('records that were read singly do not come back after the log is cut', async () => {
   const { small, puts } = await backlog(100);
   assert.deepEqual(await firstFour(small), [0, 100, 200, 300]);
-  await small.world.settle(small.store.truncateTo(puts[200]!.wroteOffset), 'the log is cut');
+  await small.world.settle(small.store.truncateTo(puts[200]!.wroteOffset), 'the log is truncated');
   // The new records take the places of the old ones, and so many follow that they leave the log's memory.
   await small.sendMany(200, (n) => ({ topic: `T${n % 100}`, body: `${n + 9200}`.padEnd(1024) }));
   await small.sendMany(12, () => ({ topic: 'Other', body: new Uint8Array(1_000_000) }));

@@ -54,7 +54,7 @@ describe('a damaged record that was durable refuses the start', () => {
       fileOf(wroteOffset),
       `offset ${wroteOffset}`,
       'the body CRC is wrong',
-      `20 sound records (${behind} bytes, stored 20`,
+      `20 intact records (${behind} bytes, stored 20`,
       'gantryDamagedRecord=skip',
       '=cut',
     ]) {
@@ -83,7 +83,7 @@ describe('a damaged record that was durable refuses the start', () => {
   it('the last record of all', async () => {
     const { small, sent } = await stopped();
     flip(small, sent[30]!.wroteOffset + 90);
-    assert.match(await refusal(small), /no sound record follows it/);
+    assert.match(await refusal(small), /no intact record follows it/);
   });
 
   it('not what was written after the last time that it was known to be durable', async () => {
@@ -93,7 +93,7 @@ describe('a damaged record that was durable refuses the start', () => {
     flip(small, sent[5]!.wroteOffset + 90);
     await small.start();
     await small.expectQueue(0, 5);
-    assert.ok(small.store.recovery.aside !== undefined, 'what was cut is kept aside');
+    assert.ok(small.store.recovery.aside !== undefined, 'what was truncated is kept aside');
   });
 
   it('the mark follows the running store, within seconds', async () => {

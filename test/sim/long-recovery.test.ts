@@ -104,7 +104,7 @@ test('a part of the log that is damaged after an interrupted start has checked i
   remove(small, 'consumequeue');
   assert.equal(await shortRun(small), false);
   small.overwrite(`${LOG}/00000000000000016384`, 4, Buffer.from('rot!'));
-  await assert.rejects(small.start(), /was sound at offset 16384 when an interrupted start checked it/);
+  await assert.rejects(small.start(), /was intact at offset 16384 when an interrupted start checked it/);
   await assert.rejects(small.start(), /gantryDamagedRecord=skip/);
   assert.ok(small.fs.list(LOG).length >= 20);
 });

@@ -69,7 +69,7 @@ describe('bytes from a master', () => {
       for (const queueId of [0, 1]) await slave.expectQueue(0, 10 * (round + 1), 'T', queueId);
     }
     const result = await slave.send();
-    assert.equal(result.queueOffset, 60, 'a slave that becomes a master goes on behind its queues');
+    assert.equal(result.queueOffset, 60, 'a slave that becomes a master continues behind its queues');
   });
 
   it('bring their store times along: the checkpoint has them, and later messages of this broker are not older', async () => {
@@ -108,7 +108,7 @@ describe('bytes from a master', () => {
     const slave = await SmallStore.create();
     const results = await master.sendMany(3, () => ({ body: Buffer.alloc(900, 1) }));
     const bytes = await readRaw(master, 0, 3000);
-    assert.match(slave.store.appendRaw(100, bytes) ?? '', /goes on at 0, and these bytes are from 100/);
+    assert.match(slave.store.appendRaw(100, bytes) ?? '', /continues at 0, and these bytes are from 100/);
     const second = results[1]!.wroteOffset;
     const cases: Array<[number, RegExp]> = [
       [second, /size \d+ is too small|does not fit|add up/],
@@ -181,15 +181,15 @@ describe('a cut', () => {
         false,
         'inside of the filler',
       );
-      assert.equal(await small.world.settle(small.store.truncateTo(filler), 'the log is cut'), true);
+      assert.equal(await small.world.settle(small.store.truncateTo(filler), 'the log is truncated'), true);
       await small.expectQueue(0, last + 1);
-      const next = await small.send({ body: 'after the cut' });
+      const next = await small.send({ body: 'after the truncation' });
       assert.equal(next.wroteOffset, filler);
       if (ending === 'stop') await small.stop();
       else small.powerCut();
       await small.start();
       const records = await small.expectQueue(0, last + 2);
-      assert.equal(records.at(-1)!.body.toString(), 'after the cut');
+      assert.equal(records.at(-1)!.body.toString(), 'after the truncation');
       assert.equal(small.put().status, PutMessageStatus.PUT_OK);
     });
   }

@@ -156,7 +156,7 @@ describe('the transient store pool', () => {
     small.fs.fillAfter(0);
     small.put({ body: 'x'.repeat(9000) });
     await assert.rejects(
-      small.world.settle(small.store.truncateTo(first.wroteOffset), 'the cut ends'),
+      small.world.settle(small.store.truncateTo(first.wroteOffset), 'the truncation ends'),
       /no space left/,
     );
     small.fs.freeSpace();
@@ -286,8 +286,8 @@ describe('mapped segments', () => {
     await small.world.advance(1000);
     const result = small.put();
     assert.equal(result.status, PutMessageStatus.SERVICE_NOT_AVAILABLE);
-    assert.match(result.reason, /00000000000000000000 has 100 bytes, 16384 are expected: it was cut/);
-    await assert.rejects(pull(small.world, small.store, 'T', 0, 0), /it was cut/);
+    assert.match(result.reason, /00000000000000000000 has 100 bytes, 16384 are expected: it was truncated/);
+    await assert.rejects(pull(small.world, small.store, 'T', 0, 0), /it was truncated/);
   });
 
   it('a file that was cut while dispatch is behind ends nothing but the sends', async () => {
@@ -333,7 +333,7 @@ for (const [kind, settings] of [
     const small = await SmallStore.create(settings);
     const results = await small.sendMany(60, () => ({ body: Buffer.alloc(1000, 'x') }));
     const cut = results[20]!.wroteOffset;
-    assert.equal(await small.world.settle(small.store.truncateTo(cut), 'the log is cut'), true);
+    assert.equal(await small.world.settle(small.store.truncateTo(cut), 'the log is truncated'), true);
     await small.sendMany(40, () => ({ body: Buffer.alloc(1000, 'y') }));
     small.powerCut();
     await small.start();

@@ -125,10 +125,10 @@ test('the disk of the newest file is missed after a power cut that came before a
   await assertRefused(small, /^\/b\/log has no log files/);
   // Without the note, the filler or the gap before the file that was made ahead tells.
   small.fs.remove(NOTE);
-  await assertRefused(small, new RegExp(`^${B} has no log files.* goes on in ${nameOf(1)}`));
+  await assertRefused(small, new RegExp(`^${B} has no log files.* continues in ${nameOf(1)}`));
   small.fs.remove(`${C}/${nameOf(2)}`);
   small.fs.remove(`${ROOT}/checkpoint`);
-  await assertRefused(small, new RegExp(`^${B} has no log files.* goes on in ${nameOf(1)}`));
+  await assertRefused(small, new RegExp(`^${B} has no log files.* continues in ${nameOf(1)}`));
   mount();
   await small.start();
   await small.expectQueue(0, 2);
@@ -185,7 +185,7 @@ test('an empty replica begins at a later file of its master, copies into all fol
     places(replica).map((files) => files.filter((file) => file < 7)),
     [[4, 6], [], [5]],
   );
-  assert.ok(await world.settle(store.truncateTo(5 * LOG_FILE_BYTES), 'the log is cut'));
+  assert.ok(await world.settle(store.truncateTo(5 * LOG_FILE_BYTES), 'the log is truncated'));
   replica.powerCut();
   await replica.start();
   await replica.expectQueue(4, 5);

@@ -198,8 +198,8 @@ describe('after a kill', () => {
       /after a clean stop/,
       /scanned 0\.02 MB/,
       /has lost units/,
-      /9 sound records/,
-      /\d+ bytes were cut/,
+      /9 intact records/,
+      /\d+ bytes were truncated/,
       /9 records went to 1 queues/,
     ]) {
       assert.match(line, part);
@@ -262,7 +262,7 @@ describe('a cut below what the checkpoint covers', () => {
     const small = await SmallStore.create();
     const sent = await small.sendMany(10);
     await flushed(small);
-    assert.equal(await small.world.settle(small.store.truncateTo(sent[5]!.wroteOffset), 'the log is cut'), true);
+    assert.equal(await small.world.settle(small.store.truncateTo(sent[5]!.wroteOffset), 'the log is truncated'), true);
     const covered = Number(small.bytesOf(`${ROOT}/checkpoint`).readBigInt64BE(40));
     assert.ok(covered <= sent[5]!.wroteOffset, `the checkpoint covers ${covered}`);
     await small.sendMany(5);
@@ -275,7 +275,7 @@ describe('a cut below what the checkpoint covers', () => {
     const small = await SmallStore.create();
     await small.send({ queueId: 1 });
     const cut = await small.send({ queueId: 0 });
-    assert.equal(await small.world.settle(small.store.truncateTo(cut.wroteOffset), 'the log is cut'), true);
+    assert.equal(await small.world.settle(small.store.truncateTo(cut.wroteOffset), 'the log is truncated'), true);
     small.fs.fail({ operation: 'write', path: '/consumequeue/T/1', code: 'DISK_FULL' });
     let failed = false;
     small.store.flushDerived((error) => {

@@ -139,7 +139,7 @@ function blockAt(file: Buffer, handle: Cursor): Cursor {
   const start = handle.varint();
   const end = start + handle.varint();
   if (end + 5 > file.length || checksum(file.subarray(start, end + 1)) !== file.readUInt32LE(end + 1)) {
-    throw new Error(`the block at byte ${start} is damaged`);
+    throw new Error(`the block at byte ${start} is corrupt`);
   }
   const entriesEnd = end - 4 - 4 * file.readUInt32LE(end - 4);
   if (file[end] !== 0 || entriesEnd < start) throw new Error(`the block at byte ${start} is compressed or hashed`);

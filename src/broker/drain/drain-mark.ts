@@ -52,7 +52,7 @@ export class DrainMark {
       if (!Number.isSafeInteger(closesAtMs)) throw new Error('closesAtMs is no whole number');
       this.#take(closesAtMs);
     } catch (error) {
-      const text = `${this.#path} is damaged (${errorText(error)}); remove it, and begin the drain again`;
+      const text = `${this.#path} is corrupt (${errorText(error)}); remove it, and begin the drain again`;
       throw new GantryError('CONFIG_FILE', text, { cause: error });
     }
   }

@@ -46,7 +46,7 @@ test('a drain takes sends until routes have expired, outlasts a restart, reaches
 
   await again.stop();
   writeWhole(again.internals.fs, '/store/gantry/drain.json', '{"closesAtMs":');
-  await assert.rejects(group.start({}, {}, again), /drain\.json is damaged .* remove it/);
+  await assert.rejects(group.start({}, {}, again), /drain\.json is corrupt .* remove it/);
 });
 
 test('what holds a drain up is named, also a pop from before a restart', async (t) => {

@@ -208,7 +208,7 @@ export class PopQueue {
     this.#committed -= done;
   }
 
-  /** The log was cut at `end`. Pops whose check points were cut off are undone. */
+  /** The log was truncated at `end`. Pops whose check points were cut off are undone. */
   cut(end: number): void {
     const offsets = this.#groupOffsets;
     const ranges = this.#ranges;

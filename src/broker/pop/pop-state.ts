@@ -27,7 +27,7 @@
 // This is an example of the usual, fourth way. A group pops offsets 10 to 12 with an invisible time of 30 s:
 //
 //    0 s   The check point {10, 11, 12} is stored, and the group's offset becomes 13. Then the client gets its answer.
-//          consumerOffset.json may say 13 only once the check point is synced. A power cut before that leaves 10 in
+//          consumerOffset.json may say 13 only once the check point is synced. A power failure before that leaves 10 in
 //          the file, so the messages are popped again.
 //    2 s   The client acknowledges 10 and 12. Like the check point, these records wait in the timer.
 //   30 s   The timer has delivered all of them to the revive topic. The revive service finds no acknowledgement for

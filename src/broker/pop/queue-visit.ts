@@ -407,7 +407,7 @@ export class QueueVisit {
     const { count, nextBeginOffset } = result;
     // The next offset can fail to advance only in a damaged batch queue, because its units store their own offsets.
     if (nextBeginOffset <= offset) {
-      pop.refused = `queue ${queue.queueId} of ${queue.topic} is damaged at offset ${offset}`;
+      pop.refused = `queue ${queue.queueId} of ${queue.topic} is corrupt at offset ${offset}`;
       return false;
     }
     // After a reset of the offset, two pops in the same millisecond could begin at the same offset. Their check points

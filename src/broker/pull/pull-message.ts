@@ -212,7 +212,7 @@ export class PullMessageProcessor {
     const { wants } = pull;
     if (wants.mapped !== undefined && this.#context.mappings.find(wants.askedTopic) !== wants.mapped.queue.detail) {
       // The static topic was mapped anew during the wait, so the queue may have moved. The client asks again.
-      pull.answer(ResponseCode.PULL_RETRY_IMMEDIATELY, 'the topic is mapped anew', wants.mapped.samePlace());
+      pull.answer(ResponseCode.PULL_RETRY_IMMEDIATELY, 'the topic is mapped again', wants.mapped.samePlace());
       return;
     }
     const { group, askedTopic, queueId, subVersion } = wants;

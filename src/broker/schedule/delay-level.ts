@@ -73,7 +73,9 @@ export class DelayLevel {
     return undefined;
   }
 
-  /** Moves the delivered offset past the oldest runs that are done. The log can't be cut below `keptEnd` any more. */
+  /**
+   * Moves the delivered offset past the oldest runs that are done. The log can't be truncated below `keptEnd` any more.
+   */
   settle(keptEnd: number): void {
     const { runs } = this;
     while (runs[0]?.done && runs[0].end <= keptEnd) this.#offsets.set(this.level, runs.shift()!.next);

@@ -80,7 +80,7 @@ export class DelayOffsets extends ConfigManager {
 
   /**
    * Moves each offset into the range of its queue. An offset can be out of range after a store was copied or its log
-   * was cut, and the level would then never deliver.
+   * was truncated, and the level would then never deliver.
    */
   correct(): void {
     const store = this.#store;

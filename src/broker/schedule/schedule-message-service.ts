@@ -156,12 +156,12 @@ export class ScheduleMessageService implements RetentionFloor {
     for (const level of this.#levels.splice(0)) level.runs = [];
   }
 
-  /** Resumes from the new end of the log after a cut, which may have removed records that were already read. */
+  /** Resumes from the new end of the log after a truncation, which may have removed records that were already read. */
   logCut(): void {
     if (!this.#running) return this.offsets.correct();
     this.stop();
     this.forget();
-    // The store is still busy with the cut, so the first run must wait for the next turn.
+    // The store is still busy with the truncation, so the first run must wait for the next turn.
     this.#turnLeft = 0;
     this.start();
   }

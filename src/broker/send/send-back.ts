@@ -141,8 +141,8 @@ function makeCopy(context: Context, message: StoredMessage, wish: Wish, queueId:
   if (origin === undefined || origin.trim() === '') {
     properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.offsetMessageId);
   }
-  // Unlike Gantry, RocketMQ doesn't wait for the flush, so a power cut can lose the copy after the consumer has moved
-  // on.
+  // Unlike Gantry, RocketMQ doesn't wait for the flush, so a power failure can lose the copy after the consumer has
+  // moved on.
   copy.waitStoreMsgOK = true;
   if (!dead) {
     copy.topic = retryTopic(wish.group);

@@ -385,7 +385,7 @@ export class SendMessageProcessor {
         request,
         ResponseCode.TOPIC_NOT_EXIST,
         `topic[${topic.name}] not exist, apply first please! (it is not created by a send: ${why}; ` +
-          `create it with mqadmin updateTopic -t ${topic.name} -c ${config.brokerClusterName}, or "gantry topics create")`,
+          `create it with "gantry topics create ${topic.name}")`,
       );
     }
     if (header.queueId >= topic.queueNums) {

@@ -17,7 +17,7 @@
 //   text     KEYS=0000A1;MSG_REGION=R;UNIQ_KEY=7F000B2C;CLUSTER=C;        (= and ; stand for the bytes 1 and 2)
 //
 // The text is checked like any other: `fill` returns a PropertyTable that points into it, and so shows the new values.
-// Only the steps of send-rules.ts are left out. That is sound because no pattern is made if these steps could have a
+// Only the steps of send-rules.ts are left out. That is intact because no pattern is made if these steps could have a
 // different outcome for the next send:
 //
 //   - the message needed a special step, such as a delay, a transaction or a retry;

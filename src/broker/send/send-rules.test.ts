@@ -77,7 +77,7 @@ test('a send creates a topic by its default topic: queues, permission and what i
   const off = await open({ autoCreateTopicEnable: false });
   assert.match(
     (await off.send('New')).remark!,
-    /autoCreateTopicEnable is false; create it with mqadmin updateTopic -t New/,
+    /autoCreateTopicEnable is false; create it with "gantry topics create New"/,
   );
 });
 

@@ -98,6 +98,6 @@ export function* noMaster({ replication: { master }, standing }: BrokerSnapshot)
     // The protocol has no frame for a refusal, so a slave can't tell a master that waits from one that is gone.
     advice:
       'If the master runs, read its log, since it may be waiting for its bucket, and check brokerName, brokerIP2 and ' +
-      'haListenPort. Otherwise start it, or a majority of a DLedger group.',
+      'haListenPort. Otherwise start it, or a quorum of a DLedger group.',
   };
 }

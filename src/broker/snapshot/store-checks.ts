@@ -53,7 +53,7 @@ export function* slowSync({ lastMinute, log }: BrokerSnapshot): Iterable<Finding
   if (ms < (sendersWait ? SLOW_SYNC_MS : SLOW_ASYNC_MS)) return;
   const bytes = Math.max(0, log.watermarks.wrote - log.watermarks.flushed);
   const orAsync = sendersWait
-    ? ' With flushDiskType=ASYNC_FLUSH senders do not wait, but a power cut can lose messages.'
+    ? ' With flushDiskType=ASYNC_FLUSH senders do not wait, but a power failure can lose messages.'
     : '';
   yield {
     id: 'slow-sync',

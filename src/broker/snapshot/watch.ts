@@ -23,7 +23,7 @@ class Pursuit {
   #sinceMs = 0;
 
   waitMs(position: number, leader: number, nowMs: number): number {
-    // A leader moves back when the log is cut.
+    // A leader moves back when the log is truncated.
     if (position >= this.#target || leader < this.#target) {
       this.#target = leader;
       this.#sinceMs = nowMs;

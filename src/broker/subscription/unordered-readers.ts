@@ -44,7 +44,7 @@ export class UnorderedReaders {
       subject,
       severity: 'warning',
       text: `Group ${group} is not orderly, so it may handle the messages of the FIFO topic ${topic.topicName} out of order.`,
-      advice: `Run "gantry groups set ${group} --orderly true", or mqadmin updateSubGroup with -o true, and start its consumers again.`,
+      advice: `Run "gantry groups set ${group} --orderly true", and start its consumers again.`,
       forMs: FINDING_MS,
     });
   }

@@ -23,7 +23,7 @@ export class MetricsRevision {
     if (!config.timerEnableCheckMetrics || this.#day === day || !hours.includes(date.getHours())) return;
     this.#day = day;
     this.revise().catch((error: unknown) => {
-      this.#state.seldom.warn('revise', `timer: what waits for each topic is not counted anew (${errorText(error)})`);
+      this.#state.seldom.warn('revise', `timer: what waits for each topic is not counted again (${errorText(error)})`);
     });
   }
 

@@ -186,7 +186,7 @@ export class RecordFetch {
     for (const i of wanted) {
       // The store has removed damaged records from the result.
       if (k >= result.count || result.positions[k] !== due.offsets[i]) {
-        fetched.lacks(i - from, gone('its record is damaged'));
+        fetched.lacks(i - from, gone('its record is corrupt'));
         continue;
       }
       fetched.lies(i - from, target, at);

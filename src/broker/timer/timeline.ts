@@ -37,7 +37,9 @@ export class Timeline {
   /** The sorted physical offsets of those messages that went into the wheel. They must not get a row as well. */
   readonly #inWheel: number[] = [];
 
-  /** Returns undefined if no message can wait in RocksDB. `isCut` says that the log was cut while the timer ran. */
+  /**
+   * Returns undefined if no message can wait in RocksDB. `isCut` says that the log was truncated while the timer ran.
+   */
   static open(state: TimerState, recovered: RecoveredTimer, isCut: boolean): Timeline | undefined {
     const { rows, config } = state.store;
     if (rows === undefined || !(config.timerRocksDBEnable || rows.timer.isUsed || rows.wasLost)) return undefined;

@@ -48,7 +48,7 @@ interface Work extends SlotDependencies {
   readonly rolling: RowRolling;
 }
 
-/** Where the CommitLog and the timer's queue ended right after a cut. */
+/** Where the CommitLog and the timer's queue ended right after a truncation. */
 interface Cut {
   readonly logEnd: number;
   readonly queueMax: number;
@@ -313,7 +313,10 @@ export class TimerMessageService implements RetentionFloor {
     queue.noted(0);
   }
 
-  /** The queue was cut at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must follow. */
+  /**
+   * The queue was truncated at `queueMax`. Returns true if the wheel names messages that are gone; `reload` must
+   * follow.
+   */
   pauseAbove(queueMax: number): boolean {
     if (this.#work === undefined) return this.#deps.config.timerWheelEnable;
     const { state, queue, saving } = this.#work;
@@ -326,7 +329,7 @@ export class TimerMessageService implements RetentionFloor {
     return true;
   }
 
-  /** Repairs the timer's files after a cut of the log, and continues. @throws GantryError as `load`. */
+  /** Repairs the timer's files after a truncation of the log, and continues. @throws GantryError as `load`. */
   async reload(cut: Cut): Promise<void> {
     if (this.#work === undefined) return;
     const { state } = this.#work;

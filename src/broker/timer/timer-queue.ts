@@ -168,7 +168,7 @@ export class TimerQueue {
         else this.#looking = false;
       });
     } else if (next > state.queueOffset) {
-      state.logger.warn(`timer: messages ${state.queueOffset} to ${next - 1} of its queue are gone or damaged`);
+      state.logger.warn(`timer: messages ${state.queueOffset} to ${next - 1} of its queue are gone or corrupt`);
       this.#taken(next, true);
     } else {
       state.queueOffset = next;

@@ -109,8 +109,8 @@ export class TimerSaving implements TimerProgress {
   }
 
   /**
-   * Drops the positions that wait for a sync. It is called after a cut or a change of role, when the offset that they
-   * wait for may belong to other records.
+   * Drops the positions that wait for a sync. It is called after a truncation or a change of role, when the offset that
+   * they wait for may belong to other records.
    */
   forgetPending(): void {
     this.#pending = undefined;

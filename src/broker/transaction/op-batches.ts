@@ -98,7 +98,7 @@ export class OpBatches {
     this.#stopped = false;
   }
 
-  /** Drops the collected ends. After a cut of the log, their offsets may be those of other half messages. */
+  /** Drops the collected ends. After a truncation of the log, their offsets may be those of other half messages. */
   forget(): void {
     this.#queues.clear();
     this.ends.clear();

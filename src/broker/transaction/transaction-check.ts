@@ -124,7 +124,7 @@ export class TransactionCheck {
       await this.#scan(queue, end);
       if (queue.scanned >= end) queue.tidy();
     } catch (error) {
-      logger.warn(`open transactions: a round ended at ${queue.scanned}, ${errorText(error)}; the next one goes on`);
+      logger.warn(`open transactions: a round ended at ${queue.scanned}, ${errorText(error)}; the next one continues`);
     }
   }
 

@@ -31,7 +31,7 @@ export class TransactionMetrics extends ConfigManager {
     try {
       return super.load();
     } catch (error) {
-      this.deps.logger.warn(`the counts of open transactions begin anew: ${errorText(error)}`);
+      this.deps.logger.warn(`the counts of open transactions begin from scratch: ${errorText(error)}`);
       return 'defaults';
     }
   }

@@ -182,7 +182,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
   }
 
   /**
-   * Resumes from the new end of the log after a cut, which may have removed records that were already read. The
+   * Resumes from the new end of the log after a truncation, which may have removed records that were already read. The
    * consumer offsets must be lowered first.
    */
   logCut(logEnd: number): void {

@@ -178,7 +178,7 @@ export class Catalog {
 
   /**
    * Returns the newest catalog, or undefined if there is none. `known` is returned without a GET if it is the newest.
-   * @throws BucketError, and BucketDamage if no catalog is sound.
+   * @throws BucketError, and BucketDamage if no catalog is intact.
    */
   static async load(
     bucket: Bucket,

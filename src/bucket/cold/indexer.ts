@@ -121,7 +121,7 @@ class FileIndexer {
     await this.#endSection(this.#end);
     if (this.#leftOut === 0) return;
     logger.warn(
-      `${this.#leftOut} records of the CommitLog from ${start} to ${this.#end} are damaged or have no possible queue offset; they are in no queue of the cold tier`,
+      `${this.#leftOut} records of the CommitLog from ${start} to ${this.#end} are corrupt or have no possible queue offset; they are in no queue of the cold tier`,
     );
   }
 

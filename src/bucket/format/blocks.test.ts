@@ -41,7 +41,7 @@ test('a scan gives each wanted byte once, however the answer is divided or repea
 
 test('a scan names an object that is cut or altered', async () => {
   const random = new SeededRandom(1);
-  await assert.rejects(scanned(random, OBJECT.subarray(0, -1), 0, STORED), /a in .* is cut/);
+  await assert.rejects(scanned(random, OBJECT.subarray(0, -1), 0, STORED), /a in .* is truncated/);
   const altered = Buffer.from(OBJECT).fill(255, 40_000, 40_001);
   await assert.rejects(scanned(random, altered, 0, STORED), /the block at byte 32772 has a wrong checksum/);
 });

@@ -2,7 +2,7 @@
 //
 //   [ block 0, 32 KiB ][ sum ][ block 1, 32 KiB ][ sum ] … [ last block, shorter ][ sum ]
 //
-// A sum also depends on the object's name and the block's number, so a sound block in the wrong place fails too.
+// A sum also depends on the object's name and the block's number, so an intact block in the wrong place fails too.
 
 import { crc32, viewOf } from '../../common/index.ts';
 import type { Bucket, ByteRange, ScanOptions, TakeBytes } from '../target/index.ts';
@@ -130,14 +130,14 @@ class BlockReader {
   finish(): void {
     if (this.#failure !== undefined) throw this.#failure.error;
     if (this.#next < this.#end)
-      throw new BucketDamage(this.#url, this.#key, `is cut: it ends before byte ${this.#end}`);
+      throw new BucketDamage(this.#url, this.#key, `is truncated: it ends before byte ${this.#end}`);
   }
 
   /** `bytes` are a block and its sum. */
   #takeBlock(block: number, bytes: Uint8Array): void {
     const size = bytes.length - SUM_BYTES;
     if (viewOf(bytes).getUint32(size) !== (crc32(bytes, 0, size) + this.#seed + block) >>> 0) {
-      const reason = `is altered: the block at byte ${block * STRIDE} has a wrong checksum`;
+      const reason = `is corrupt: the block at byte ${block * STRIDE} has a wrong checksum`;
       throw new BucketDamage(this.#url, this.#key, reason);
     }
     const start = block * BLOCK_BYTES;

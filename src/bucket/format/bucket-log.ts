@@ -107,7 +107,10 @@ export class BucketLog {
         if (this.#manifest === manifest) await this.refresh();
         if (this.#manifest === manifest) throw error;
         if (sharedEnd(manifest, this.#manifest) < to) {
-          throw new GantryError('REMOVED', `the log in ${this.bucket.url} was cut below ${to} while it was being read`);
+          throw new GantryError(
+            'REMOVED',
+            `the log in ${this.bucket.url} was truncated below ${to} while it was being read`,
+          );
         }
       }
     }

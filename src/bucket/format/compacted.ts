@@ -36,7 +36,7 @@ export async function* readCompactedQueue(
   for (const { name, crc } of parts) {
     const key = `${folder}/${name}`;
     const bytes = await getNeeded(bucket, key);
-    if (crc32(bytes) !== crc) throw new BucketDamage(bucket.url, key, 'is cut or altered: its checksum is wrong');
+    if (crc32(bytes) !== crc) throw new BucketDamage(bucket.url, key, 'is truncated or corrupt: its checksum is wrong');
     yield bytes;
   }
 }

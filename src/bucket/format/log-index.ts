@@ -66,7 +66,7 @@ export class LogIndex {
   async #fetch(key: string, page: Page): Promise<readonly Entry[]> {
     const { url } = this.#bucket;
     const bytes = await getNeeded(this.#bucket, key);
-    if (crc32(bytes) !== page.crc) throw new BucketDamage(url, key, 'is cut or altered: its checksum is wrong');
+    if (crc32(bytes) !== page.crc) throw new BucketDamage(url, key, 'is truncated or corrupt: its checksum is wrong');
     const entries = decodeDocument(url, key, bytes);
     if (!isEntryList(entries, page.level)) throw new BucketDamage(url, key, 'is no valid page');
     return entries;

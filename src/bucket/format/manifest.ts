@@ -162,9 +162,9 @@ export function documentBytes(url: string, key: string, bytes: Uint8Array): numb
 /** @throws BucketDamage, GantryError CONFIG_UNSUPPORTED */
 export function decodeDocument(url: string, key: string, bytes: Uint8Array): unknown {
   const end = documentBytes(url, key, bytes);
-  if (bytes.length < end) throw new BucketDamage(url, key, `is cut: it ends before byte ${end}`);
+  if (bytes.length < end) throw new BucketDamage(url, key, `is truncated: it ends before byte ${end}`);
   const json = bytes.subarray(HEAD_BYTES, end);
-  if (crc32(json) !== viewOf(bytes).getInt32(12)) throw new BucketDamage(url, key, 'is altered: its checksum is wrong');
+  if (crc32(json) !== viewOf(bytes).getInt32(12)) throw new BucketDamage(url, key, 'is corrupt: its checksum is wrong');
   try {
     return JSON.parse(inflateRawSync(json, { maxOutputLength: MAX_JSON_BYTES }).toString());
   } catch (error) {

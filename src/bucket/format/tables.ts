@@ -29,7 +29,11 @@ export async function readTable(bucket: Bucket, table: TableRef): Promise<Uint8A
   } catch {
     // Bytes that can't be inflated are reported as damage below, just like a wrong checksum.
   }
-  throw new BucketDamage(bucket.url, key, `is ${packed.length < length ? 'cut' : 'altered'} in the table ${name}`);
+  throw new BucketDamage(
+    bucket.url,
+    key,
+    `is ${packed.length < length ? 'truncated' : 'corrupt'} in the table ${name}`,
+  );
 }
 
 /** Returns the tables with the sealed ones decrypted. @throws GantryError CONFIG_VALUE if `key` does not open them. */

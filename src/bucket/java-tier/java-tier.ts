@@ -252,7 +252,7 @@ export class JavaTier implements OlderMessages {
       severity: 'error',
       text: `The tier that Java wrote ${lacking ?? `cannot be read: ${errorText(error)}`}. Consumers of its messages wait.`,
       advice:
-        'Check tieredStoreFilePath and brokerClusterName, and mount its disk. "gantry reset" lets a group pass over them.',
+        'Check tieredStoreFilePath and brokerClusterName, and mount its disk. "gantry reset" lets a group skip them.',
       forMs: 2 * EXPIRY_MS,
     });
   }
@@ -262,7 +262,7 @@ export class JavaTier implements OlderMessages {
       id: 'java-tier-damaged',
       subject: what,
       severity: 'warning',
-      text: `A message in the tier that Java wrote is damaged, and consumers pass over it: ${what}.`,
+      text: `A message in the tier that Java wrote is corrupt, and consumers skip it: ${what}.`,
       advice: 'If there is a copy of that file, put it back.',
       forMs: HOUR_MS,
     });

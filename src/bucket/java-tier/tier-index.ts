@@ -44,7 +44,7 @@ export async function candidatesIn(fs: FileSystem, file: IndexFile, slots: numbe
   const [beginTime, items] = [peekI64(header, 4), header.getInt32(24)];
   const itemsAt = HEADER_BYTES + SLOT_BYTES * slots;
   if (file.isCompacted && fs.stat(file.path)?.size !== itemsAt + items * COMPACTED_ITEM_BYTES) {
-    throw new GantryError('IO', `${file.path} is damaged, or does not fit tieredStoreIndexFileMaxHashSlotNum=${slots}`);
+    throw new GantryError('IO', `${file.path} is corrupt, or does not fit tieredStoreIndexFileMaxHashSlotNum=${slots}`);
   }
   const found: Candidate[] = [];
   const signed = javaStringHash(text);

@@ -37,7 +37,7 @@ export async function nextExpired(deps: ExpiryDependencies, catalog: Catalog): P
     const since = deps.nowMs - deps.keepMs(topic);
     const young = await Section.first(deps, chain, chain.first, ({ head }) => head.newest > since).catch(
       (error: unknown) => {
-        // A damaged section has no readable time. It expires together with the next sound section.
+        // A damaged section has no readable time. It expires together with the next intact section.
         if (error instanceof BucketDamage) return firstYoung(deps, chain, since);
         throw error;
       },

@@ -82,7 +82,7 @@ export async function buildStore(
   );
   const { end, damage } = store.recovery;
   await store.close();
-  if (fs.stat(`${root}/abort`) !== undefined) throw new GantryError('IO', `${root} could not be closed in order`);
+  if (fs.stat(`${root}/abort`) !== undefined) throw new GantryError('IO', `${root} could not be shut down gracefully`);
 
   await continueBatchQueues(deps, settings, plan.from, expired);
   const built = directory.reread();

@@ -87,7 +87,7 @@ export class LogFetch {
     for (const file of this.#files.values()) file.close();
     if (this.#failure !== undefined) throw this.#failure.error;
     if (sharedEnd(newest, log.manifest) < end) {
-      throw new GantryError('BUCKET', `the log in ${log.bucket.url} was cut while it was being fetched`);
+      throw new GantryError('BUCKET', `the log in ${log.bucket.url} was truncated while it was being fetched`);
     }
     if (this.#damage !== undefined) throw new GantryError('BUCKET', this.#damageText(this.#damage));
     if (this.#written < end) throw new GantryError('BUCKET', `${log.bucket.url} has no piece at ${this.#written}`);
@@ -202,10 +202,10 @@ export class LogFetch {
     const nextFile = Math.ceil(end / this.#fileSize) * this.#fileSize;
     const ways = [
       'put the objects back and run this again',
-      start > from && `add --log-end ${start} for the log before the damage`,
-      nextFile < logEnd && `add --log-start ${nextFile} for the log after the damage`,
+      start > from && `add --log-end ${start} for the log before the corruption`,
+      nextFile < logEnd && `add --log-start ${nextFile} for the log after the corruption`,
     ];
-    return `${log.bucket.url} lacks a sound copy of ${countOf(count, 'piece')}; ${ways.filter(Boolean).join(', or ')}`;
+    return `${log.bucket.url} lacks an intact copy of ${countOf(count, 'piece')}; ${ways.filter(Boolean).join(', or ')}`;
   }
 }
 

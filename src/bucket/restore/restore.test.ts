@@ -260,7 +260,7 @@ test('a damaged manifest is named, and the one before it serves', async (t) => {
   const newest = origin.keys('manifests/')[0]!;
   origin.bucket.objects.get(newest)![20]! ^= 1;
   assert.equal((await origin.restore(origin.newDisk())).messages, 10);
-  assert.match(origin.logger.texts('warn').join(), new RegExp(`^${newest} in .* is altered`));
+  assert.match(origin.logger.texts('warn').join(), new RegExp(`^${newest} in .* is corrupt`));
 });
 
 test('a queue whose messages have all expired goes on at its old offset', async (t) => {

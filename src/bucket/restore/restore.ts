@@ -95,7 +95,7 @@ export async function restoreStore(
     await fetch.run(async () => {
       // Without checksums to make, the records are left to the store's start.
       if (!settings.store.gantrySelfRepair) return;
-      // The check reads the files from `from` on in every attempt, so it keeps no state that a kill could spoil. Its
+      // The check reads the files from `from` on in every attempt, so it keeps no state that a kill could corrupt. Its
       // progress is shown only when that of the fetch has ended.
       const afterFetch = { ...silentLogger, info: (text: string) => (fetch.isOver ? logger.info(text) : undefined) };
       const log = { start: from, end, fileSize: newest.fileSize, read: fetch.readBack };

@@ -9,7 +9,7 @@ import { GantryError, type Random } from '../../common/index.ts';
 
 /**
  * `away`: no answer, a broken one, or "try later". `refusing`: credentials, rights or the address are wrong, which a
- * person has to mend. `full`: no space or quota is left. `missing`: the bucket answered that it has no such object.
+ * person has to repair. `full`: no space or quota is left. `missing`: the bucket answered that it has no such object.
  */
 export type BucketFault = 'away' | 'refusing' | 'full' | 'missing';
 

@@ -260,7 +260,7 @@ export class S3Client {
     const value = call.read(answer, failure?.code ?? '');
     if (value !== undefined) return { value };
     if (failure === undefined)
-      return failed('away', `the answer of ${this.#address.server.host} is cut short or not S3's`);
+      return failed('away', `the answer of ${this.#address.server.host} is truncated or not S3's`);
     if (!failure.isAboutCredentials) return failed(failure.fault, failure.text);
     const hasOther = await this.#credentials.hasOtherThan(credentials);
     return failed('refusing', `${failure.text}; the credentials are ${this.#credentials.origin}`, hasOther);

@@ -52,7 +52,7 @@ export class LogDraft {
   end: number;
   gaps: Manifest['gaps'];
   log: readonly Entry[];
-  /** The local log has been read up to here. If the local log is cut below this offset, this draft is invalid. */
+  /** The local log has been read up to here. If the local log is truncated below this offset, this draft is invalid. */
   readTo: number;
   readonly #deps: UploadDependencies;
   readonly #sizes: UploadSizes;
@@ -212,7 +212,7 @@ export class LogDraft {
         return this.#prepare(at, logLimit, NO_SMALL);
       }
       if (cut.damage !== undefined) {
-        logger.warn(`the log is damaged ${cut.damage}; these bytes go into the bucket as they are`);
+        logger.warn(`the log is corrupt ${cut.damage}; these bytes go into the bucket as they are`);
       }
       const { end, last, newestMs } = cut;
       const stored = cut.storedEnd - start;

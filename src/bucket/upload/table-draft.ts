@@ -67,7 +67,7 @@ export class TableDraft {
     this.progress = inherited;
   }
 
-  /** Returns where the log ended after the last copy. It is Infinity if the log was cut since. */
+  /** Returns where the log ended after the last copy. It is Infinity if the log was truncated since. */
   get logEnd(): number {
     return this.#newest?.logEnd ?? 0;
   }

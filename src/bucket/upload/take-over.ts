@@ -86,7 +86,7 @@ export async function takeOver(
   check();
   const claim = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };
   await bucket.put(`${EPOCHS}${writer}`, Buffer.from(JSON.stringify({ ...claim, term: deps.term() })));
-  const found = await look((damage) => logger.warn(`${damage.message}; the backup goes on from the manifest before`));
+  const found = await look((damage) => logger.warn(`${damage.message}; the backup continues from the manifest before`));
   // Another master has claimed the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
   // than what they know, so this master needs a later one.
   if (found !== undefined && epochOf(found.head.writer) === epochOf(writer))

@@ -58,7 +58,10 @@ export class Writer {
     this.#expiredMs = inherited.expiredMs;
   }
 
-  /** Notes that the local log was cut. Returns false if this writer had read beyond `offset`, and so can't continue. */
+  /**
+   * Notes that the local log was truncated. Returns false if this writer had read beyond `offset`, and so can't
+   * continue.
+   */
   survivesCut(offset: number): boolean {
     this.#tables.logCut();
     return offset >= this.log.readTo;
@@ -140,7 +143,7 @@ export class Writer {
     const { log } = this;
     await log.fold();
     this.#check();
-    // Bytes that a manifest names must survive a power cut on this machine, or the local log and the bucket's would
+    // Bytes that a manifest names must survive a power failure on this machine, or the local log and the bucket's would
     // diverge.
     if (store.watermarks.flushed < log.end) await store.flushLog();
     this.#check();

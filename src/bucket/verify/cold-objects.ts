@@ -53,7 +53,7 @@ export class ColdObjects {
     try {
       this.#catalog = await Catalog.load(this.#bucket, this.#catalog, onDamage);
     } catch (error) {
-      // No catalog is sound, and `onDamage` has been told of each.
+      // No catalog is intact, and `onDamage` has been told of each.
       if (!(error instanceof BucketDamage)) throw error;
     }
   }

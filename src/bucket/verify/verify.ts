@@ -39,7 +39,7 @@ export interface BucketProblem {
 }
 
 export interface BucketReport {
-  /** This manifest was the newest sound one. */
+  /** This manifest was the newest intact one. */
   readonly manifest: Manifest;
   readonly manifests: number;
   readonly pieces: number;
@@ -54,7 +54,7 @@ export interface BucketReport {
 const MAX_PROBLEMS = 1000;
 const READS_AT_ONCE = 4;
 
-/** Returns undefined if the bucket has no manifest. @throws BucketError, and BucketDamage if no manifest is sound. */
+/** Returns undefined if the bucket has no manifest. @throws BucketError, and BucketDamage if no manifest is intact. */
 export async function verifyBucket(bucket: Bucket, options: VerifyOptions = {}): Promise<BucketReport | undefined> {
   const passed: BucketDamage[] = [];
   const log = await BucketLog.open(bucket, (damage) => passed.push(damage));
@@ -145,7 +145,7 @@ class Verification {
       const cut =
         bytes && cutPiece({ bytes, start: piece.start, fileEnd, limit: piece.start + piece.stored }, Verify.BODY_CRC);
       if (typeof cut === 'object' && cut.damage !== undefined) {
-        const reason = `holds a record that was damaged before its upload, ${cut.damage}`;
+        const reason = `holds a record that was corrupt before its upload, ${cut.damage}`;
         this.#note(new BucketDamage(this.#bucket.url, key, reason));
       }
     }

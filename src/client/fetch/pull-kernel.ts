@@ -145,7 +145,7 @@ export function readPullResult(
     if (last !== undefined) result.nextBeginOffset = last.queueOffset + delta + 1;
     logger.error(
       `an answer for ${queueText(request.queue)} at offset ${request.offset} cannot be decoded from byte ${bytes} of ` +
-        `${response.body.length} on; pulling goes on at ${result.nextBeginOffset}`,
+        `${response.body.length} on; pulling continues at ${result.nextBeginOffset}`,
     );
   }
   return result;

@@ -243,7 +243,7 @@ export class PullLoop {
     if (result.status === 'OFFSET_ILLEGAL') {
       this.#client.logger.warn(
         `${queueText(taken.queue)} has the offsets ${result.minOffset} to ${result.maxOffset}; ` +
-          `${this.#owner.group} asked for ${taken.nextOffset} and goes on at ${result.nextBeginOffset}`,
+          `${this.#owner.group} asked for ${taken.nextOffset} and continues at ${result.nextBeginOffset}`,
       );
       return this.#owner.moved(taken, result.nextBeginOffset);
     }

@@ -85,7 +85,7 @@ function decodeBlock(source: Uint8Array, start: number, end: number, output: Out
     at += literals;
     // The last sequence of a block has no match.
     if (at === end) return;
-    if (at + 2 > end) throw fault('an offset is cut off');
+    if (at + 2 > end) throw fault('an offset is truncated');
     const offset = source[at]! | (source[at + 1]! << 8);
     at += 2;
     let length = token & 15;

@@ -37,7 +37,7 @@ function movedBytes(bytes: Buffer): number {
   let moved = 0;
   let at = 0;
   const read = (length: number): number => {
-    if (at + length > bytes.length) throw new Error('its ZSTD frame is cut off');
+    if (at + length > bytes.length) throw new Error('its ZSTD frame is truncated');
     let value = 0;
     for (let i = length - 1; i >= 0; i--) value = 256 * value + bytes[at + i]!;
     at += length;
@@ -65,6 +65,6 @@ function movedBytes(bytes: Buffer): number {
     const hasChecksum = (flags & 4) !== 0;
     if (hasChecksum) at += 4;
   }
-  if (at > bytes.length) throw new Error('its ZSTD frame is cut off');
+  if (at > bytes.length) throw new Error('its ZSTD frame is truncated');
   return moved;
 }

@@ -228,7 +228,7 @@ export class Rebalancer {
       if (taken.queue.topic !== topic || taken.dropped) continue;
       const idle = now - taken.lastPullAt > PULL_IDLE_MS;
       if (idle)
-        this.#client.logger.error(`${queueText(taken.queue)} was not pulled for ${PULL_IDLE_MS} ms; it is taken anew`);
+        this.#client.logger.error(`${queueText(taken.queue)} was not pulled for ${PULL_IDLE_MS} ms; it is taken again`);
       if (idle || !wanted.has(key)) gone.push(taken);
     }
     await Promise.all(gone.map((taken) => this.drop(taken)));

@@ -123,7 +123,7 @@ export const SENDS_AND_PULLS = {
     type: 'bool',
     default: true,
     live: true,
-    text: 'Tell the consumers of a group when one joins or leaves, so that they share the queues anew at once. With false they notice it up to 20 seconds later.',
+    text: 'Tell the consumers of a group when one joins or leaves, so that they rebalance at once. With false they notice it up to 20 seconds later.',
   },
   enablePropertyFilter: {
     type: 'bool',
@@ -156,7 +156,7 @@ export const SENDS_AND_PULLS = {
     unit: '%',
     min: 1,
     max: 99,
-    text: 'Share of messages that a pull may read in vain despite enableCalcFilterBitMap. A lower value needs more space. After a change older notes are not used any more.',
+    text: 'Share of messages that a pull may read needlessly despite enableCalcFilterBitMap. A lower value needs more space. After a change older notes are not used any more.',
   },
   filterDataCleanTimeSpan: {
     type: 'long',

@@ -43,7 +43,7 @@ export const POP = {
     type: 'bool',
     default: true,
     live: true,
-    text: 'Wake the waiting pop requests of a group before its lag is measured. They pass over messages that their filter rejects, which then no longer count.',
+    text: 'Wake the waiting pop requests of a group before its lag is measured. They skip messages that their filter rejects, which then no longer count.',
   },
   enableNotifyAfterPopOrderLockRelease: {
     type: 'bool',
@@ -264,7 +264,7 @@ export const POP = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Give up a pop message if 17 attempts to deliver it again have failed. With false the broker tries for ever.',
+    text: 'Drop a pop message if 17 attempts to deliver it again have failed. With false the broker tries for ever.',
   },
   appendAckAsync: {
     type: 'bool',

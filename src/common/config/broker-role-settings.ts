@@ -56,7 +56,7 @@ export const ROLES = {
   enableSlaveActingMaster: {
     type: 'bool',
     default: false,
-    text: 'Whether a slave does some work of its master while the master is away.',
+    text: 'Whether a slave does some work of its master while the master is unavailable.',
   },
   gantrySlaveSyncInterval: {
     type: 'int',
@@ -130,14 +130,14 @@ export const ROLES = {
     type: 'bool',
     default: true,
     live: true,
-    text: 'Let the broker share out the queues of a topic among the consumers of a group. It applies to clients that ask the broker to do so. With false such a client gets all queues.',
+    text: 'Let the broker assign the queues of a topic to the consumers of a group. It applies to clients that ask the broker to do so. With false such a client gets all queues.',
   },
   loadBalancePollNameServerInterval: {
     type: 'long',
     default: 30_000,
     unit: 'ms',
     min: 1,
-    text: 'Time between two requests for routes, which the broker needs to share out queues among consumers.',
+    text: 'Time between two requests for routes, which the broker needs to assign queues to consumers.',
   },
   cleanOfflineBrokerInterval: {
     type: 'int',
@@ -150,7 +150,7 @@ export const ROLES = {
     type: ['PULL', 'POP'],
     default: 'PULL',
     live: true,
-    text: 'How consumers fetch messages if they let the broker share out the queues. In PULL each queue belongs to one consumer. In POP consumers share queues.',
+    text: 'How consumers fetch messages if they let the broker assign the queues. In PULL each queue belongs to one consumer. In POP consumers share queues.',
   },
   defaultPopShareQueueNum: {
     type: 'int',

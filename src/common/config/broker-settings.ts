@@ -36,7 +36,7 @@ const OTHERS = {
   gantrySendDeduplicationEnable: {
     type: 'bool',
     default: false,
-    text: 'Store a message only once if a producer sends it twice, as after a timeout. The second send gets the answer of the first. The files of the store stay the same. A start takes longer, because it reads the messages of the last gantrySendDeduplicationWindowMs.',
+    text: 'Make sends idempotent: store a message only once if a producer sends it twice, as after a timeout. The second send gets the answer of the first. The files of the store stay the same. A start takes longer, because it reads the messages of the last gantrySendDeduplicationWindowMs.',
   },
   gantrySendDeduplicationKey: {
     type: ['UNIQ_KEY', 'KEYS'],
@@ -164,7 +164,7 @@ const OTHERS = {
     default: 32,
     unit: 'threads',
     unneeded: true,
-    text: 'Number of threads that share out queues among consumers in RocketMQ.',
+    text: 'Number of threads that assign queues to consumers in RocketMQ.',
   },
   heartbeatThreadPoolNums: {
     type: 'int',

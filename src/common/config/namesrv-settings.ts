@@ -42,7 +42,7 @@ const NAME_SERVER = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'If a master is away, show clients one of its slaves as master, for reads only. It needs brokers with enableSlaveActingMaster.',
+    text: 'If a master is unavailable, show clients one of its slaves as master, for reads only. It needs brokers with enableSlaveActingMaster.',
   },
   enableAllTopicList: {
     type: 'bool',

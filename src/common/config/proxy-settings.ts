@@ -111,19 +111,19 @@ const PROXY = {
     default: 60_000,
     unit: 'ms',
     min: 1,
-    text: 'How long messages that the proxy renews stay out of sight at first.',
+    text: 'How long messages that the proxy renews stay invisible at first.',
   },
   minInvisibleTimeMillsForRecv: {
     type: 'long',
     default: 10_000,
     unit: 'ms',
-    text: 'Shortest time out of sight that a client may ask for.',
+    text: 'Shortest invisible time that a client may ask for.',
   },
   maxInvisibleTimeMills: {
     type: 'long',
     default: 43_200_000,
     unit: 'ms',
-    text: 'Longest time out of sight; 0 means no limit.',
+    text: 'Longest invisible time; 0 means no limit.',
   },
   maxDelayTimeMills: {
     type: 'long',
@@ -194,7 +194,7 @@ const PROXY = {
   enableProxyAutoRenew: {
     type: 'bool',
     default: true,
-    text: 'Keep messages out of sight while a push consumer works on them.',
+    text: 'Keep messages invisible while a push consumer works on them.',
   },
   renewSchedulePeriodMillis: {
     type: 'long',
@@ -414,7 +414,7 @@ const PROXY = {
     default: 30,
     unit: 's',
     unneeded: true,
-    text: 'Java: how long a stop waits for threads.',
+    text: 'Java: how long a graceful shutdown waits for threads.',
   },
   grpcBossLoopNum: {
     type: 'int',
@@ -474,7 +474,7 @@ const PROXY = {
     default: 30_000,
     unit: 'ms',
     unneeded: true,
-    text: 'Java: how long a stop waits for transactions.',
+    text: 'Java: how long a graceful shutdown waits for transactions.',
   },
   transactionDataExpireMillis: {
     type: 'long',

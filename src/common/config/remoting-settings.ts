@@ -50,14 +50,14 @@ export const SERVER_SETTINGS: SettingTable = table('listening side', {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Let a stop go on serving for shutdownWaitTimeSeconds, while clients find other servers. A broker leaves the name servers first.',
+    text: 'Let a graceful shutdown keep serving for shutdownWaitTimeSeconds, while clients find other servers. A broker leaves the name servers first.',
   },
   shutdownWaitTimeSeconds: {
     type: 'int',
     default: 30,
     unit: 's',
     live: true,
-    text: 'How long a stop goes on serving if enableShutdownGracefully is on. Clients ask for routes every 30 seconds.',
+    text: 'How long a graceful shutdown keeps serving if enableShutdownGracefully is on. Clients ask for routes every 30 seconds.',
   },
   serverOnewaySemaphoreValue: {
     type: 'int',

@@ -15,9 +15,9 @@ export interface ReplicaSettings {
  * `controllers` are host:port, and `replicas` counts the brokers of a group, the master included.
  *
  * A send is answered only when the message is on the disk of every replica that could be elected, and on at least two
- * disks. So the message survives a failover, the loss of one disk, or a power cut of all machines. The price is that a
- * group refuses sends while fewer than two replicas are in sync. So it needs three replicas to keep working when one is
- * down.
+ * disks. So the message survives a failover, the loss of one disk, or a power failure of all machines. The price is
+ * that a group refuses sends while fewer than two replicas are in sync. So it needs three replicas to keep working when
+ * one is down.
  */
 export function replicaSettings(group: { controllers: readonly string[]; replicas: number }): ReplicaSettings {
   const { controllers, replicas } = group;
@@ -51,6 +51,6 @@ export function weakenedSettings(replicas: number, given: SettingTexts): string[
     .map(([key, value]) => `${key}=${value} replaces ${safe[key]}, one of the settings with which nothing is lost`);
   if (replicas === 1) warnings.push('each message has one copy, and is lost with its disk');
   if (replicas === 2 && given['minInSyncReplicas'] !== '1')
-    warnings.push('a group of two refuses sends while one of them is away');
+    warnings.push('a group of two refuses sends while one of them is unavailable');
   return warnings;
 }

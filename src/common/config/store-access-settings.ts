@@ -56,17 +56,17 @@ export const PUTS_AND_READS = {
     min: 0.01,
     max: 1,
     live: true,
-    text: 'How full the disk may be, from 0 to 1, before sends are refused. Reads go on. Without a value diskSpaceWarningLevelRatio counts, which cannot be above 90 %. Set it to use more of a large disk.',
+    text: 'How full the disk may be, from 0 to 1, before sends are refused. Reads continue. Without a value diskSpaceWarningLevelRatio counts, which cannot be above 90 %. Set it to use more of a large disk.',
   },
   gantryDamagedRecord: {
     type: ['refuse', 'cut', 'skip'],
     default: 'refuse',
-    text: 'What a start does if it finds a damaged message that had been safe on disk. refuse stops with an error. cut removes this message and all later ones, as RocketMQ does. skip leaves out only the damaged one.',
+    text: 'What a start does if it finds a corrupt message that had been flushed to disk. refuse stops with an error. cut truncates the log before this message, as RocketMQ does. skip leaves out only the corrupt one.',
   },
   gantrySelfRepair: {
     type: 'bool',
     default: true,
-    text: 'Keep checksums of the whole log, look for damage in the background, and mend it from a replica or the bucket. Turning it off removes the checksums.',
+    text: 'Keep checksums of the whole log, look for corruption in the background, and repair it from a replica or the bucket. Turning it off removes the checksums.',
   },
   gantryCheckBytesPerSecond: {
     type: 'long',
@@ -74,7 +74,7 @@ export const PUTS_AND_READS = {
     unit: 'bytes',
     min: 0,
     live: true,
-    text: 'How much of the log the background check reads in a second, at most. While messages arrive, it also takes at most 1 % of the time. With 0 only reads and starts find damage.',
+    text: 'How much of the log the background scrub reads in a second, at most. While messages arrive, it also takes at most 1 % of the time. With 0 only reads and starts find corruption.',
   },
   gantryCheckPauseMillis: {
     type: 'long',
@@ -82,14 +82,14 @@ export const PUTS_AND_READS = {
     unit: 'ms',
     min: 0,
     live: true,
-    text: 'How long the background check rests at the end of the log before it begins again.',
+    text: 'How long the background scrub rests at the end of the log before it begins again.',
   },
   gantryDiscardDamage: {
     type: 'int',
     default: 0,
     min: 0,
     live: true,
-    text: 'Gives up damage of the log that no copy can repair, so that replicas can copy what follows. Set it to the number that "gantry doctor" names together with the messages that are lost.',
+    text: 'Discards corrupt bytes of the log that no copy can repair, so that replicas can copy what follows. Set it to the number that "gantry doctor" names together with the messages that are lost.',
   },
   gantryMaxDispatchBehindBytes: {
     type: 'long',
@@ -158,7 +158,7 @@ export const PUTS_AND_READS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Let consumers read messages before they are safe on disk. After a power cut a consumer may then have seen messages that no longer exist.',
+    text: 'Let consumers read messages before they are flushed to disk. After a power failure a consumer may then have seen messages that no longer exist.',
   },
   gantryReadCacheBytes: {
     type: 'long',

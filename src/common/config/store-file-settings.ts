@@ -66,7 +66,7 @@ export const FILES = {
     type: ['ASYNC_FLUSH', 'SYNC_FLUSH'],
     default: 'ASYNC_FLUSH',
     important: true,
-    text: 'When a producer gets its answer. ASYNC_FLUSH answers when the message is written, which is faster, but a power cut can lose the last messages. SYNC_FLUSH answers when the message is safe on disk.',
+    text: 'When a producer gets its answer. ASYNC_FLUSH answers when the message is written, which is faster, but a power failure can lose the last messages. SYNC_FLUSH answers when the message is flushed to disk.',
   },
   brokerRole: {
     type: ['ASYNC_MASTER', 'SYNC_MASTER', 'SLAVE'],
@@ -81,7 +81,7 @@ export const FILES = {
     min: 0,
     important: true,
     live: true,
-    text: 'With ASYNC_FLUSH: time between two flushes of new messages to disk. A power cut can lose about as much.',
+    text: 'With ASYNC_FLUSH: time between two flushes of new messages to disk. A power failure can lose about as much.',
   },
   flushCommitLogLeastPages: {
     type: 'int',

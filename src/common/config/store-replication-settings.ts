@@ -65,7 +65,7 @@ export const REPLICATION = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Whether this replica takes part in elections without waiting for absent members, and cuts confirmed messages that its master lacks. This can lose acknowledged messages: turn it on only until the group works again.',
+    text: 'Whether this replica takes part in elections without waiting for absent members, and truncates confirmed messages that its master lacks. This can lose acknowledged messages: turn it on only until the group works again.',
   },
   haMaxTimeSlaveNotCatchup: {
     type: 'long',
@@ -134,7 +134,7 @@ export const REPLICATION = {
     default: false,
     important: true,
     live: true,
-    text: 'With enableSlaveActingMaster: whether inSyncReplicas is lowered automatically if replicas are away.',
+    text: 'With enableSlaveActingMaster: whether inSyncReplicas is lowered automatically if replicas are unavailable.',
   },
   offsetCheckInSlave: {
     type: 'bool',
@@ -188,7 +188,7 @@ export const REPLICATION = {
     type: 'bool',
     default: false,
     fixed: true,
-    text: 'Form a group of brokers that elect their master. A send succeeds once a majority has it.',
+    text: 'Form a group of brokers that elect their master. A send succeeds once a quorum has it.',
   },
   dLegerGroup: { type: 'text', default: null, text: 'Name of the DLedger group, usually the brokerName.' },
   dLegerPeers: {

@@ -5,7 +5,7 @@ export const RECOVERY_AND_RETENTION = {
   checkCRCOnRecover: {
     type: 'bool',
     default: true,
-    text: 'Compare the checksum of each message that a start checks. With false damage inside a message goes unnoticed, and the start is a little faster.',
+    text: 'Compare the checksum of each message that a start checks. With false corruption inside a message goes unnoticed, and the start is a little faster.',
   },
   checkCommitLogOffsetOnRecover: {
     type: 'bool',

@@ -33,7 +33,7 @@ export const MESSAGE_ROWS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Leave new timer messages to the timer wheel even with timerRocksDBEnable. mqadmin switchTimerEngine sets it.',
+    text: 'Leave new timer messages to the timer wheel even with timerRocksDBEnable. "gantry maintain timer-engine" sets it.',
   },
   timerRocksDBPrecisionMs: {
     type: 'long',
@@ -137,7 +137,7 @@ export const MESSAGE_ROWS = {
     type: 'bool',
     default: false,
     text: "Whether RocketMQ's classes for queues in RocksDB log their cached offsets, for debugging.",
-    unneeded: 'Gantry has no such classes. It always logs damage and failures.',
+    unneeded: 'Gantry has no such classes. It always logs corruption and failures.',
   },
   bottomMostCompressionTypeForConsumeQueueStore: {
     type: 'text',

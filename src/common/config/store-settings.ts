@@ -16,7 +16,7 @@ const OTHERS = {
     type: 'bool',
     default: false,
     live: true,
-    text: 'Limit how much old data each consumer group reads from disk (cgColdReadThreshold), so that a group far behind does not slow down the others.',
+    text: 'Limit how much old data each consumer group reads from disk (cgColdReadThreshold), as backpressure that keeps a group far behind from slowing down the others.',
   },
   accessMessageInMemoryHotRatio: {
     type: 'int',

@@ -7,7 +7,7 @@ export const DELAY_AND_TIMER = {
     unit: 'ms',
     min: 1,
     config: 'broker',
-    text: 'Time between two saves of how far delayed messages were delivered. After a crash, those of this time may be delivered twice.',
+    text: 'Time between two saves of how far delayed messages were delivered. After a crash, those of this time may be delivered twice (at least once delivery).',
   },
   enableScheduleMessageStats: {
     type: 'bool',
@@ -20,7 +20,7 @@ export const DELAY_AND_TIMER = {
     type: 'bool',
     default: false,
     config: 'broker',
-    text: 'Let a delay level go on with its next message while earlier ones are still being written to disk. The order stays the same. It helps with many delayed messages and SYNC_FLUSH.',
+    text: 'Let a delay level continue with its next message while earlier ones are still being written to disk. The order stays the same. It helps with many delayed messages and SYNC_FLUSH.',
   },
   scheduleAsyncDeliverMaxPendingLimit: {
     type: 'int',
@@ -69,7 +69,7 @@ export const DELAY_AND_TIMER = {
     default: 172_800,
     unit: 'slots',
     config: 'broker',
-    text: 'Number of timer steps (timerPrecisionMs) that a timer message can wait in one go. Messages with a longer delay are stored anew after this time, which costs a little space.',
+    text: 'Number of timer steps (timerPrecisionMs) that a timer message can wait in one go. Messages with a longer delay are stored again after this time, which costs a little space.',
   },
   mappedFileSizeTimerLog: {
     type: 'int',

@@ -19,7 +19,7 @@ export const TIER = {
   tieredBackendServiceProvider: {
     type: 'text',
     default: 'org.apache.rocketmq.tieredstore.provider.MemoryFileSegment',
-    text: 'Where the Java broker has kept its tier. Gantry reads that of org.apache.rocketmq.tieredstore.provider.PosixFileSegment. The default keeps nothing beyond a stop.',
+    text: 'Where the Java broker has kept its tier. Gantry reads that of org.apache.rocketmq.tieredstore.provider.PosixFileSegment. The default keeps nothing beyond a restart.',
     guard: must(
       (value) => ['Posix', 'Memory'].some((kind) => value === `${PACKAGE}.provider.${kind}FileSegment`),
       'Gantry reads only the tier of the POSIX provider',

@@ -32,7 +32,7 @@ const REMEMBER_MS = 24 * 3_600_000;
  * them cheap.
  */
 const NO_GROUP = 'gantry-dashboard';
-export const STOPPED = 'it was stopped in good order';
+export const STOPPED = 'it was shut down gracefully';
 
 /** What a broker has said of itself. */
 interface Heard extends BrokerPlace, Omit<Copy, 'address' | 'role'> {

@@ -131,7 +131,7 @@ export class SimulatedEngine implements Engine {
 
   #recover(): void {
     const table = [...wholeBatches(readWhole(this.#fs, `${this.#path}/TABLE`))];
-    if (table.length === 0) throw databaseError('STORE_DAMAGED', this.#path, 'its file TABLE is damaged');
+    if (table.length === 0) throw databaseError('STORE_DAMAGED', this.#path, 'its file TABLE is corrupt');
     for (const { batch, sequence } of [...table, ...wholeBatches(readWhole(this.#fs, `${this.#path}/WAL`))]) {
       if (sequence > this.#sequence) this.#apply(batch, sequence);
     }

@@ -94,7 +94,7 @@ export function lagMetrics(reading: Reading): Family[] {
     gauge('rocketmq_consumer_inflight_messages', 'Messages delivered and not finished', of('inFlight')),
     gauge('rocketmq_consumer_ready_messages', 'Messages not delivered yet', of('ready')),
     gauge('rocketmq_consumer_queueing_latency', 'Age of the oldest ready message', of('readyMs'), MS),
-    counter('rocketmq_send_to_dlq_messages_total', 'Messages given up as dead letters', dead),
+    counter('rocketmq_send_to_dlq_messages_total', 'Messages sent to the dead-letter queue', dead),
   ];
 }
 

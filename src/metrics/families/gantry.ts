@@ -40,10 +40,10 @@ export function gantryMetrics({ broker, context, groups }: Reading): Family[] {
     gauge('gantry_delay_level_messages', 'Messages that wait in a delay level', levels('waiting')),
     gauge('gantry_delay_level_overdue', 'How late a delay level is', levels('overdueMs'), MS),
     gauge('gantry_dead_letters', 'Dead letters in the store', dead),
-    counter('gantry_mended_total', 'Damaged places that were mended', by('part', repair?.mended ?? {})),
-    gauge('gantry_damaged_places', 'Damaged places that could not be mended', by('part', repair?.unmended ?? {})),
+    counter('gantry_mended_total', 'Corrupt places that were repaired', by('part', repair?.mended ?? {})),
+    gauge('gantry_damaged_places', 'Corrupt places that could not be repaired', by('part', repair?.unmended ?? {})),
     counter('gantry_checked_bytes_total', 'Bytes of the log that were checked', [[{}, repair?.checkedBytes]]),
-    counter('gantry_check_passes_total', 'Background checks of the whole log', [[{}, repair?.passes]]),
+    counter('gantry_check_passes_total', 'Background scrubs of the whole log', [[{}, repair?.passes]]),
     gauge('gantry_replica_behind', 'Bytes that a slave lacks', replicas, 'bytes'),
     ...bucketMetrics(broker.bucket),
   ];

@@ -120,7 +120,7 @@ export class BatchCheck {
     const at = this.#bytes.at(this.#at, BATCH_UNIT_BYTES);
     if (at < 0 || this.#bytes.isZero(at, BATCH_UNIT_BYTES)) return;
     const offset = peekI64(this.#bytes.view, at);
-    // After a power cut, the next start cuts the queue at the log's end.
+    // After a power failure, the next start truncates the queue at the log's end.
     if (offset >= logEnd && !isClean) return;
     if (offset >= logEnd) this.#fault(this.#at, `it names ${offset}, where the log has ended`);
     else if (!this.#damaged.has(offset))

@@ -72,7 +72,7 @@ export interface DerivedChoice {
   isBatchTopic: (topic: string) => boolean | undefined;
 }
 
-/** Everything is durable on return. @throws GantryError STORE_DAMAGED if the log is not sound; IO, DISK_FULL. */
+/** Everything is durable on return. @throws GantryError STORE_DAMAGED if the log is not intact; IO, DISK_FULL. */
 export async function buildDerived(
   input: BuildInput,
   choice: DerivedChoice,

@@ -33,7 +33,7 @@ export function* differences(
 
 /**
  * In a store that writes its queues both to files and to RocksDB, checks the second copy against the main one. The main
- * copy must be sound.
+ * copy must be intact.
  */
 export function checkSecondKind(
   saved: SavedQueues,

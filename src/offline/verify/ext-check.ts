@@ -93,7 +93,7 @@ export class ExtCheck {
       const mark = this.#sizeAt(due);
       if (mark === END_MARK) return true;
       if (!this.#isOf(position, record) || this.#isOf(due, record)) return false;
-      this.#fault(due, `it is ${mark}; the units go on in the next file, and ${END_MARK} must end this one`);
+      this.#fault(due, `it is ${mark}; the units continue in the next file, and ${END_MARK} must end this one`);
       return true;
     }
     if (position < due || this.#isOf(due, record)) return false;

@@ -1,4 +1,4 @@
-// Reads the sound records of a log in order, and steps over whatever lies between them.
+// Reads the intact records of a log in order, and steps over whatever lies between them.
 
 import { BLANK_BYTES, CRC_PROPERTY_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from '../../store/index.ts';
@@ -24,7 +24,7 @@ export interface Damage {
   readonly start: number;
   readonly end: number;
   readonly reason: string;
-  /** No sound record follows it. */
+  /** No intact record follows it. */
   readonly isTail: boolean;
 }
 
@@ -71,7 +71,7 @@ export class LogCursor {
   }
 
   /**
-   * Moves to the next sound record. Returns false at the end of the log; a later call finds what was appended since.
+   * Moves to the next intact record. Returns false at the end of the log; a later call finds what was appended since.
    */
   next(): boolean {
     const log = this.#log;
@@ -82,7 +82,7 @@ export class LogCursor {
     }
   }
 
-  /** Moves to the record at exactly this offset. Returns false if there is no sound one. */
+  /** Moves to the record at exactly this offset. Returns false if there is no intact one. */
   at(offset: number): boolean {
     if (this.#read(offset) !== undefined) return false;
     this.position = offset + this.record.totalSize;
@@ -105,7 +105,7 @@ export class LogCursor {
     return low;
   }
 
-  /** Returns why there is no sound record at an offset, or undefined if there is one. */
+  /** Returns why there is no intact record at an offset, or undefined if there is one. */
   #read(offset: number): string | undefined {
     const { record } = this;
     const reader = this.#reader;

@@ -51,7 +51,7 @@ export class LogFiles {
   readonly folderFaults: Fault[] = [];
   /** Warnings about folders that have no files, when there is no evidence that they should have any. */
   readonly warnings: readonly string[];
-  /** The records that look sound but are known to be damaged, with the reason. */
+  /** The records that look intact but are known to be damaged, with the reason. */
   readonly rejected: Map<number, string> = new Map();
   /**
    * The log is known to have reached this offset. Before this offset, the search for more records continues through any

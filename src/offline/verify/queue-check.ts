@@ -156,7 +156,7 @@ export class QueueCheck {
     const { view } = this.#bytes;
     if (at < 0 || !isUnit(view, at) || unitSize(view, at) === FILLER_SIZE) return;
     const offset = unitOffset(view, at);
-    // After a power cut, the next start cuts the queue at the log's end.
+    // After a power failure, the next start truncates the queue at the log's end.
     if (offset >= logEnd && !isClean) return;
     if (offset >= logEnd) this.#fault(position, `it names ${offset}, where the log has ended`);
     else if (!damaged.has(offset)) this.#fault(position, `it names ${offset}, where no record of this queue lies`);

@@ -142,7 +142,7 @@ export class RecordCheck {
     for (const queue of plain) queue.end(end, damaged, isClean);
     for (const queue of batches) queue.end(end, isClean);
     const queues = [...plain, ...batches];
-    // Records are dispatched in order, and an orderly stop writes all their units.
+    // Records are dispatched in order, and a graceful shutdown writes all their units.
     const written = Math.max(checkpoint.logicsPhysicalOffset, isClean ? this.#dispatched : 0);
     for (const queue of queues) {
       const isInRocksDb = queue instanceof QueueCheck && queue.isInRocksDb;
@@ -182,7 +182,7 @@ export class RecordCheck {
       const real = faults.filter(({ isLag }) => isClean || isLag !== true);
       for (const { file, byte, reason } of real) this.#copyFaults.push({ of: 'compaction', file, byte, reason });
       if (real.every(({ isDetail }) => isDetail)) this.#compactedTo.set(`${topic}/${queueId}`, compactedTo);
-      else this.#notes.push(`${name} was not compared with the log: it is not whole in itself`);
+      else this.#notes.push(`${name} was not compared with the log: it is incomplete`);
     }
   }
 

@@ -17,7 +17,7 @@ export interface Repair {
  *   a queue             its folder, with its ext units; a batch queue leaves an empty one, which says what kind it is
  *   the index           the files from the first damaged one on
  *   the timer's files   the wheel; the timer log only with the wheel. The checkpoint says what was delivered, and stays
- *   compaction logs     queue files whose log file is whole. A damaged record is mended when it is met, if the
+ *   compaction logs     queue files whose log file is whole. A damaged record is repaired when it is met, if the
  *                       CommitLog still has it
  */
 export function repairStore(

@@ -106,7 +106,7 @@ export class SavedRows {
     }
   }
 
-  /** Rows outside the queue's bounds are ignored, because a cut does not delete them. */
+  /** Rows outside the queue's bounds are ignored, because a truncation does not delete them. */
   unitsOf(topic: string, queueId: number): UnitBytes {
     const { first = 0, end = 0 } = this.#topics.get(topic)?.get(queueId) ?? {};
     return new RowBytes(this.path, `${topic} queue ${queueId}`, (from, to, visit) =>

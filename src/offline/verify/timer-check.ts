@@ -139,7 +139,7 @@ export class TimerCheck {
       else this.#checkQueueOffset(last, walked);
       if (this.#strays.size > 0 || this.faults.some(({ file }) => file === this.#checkpointPath))
         this.notes.push(
-          'the timer wheel was not compared: the timer log or the checkpoint that it follows from is damaged',
+          'the timer wheel was not compared: the timer log or the checkpoint that it follows from is corrupt',
         );
       else {
         const compared = compareWheel(this.#fs, this.#wheel, this.#readMs, log, end, walked.isClean);
@@ -271,7 +271,7 @@ export class TimerCheck {
     const { offset, size, slotTime, prevPos } = unit;
     const slot = this.#slot;
     let wrong = '';
-    // The next start cuts off units whose records were lost in a power cut.
+    // The next start cuts off units whose records were lost in a power failure.
     const isLost = !walked.isClean && offset >= walked.end;
     if (offset >= walked.start && !isLost && !walked.damaged.has(offset)) {
       wrong = this.#readMessage(records, offset, size)

@@ -30,7 +30,7 @@ export interface VerifyOptions extends LogOptions, IndexSizes {
 }
 
 export interface StoreReport {
-  /** These describe the log: the numbers of files and sound records, its first byte and its end. */
+  /** These describe the log: the numbers of files and intact records, its first byte and its end. */
   readonly files: number;
   readonly records: number;
   readonly start: number;
@@ -89,7 +89,7 @@ async function compareAll(
     ...[...problems].map(([path, reason]) => faultOfPath(root, allFolders(log.folders), path, reason)),
     ...log.faults,
     ...walked.damage.map(({ start, reason, isTail }) =>
-      log.faultAt(start, isTail ? `${reason}; nothing sound lies behind it` : reason),
+      log.faultAt(start, isTail ? `${reason}; nothing intact lies behind it` : reason),
     ),
     ...derived.faults,
     ...second.faults,

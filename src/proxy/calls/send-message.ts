@@ -65,7 +65,7 @@ export function sendMessage(
 
 function noQueue(topic: string, { awaitsMaster }: TopicInfo): ProxyError {
   if (!awaitsMaster) return new ProxyError(Code.FORBIDDEN, 'no writable queue');
-  const text = `no broker takes messages of ${topic} now: its masters are away, or their write permission was wiped`;
+  const text = `no broker takes messages of ${topic} now: its masters are unavailable, or their write permission was wiped`;
   return new ProxyError(Code.INTERNAL_SERVER_ERROR, text);
 }
 

@@ -331,7 +331,7 @@ export class GrpcConnection implements CallOutput, FrameListener {
 
   #giveUp(call: GrpcCall): void {
     this.#cancel(call);
-    if (!this.#cancels.allows()) throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, 'too many calls are given up');
+    if (!this.#cancels.allows()) throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, 'too many calls are cancelled');
   }
 
   #cancel(call: GrpcCall): void {

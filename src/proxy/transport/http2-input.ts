@@ -179,7 +179,7 @@ export class Http2Input {
 
   #continueHeaders(flags: number, part: Buffer): void {
     const block = this.#block;
-    if (block === undefined) throw protocolFault('headers go on that were not begun');
+    if (block === undefined) throw protocolFault('headers continue that were not begun');
     block.bytes += part.length;
     if (block.bytes > MAX_HEADER_BYTES || block.parts.push(Buffer.from(part)) > MAX_HEADER_FRAMES) {
       throw new ConnectionFault(Fault.ENHANCE_YOUR_CALM, `stream ${block.id} has too many headers`);

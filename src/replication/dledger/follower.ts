@@ -84,7 +84,7 @@ export class Follower {
     while (this.#waiting.length > 0 && this.#waiting[0]!.last <= safeIndex) this.#waiting.shift()!.answer(SUCCESS);
   }
 
-  /** A write or sync has failed, or the log was cut. */
+  /** A write or sync has failed, or the log was truncated. */
   lostEntries(): void {
     for (const { answer } of this.#waiting.splice(0)) answer(INCONSISTENT_STATE);
   }
@@ -133,10 +133,10 @@ export class Follower {
       return entry.equals((await this.#ledger.read(index, 0)).bytes);
     } catch (error) {
       if (!(error instanceof GantryError) || error.code !== 'STORE_DAMAGED') throw error;
-      // The entry's block is damaged and can't be mended. The damage may be in another entry of the block.
+      // The entry's block is damaged and can't be repaired. The damage may be in another entry of the block.
       if (await hasBytes(this.#store, head.pos, entry, { takesDamage: () => true })) return true;
       // The damage may be the only difference. The answer "differs" could then make the leader cut a committed entry.
-      // A cut would also drop the block's checksum, and so hide the damage in the entries that stay.
+      // A truncation would also drop the block's checksum, and so hide the damage in the entries that stay.
       throw error;
     }
   }
@@ -154,7 +154,8 @@ export class Follower {
   }
 
   /**
-   * Cuts the log so that `entry` is its last one. This log can lack `entry` only if it is the leader's oldest entry.
+   * Truncates the log so that `entry` is its last one. This log can lack `entry` only if it is the leader's oldest
+   * entry.
    */
   async #truncate(entry: Buffer, head: EntryHead, session: Session): Promise<boolean> {
     const ledger = this.#ledger;

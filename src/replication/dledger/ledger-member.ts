@@ -211,7 +211,7 @@ export class LedgerMember {
     if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
     if (code !== LedgerRequest.PUSH)
       return reply(this.#isFit && !this.#standing.hasDiskFault ? {} : { gantryUnfit: true });
-    assert(this.#leader === undefined, 'a DLedger leader never takes entries or cuts from another member');
+    assert(this.#leader === undefined, 'a DLedger leader never takes entries or truncations from another member');
     this.#follower.push(packet, connection, reply);
     const { commitIndex = -1 } = packet;
     if (this.#follower.isFollowing && commitIndex >= 0) this.#probation.followed(term, commitIndex);
@@ -299,7 +299,7 @@ export class LedgerMember {
   }
 
   #lead(): void {
-    assert(this.#follower.work === undefined, 'a DLedger member never leads while its log is being cut');
+    assert(this.#follower.work === undefined, 'a DLedger member never leads while its log is being truncated');
     this.#follower.lostEntries();
     this.#leader = new Leader({
       selfId: this.#id,

@@ -92,7 +92,7 @@ export class Probation {
 
   /**
    * Notes that this log is a prefix of the leader's. It has all committed entries if it reaches the leader's term and
-   * commit index. Only entries that are safe on disk count, since a power cut could take the others again.
+   * commit index. Only entries that are safe on disk count, since a power failure could take the others again.
    */
   followed(term: number, commitIndex: number): void {
     const { ledger, standing } = this.#host;

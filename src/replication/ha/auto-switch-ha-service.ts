@@ -125,7 +125,7 @@ export class AutoSwitchHAService extends HAService {
     const { confirmed } = this.store.watermarks;
     if (!this.store.config.allAckInSyncStateSet || offset >= confirmed) return undefined;
     // After a start, the filler that follows the last confirmed record is treated as confirmed too. A filler holds no
-    // message, so it may be cut.
+    // message, so it may be truncated.
     const fileSize = this.store.config.mappedFileSizeCommitLog;
     const endsFile = confirmed === offset - (offset % fileSize) + fileSize;
     if (endsFile && (await this.store.recordAt(offset)) === undefined) return undefined;

@@ -1,9 +1,10 @@
 // Replicates without elections: `brokerRole` says who is the master.
 //
 // Here no master confirms anything, so a slave must assume that every byte of its log was acknowledged to a producer.
-// Still, a master can lose the unsynced end of its log in a power cut, or be a former slave that lagged, and the group
-// must still carry on. So a master remembers the offsets at which it resumed writing after such a loss. These offsets
-// are called forks. A slave cuts its log only at a fork. A master on an empty or restored store has no forks.
+// Still, a master can lose the unsynced end of its log in a power failure, or be a former slave that lagged, and the
+// group must still carry on. So a master remembers the offsets at which it resumed writing after such a loss. These
+// offsets are called forks. A slave truncates its log only at a fork. A master on an empty or restored store has no
+// forks.
 
 import type { Clock } from '../../common/index.ts';
 import type { BrokerRole } from '../../store/index.ts';

@@ -19,7 +19,7 @@ export class EpochFile {
       if (text === undefined) continue;
       const found = parse(text);
       if (typeof found === 'string') {
-        logger.warn(`${candidate} is damaged and ignored: ${found}`);
+        logger.warn(`${candidate} is corrupt and ignored: ${found}`);
         continue;
       }
       this.#epochs = found;

@@ -33,7 +33,8 @@ export interface FollowerOptions {
   logger: Logger;
   network: HANetwork;
   /**
-   * Returns why the log must not be cut at `offset` to follow this master, or undefined if the cut is allowed.
+   * Returns why the log must not be truncated at `offset` to follow this master, or undefined if the truncation is
+   * allowed.
    * @throws GantryError
    */
   objectToCut(offset: number): Promise<Objection | undefined>;
@@ -209,7 +210,7 @@ export class Follower {
       throw this.#store.replication.standing.stop(this.address, objection.lacks, objection.advice);
     const path = await this.#store.replication.cutAndKeep(offset);
     this.#options.logger.warn(
-      `this log has diverged from the master ${this.address} at ${offset} and was cut there; ` +
+      `this log has diverged from the master ${this.address} at ${offset} and was truncated there; ` +
         `the ${wrote - offset} bytes behind are kept in ${path}`,
     );
     this.#options.election?.epochs.cutTo(offset);
@@ -223,8 +224,8 @@ export class Follower {
     if (this.#isStopped) return {};
     if (minimum !== undefined && minimum < piece.offset) return { beginAt: minimum };
     this.#hasBegunTogether = piece.offset + piece.bytes.length === 0;
-    // `beginAt` is needed even if the log stays at the same offset. It also empties the queues, which after a cut may
-    // still have the offsets of the old log.
+    // `beginAt` is needed even if the log stays at the same offset. It also empties the queues, which after a
+    // truncation may still have the offsets of the old log.
     if (piece.offset > 0 || this.#store.watermarks.wrote > 0) await this.#store.replication.beginAt(piece.offset);
     if (piece.offset > 0 && beginAt === undefined && minimum === undefined) {
       this.#options.logger.warn(

@@ -21,6 +21,6 @@ export type HARuntimeInfo = {
   };
   /** A slave says here why it does not follow. A master says why the last slave that connected was refused. */
   gantryProblem?: string;
-  /** On a master with a fixed role, the offsets at which a slave may cut its log. */
+  /** On a master with a fixed role, the offsets at which a slave may truncate its log. */
   gantryForks?: number[];
 };

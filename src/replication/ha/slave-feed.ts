@@ -252,8 +252,8 @@ export class SlaveFeed implements HAReceiver {
   }
 
   readonly #read = (error: GantryError | undefined, length: number): void => {
-    // Damaged bytes are not passed on. A slave would build its queues from them, so one wrong queue offset could spoil
-    // a whole queue on a replica that may be elected.
+    // Damaged bytes are not passed on. A slave would build its queues from them, so one wrong queue offset could
+    // corrupt a whole queue on a replica that may be elected.
     if (error?.code === 'STORE_DAMAGED') this.closed(`${error.message}, and it gets nothing from there on`, true);
     else if (error !== undefined) this.closed(error.message, true);
     else if (!this.#isClosed) this.#writeFrames(length);

@@ -10,7 +10,7 @@ test('a record in a damaged block is compared all the same, so that the slave ca
   const readRaw: LocalLog['readRaw'] = (offset, target, done) => {
     const length = record.subarray(offset).copy(target);
     if (length === 0) return 0;
-    queueMicrotask(() => done(new GantryError('STORE_DAMAGED', 'the block is damaged'), length));
+    queueMicrotask(() => done(new GantryError('STORE_DAMAGED', 'the block is corrupt'), length));
     return -1;
   };
   const store = { readRaw, config: { mappedFileSizeCommitLog: 4096 } };

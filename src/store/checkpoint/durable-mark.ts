@@ -6,10 +6,10 @@
 //   slot 0 (512 bytes) | slot 1 (512 bytes)
 //   a slot: crc32 of what follows, 8 hex digits | ' ' | JSON, padded with spaces | '\n'
 //
-// The two slots are written alternately, each before its checkpoint. So after a power cut, one of them matches the
+// The two slots are written alternately, each before its checkpoint. So after a power failure, one of them matches the
 // checkpoint on disk. After a failed save the same slot is written again, so that the other, valid slot is never at
-// risk. The mark must be lowered before the log is cut below it. A mark that is too low is safe, except that a start
-// may mistake damage for a torn end of the log.
+// risk. The mark must be lowered before the log is truncated below it. A mark that is too low is safe, except that a
+// start may mistake damage for a torn end of the log.
 
 import { type Clock, crc32, type GantryError } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
@@ -130,13 +130,13 @@ export class DurableMark {
     this.#last = { flushed: Math.max(last.flushed, flushed), newest: Math.max(last.newest, newest, this.#clock.now()) };
   }
 
-  /** Call this before the log is cut: no save records an offset above `offset` until `release` is called. */
+  /** Call this before the log is truncated: no save records an offset above `offset` until `release` is called. */
   lower(offset: number): void {
     this.#cap = offset;
     this.#last.flushed = Math.min(this.#last.flushed, offset);
   }
 
-  /** Whether the log is about to be cut. The cut must wait until the lowered mark is durable. */
+  /** Whether the log is about to be truncated. The truncation must wait until the lowered mark is durable. */
   get isLowered(): boolean {
     return this.#cap !== Number.POSITIVE_INFINITY;
   }

@@ -1,7 +1,7 @@
 // The store's checkpoint: how far log, queues and index were durable when it was written (docs/formats/checkpoint.md).
 // It is one page of 4096 bytes, rewritten in place by a single write. All fields are in its first sector, which a disk
-// writes completely or not at all, so a power cut leaves either the old values or the new ones. Whoever sets a field
-// must first have synced what it describes (I5).
+// writes completely or not at all, so a power failure leaves either the old values or the new ones. Whoever sets a
+// field must first have synced what it describes (I5).
 //
 //   0 physicMsgTimestamp | 8 logicsMsgTimestamp | 16 indexMsgTimestamp | 24 masterFlushedOffset | 32 confirmPhyOffset
 //   40 logicsPhysicalOffset | 48 zeros                                              each i64, big-endian
@@ -171,7 +171,7 @@ export class StoreCheckpoint {
     const { mark } = this;
     if (mark === undefined) return write();
     // If the mark can't be saved, the next start finds an older one or none. That is safe, unless the mark had to be
-    // lowered for a cut.
+    // lowered for a truncation.
     mark.save(this.values, (error) => (error !== undefined && mark.isLowered ? finish(error) : write()));
   }
 

@@ -340,12 +340,12 @@ export class CommitLog {
   }
 
   /**
-   * Cuts the log at a record boundary. On return the bytes from `offset` on are zeros on disk, durably. Everything must
-   * be written, and no write or sync may be running.
+   * Truncates the log at a record boundary. On return the bytes from `offset` on are zeros on disk, durably. Everything
+   * must be written, and no write or sync may be running.
    */
   truncateTo(offset: number): void {
     const isQuiet = !this.#writing && !this.#sync.isUnderWay && this.committed === this.wrote;
-    this.#assert(isQuiet, 'the log is cut while it is being written');
+    this.#assert(isQuiet, 'the log is truncated while it is being written');
     for (const file of this.files) if (file.end > offset) this.#deps.cache.forget(file);
     this.#tail.cutTo(offset);
     for (const file of this.files) if (file.end > offset) this.#memory.forget(file);

@@ -23,9 +23,9 @@ interface ReadLog {
   chunkAt(offset: number): Chunk | undefined;
 }
 
-/** Lets self-repair check and mend what is read from the disk (../repair/read-guard.ts). */
+/** Lets self-repair check and repair what is read from the disk (../repair/read-guard.ts). */
 export interface ReadGuard {
-  /** Tries to mend a record that has failed its check. Resolves with whether it is worth reading again. */
+  /** Tries to repair a record that has failed its check. Resolves with whether it is worth reading again. */
   mendRecord(offset: number, size: number): Promise<boolean>;
   /**
    * Fills `target` with checked bytes of one file, after a repair if they need one. If the error is STORE_DAMAGED,

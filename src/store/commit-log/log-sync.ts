@@ -135,7 +135,7 @@ export class LogSync {
     if (this.#waiters.length > 0) this.begin();
   }
 
-  /** Called when the log is cut. */
+  /** Called when the log is truncated. */
   cutTo(offset: number): void {
     this.flushed = Math.min(this.flushed, offset);
     this.#hasBlocksTo = Math.min(this.#hasBlocksTo, offset);

@@ -83,8 +83,9 @@ export class NewFiles {
   }
 
   /**
-   * A cut may drop files that have joined the log but are still being made. Those from `offset` on are removed as soon
-   * as they are finished. If one stayed, it could be made again in another folder, and the log would have it twice.
+   * A truncation may drop files that have joined the log but are still being made. Those from `offset` on are removed
+   * as soon as they are finished. If one stayed, it could be made again in another folder, and the log would have it
+   * twice.
    */
   dropTaken(offset: number): void {
     for (const file of this.#creating) if (file.base >= offset) this.#unwanted.add(file);
@@ -186,7 +187,7 @@ export class NewFiles {
   }
 
   /**
-   * The removal must be durable: if the file came back after a power cut without the one before it, the log
+   * The removal must be durable: if the file came back after a power failure without the one before it, the log
    * would have a gap.
    */
   #remove(file: SegmentFile): void {

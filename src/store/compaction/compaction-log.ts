@@ -63,7 +63,7 @@ export interface CompactionHost {
 
 /** The repairs that a log asks of the CompactionStore. */
 export interface LogOwner {
-  /** Tries a failed cut again. */
+  /** Tries a failed truncation again. */
   retryCut(log: CompactionLog): void;
   /** After a failed sync the disk may have lost anything that was not durable, so that must be written again. */
   syncFailed(log: CompactionLog): void;
@@ -84,7 +84,7 @@ export class CompactionLog {
   durable: number;
   /** The end position, in the CommitLog, of the newest record that was copied. */
   takenEnd = 0;
-  /** Incremented by each cut. Work that began before a cut sees that it has changed, and gives up. */
+  /** Incremented by each truncation. Work that began before a truncation sees that it has changed, and gives up. */
   cuts = 0;
   /** The number of records skipped since the start: without a key, damaged in the CommitLog, or too long for a file. */
   readonly left = { noKey: 0, damaged: 0, tooLong: 0 };
@@ -103,7 +103,10 @@ export class CompactionLog {
   /** The positions of damaged records that are already reported. */
   readonly #reported = new Set<number>();
   readonly #owner: LogOwner;
-  /** Messages from this queue offset on must be cut, but the cut failed. Nothing is copied until it succeeds. */
+  /**
+   * Messages from this queue offset on must be truncated, but the truncation failed. Nothing is copied until it
+   * succeeds.
+   */
   pendingCut: number | undefined;
 
   constructor(topic: string, queueId: number, list: PairList, host: CompactionHost, owner: LogOwner) {

@@ -99,7 +99,7 @@ export class CompactionReads implements RecordsElsewhere {
     const { maxMessages, maxBytes } = request;
     const maxCount = Math.min(maxMessages, result.positions.length);
     const end = list.endPosition;
-    // After a failed cut, units from `maxOffset` on are invalid and may be zeros.
+    // After a failed truncation, units from `maxOffset` on are invalid and may be zeros.
     const isCut = this.maxOffset < list.maxOffset;
     const unit = this.#unit;
     let status: GetMessageStatus = GetMessageStatus.NO_MATCHED_MESSAGE;

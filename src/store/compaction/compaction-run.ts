@@ -29,7 +29,7 @@ export interface CompactionOutcome {
   readonly filesBefore: number;
 }
 
-/** Thrown when the log was cut during the compaction. The new files are discarded. */
+/** Thrown when the log was truncated during the compaction. The new files are discarded. */
 class Overtaken extends Error {}
 
 export class CompactionRun {
@@ -56,7 +56,7 @@ export class CompactionRun {
     await this.#running?.catch(() => {});
   }
 
-  /** Returns whether a replacement is half done. It must be completed before any of its files is cut. */
+  /** Returns whether a replacement is half done. It must be completed before any of its files is truncated. */
   get isBegun(): boolean {
     return this.#begun !== undefined;
   }
@@ -126,8 +126,8 @@ export class CompactionRun {
         position: map.lastOffset,
       };
       const files = made.pairs.length;
-      // Close the old files. If a cut removes later records now, they are copied again, and must not be appended to a
-      // file that is being replaced.
+      // Close the old files. If a truncation removes later records now, they are copied again, and must not be appended
+      // to a file that is being replaced.
       for (const pair of old) pair.isClosed = true;
       this.#begun = { plan, old, made };
       await this.#finish();
@@ -259,7 +259,7 @@ export class CompactionRun {
       if (list.pairs[0] === old[0]) {
         list.pairs = [...fresh, ...list.pairs.slice(old.length)];
         reads.generation++;
-        // Messages that are still to be cut must not become readable again.
+        // Messages that are still to be truncated must not become readable again.
         reads.maxOffset = Math.min(list.maxOffset, log.pendingCut ?? Number.POSITIVE_INFINITY);
       }
       made.close();

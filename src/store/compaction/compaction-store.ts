@@ -315,13 +315,13 @@ export class CompactionStore implements RetentionFloor {
   readonly #owner: LogOwner = {
     retryCut: (log) => {
       const run = this.#runOf(log);
-      if (run !== undefined) this.#cutLog(log, run, log.pendingCut!, 'an earlier cut failed');
+      if (run !== undefined) this.#cutLog(log, run, log.pendingCut!, 'an earlier truncation failed');
     },
     syncFailed: (log) => {
       const run = this.#runOf(log);
       if (run === undefined) return;
-      // Everything that was not durable is cut and copied again. The cut never goes below the queue's first message:
-      // older ones can't be copied again, and retention removed them only after they were durable here.
+      // Everything that was not durable is truncated and copied again. The truncation never goes below the queue's
+      // first message: older ones can't be copied again, and retention removed them only after they were durable here.
       const min = this.#options.source.bounds(log.topic, log.queueId)?.minOffset ?? 0;
       log.cuts++;
       this.#cutLog(log, run, Math.max(log.durable, min), 'a sync failed: they are copied from the CommitLog again');
@@ -430,7 +430,7 @@ export class CompactionStore implements RetentionFloor {
       await mendAt(log, pair, position);
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
-      this.#seldom.warn('mend', `${pair.log.path} cannot be mended (${errorText(error)})`);
+      this.#seldom.warn('mend', `${pair.log.path} cannot be repaired (${errorText(error)})`);
     }
   }
 
@@ -464,7 +464,7 @@ export class CompactionStore implements RetentionFloor {
     return count;
   }
 
-  /** The store calls this after the CommitLog and its queues were cut. */
+  /** The store calls this after the CommitLog and its queues were truncated. */
   cut(offset: number): void {
     for (const { log, run } of this.#entries()) {
       log.cuts++;
@@ -472,10 +472,10 @@ export class CompactionStore implements RetentionFloor {
       const max = this.#options.source.bounds(log.topic, log.queueId)?.maxOffset ?? 0;
       if (this.#options.positions.get(log.name) >= max) {
         this.#options.logger.warn(
-          `${log.topic} queue ${log.queueId}: the CommitLog was cut below the compacted position; messages that compaction had removed don't come back`,
+          `${log.topic} queue ${log.queueId}: the CommitLog was truncated below the compacted position; messages that compaction had removed don't come back`,
         );
       }
-      this.#cutLog(log, run, max, 'the CommitLog was cut');
+      this.#cutLog(log, run, max, 'the CommitLog was truncated');
     }
   }
 
@@ -495,7 +495,7 @@ export class CompactionStore implements RetentionFloor {
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       log.pendingCut = keepBelow;
-      this.#seldom.warn('cut', `${log.list.logFolder} cannot be cut (${errorText(error)}); trying again`);
+      this.#seldom.warn('cut', `${log.list.logFolder} cannot be truncated (${errorText(error)}); trying again`);
     }
     this.#savePositions();
   }

@@ -1,5 +1,5 @@
-// Cuts the end of a compaction log after the CommitLog was cut. What follows the cut is overwritten, so that it can't
-// be read after a restart.
+// Cuts the end of a compaction log after the CommitLog was truncated. What follows the truncation is overwritten, so
+// that it can't be read after a restart.
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { type ReadCache, type SegmentFile, zeroBytes } from '../segment/index.ts';

@@ -78,8 +78,8 @@ export function checkCompactionFiles(fs: FileSystem, config: MessageStoreConfig)
         (base) => [`${folder}/${segmentName(base)}`, fs.stat(`${folder}/${segmentName(base)}`)!.size] as const,
       ),
     );
-    // If any file has the right size, the settings are right. A file of another size was then shortened by a power cut,
-    // and `wholeLength` repairs it.
+    // If any file has the right size, the settings are right. A file of another size was then shortened by a power
+    // failure, and `wholeLength` repairs it.
     if (kinds.some(([, size], i) => lengths[i]!.some(([, length]) => length === size))) continue;
     for (const [i, [, size, setting]] of kinds.entries()) {
       for (const [path, length] of lengths[i]!) {

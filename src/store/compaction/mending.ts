@@ -59,7 +59,7 @@ export async function mendRecord(
     log.reportDamage(
       pair,
       position,
-      `the record of message ${queueOffset} is damaged (${reason}), and the CommitLog no longer has it`,
+      `the record of message ${queueOffset} is corrupt (${reason}), and the CommitLog no longer has it`,
     );
     if (aside) setAside(log, pair, unit);
     return undefined;
@@ -71,7 +71,7 @@ export async function mendRecord(
   cache.forget(pair.log);
   log.mended(position);
   logger.warn(
-    `${pair.log.path}: byte ${at}: the record of message ${queueOffset} was damaged (${reason}); restored from the CommitLog`,
+    `${pair.log.path}: byte ${at}: the record of message ${queueOffset} was corrupt (${reason}); restored from the CommitLog`,
   );
   const record = new RecordView();
   const outcome = readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, record);
@@ -80,7 +80,7 @@ export async function mendRecord(
 
 /**
  * Repairs what a pull has found damaged at `position`: first the units of the pair, then the record. A pair that a
- * compaction or a cut has removed meanwhile is left as it is.
+ * compaction or a truncation has removed meanwhile is left as it is.
  * @throws GantryError IO, DISK_FULL.
  */
 export async function mendAt(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
@@ -166,7 +166,7 @@ function setAside(log: CompactionLog, pair: FilePair, { position, size, queueOff
     pair.log.handle().readSync(bytes, 0, length, at);
     makeDirectoryDurably(list.fs, folder);
     writeWhole(list.fs, path, bytes, true);
-    host.logger.warn(`the damaged bytes of message ${queueOffset} of ${topic} queue ${queueId} were saved in ${path}`);
+    host.logger.warn(`the corrupt bytes of message ${queueOffset} of ${topic} queue ${queueId} were saved in ${path}`);
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;
     host.logger.error(`${path} cannot be written (${error.message})`);

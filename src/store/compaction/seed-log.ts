@@ -36,7 +36,7 @@ export async function seedCompactionLog(
       const view = viewOf(bytes);
       for (let at = 0; at < bytes.length; at += record.totalSize) {
         if (readRecord(bytes, view, at, bytes.length, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) {
-          throw new GantryError('STORE_DAMAGED', `a record of ${topic} queue ${queueId} is damaged: ${record.reason}`);
+          throw new GantryError('STORE_DAMAGED', `a record of ${topic} queue ${queueId} is corrupt: ${record.reason}`);
         }
         const { totalSize, storeTimestamp, queueOffset } = record;
         if (!key.look(bytes, record) || list.append(bytes, at, totalSize, key.tagsCode, storeTimestamp, queueOffset))

@@ -128,7 +128,7 @@ function lookAt(
         const at = from + i;
         if (!unit.read(unitsView, i)) {
           // Normally an end unit or zeros follow the last unit. Any other bytes are a damaged unit if a record exists
-          // for them; if none does, a power cut left them.
+          // for them; if none does, a power failure left them.
           isTorn = unit.size !== 0 || (unit.position !== -1 && unit.position !== 0);
           break scan;
         }
@@ -191,7 +191,7 @@ class LogWindow {
     const at = size < MIN_RECORD_BYTES ? -1 : this.#at(start, size);
     if (at < 0)
       return head < 0 || size >= MIN_RECORD_BYTES
-        ? 'the record is cut short'
+        ? 'the record is truncated'
         : `the record has an impossible size of ${size} bytes`;
     const outcome = readRecord(this.bytes, this.view, at, at + size, Verify.BODY_CRC, record);
     if (outcome === RecordOutcome.BAD) return record.reason;

@@ -1,5 +1,5 @@
 // Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and
-// re-copies records that a power cut left half written.
+// re-copies records that a power failure left half written.
 
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordView, readRecord, Verify } from '../../message/index.ts';
@@ -88,7 +88,7 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
 }
 
 /**
- * After a crash, a file may be missing although later ones exist. Cuts the log if a message with a key is missing
+ * After a crash, a file may be missing although later ones exist. Truncates the log if a message with a key is missing
  * between two files, is not yet compacted, and is still in the CommitLog.
  */
 async function cutHoles(log: CompactionLog): Promise<void> {
@@ -129,8 +129,8 @@ function isCopy(bytes: Uint8Array, start: number, original: Uint8Array): boolean
 }
 
 /**
- * Checks the last records, which may not have been synced. Cuts the log at the first damaged one that can be copied
- * again.
+ * Checks the last records, which may not have been synced. Truncates the log at the first damaged one that can be
+ * copied again.
  */
 async function checkTail(log: CompactionLog): Promise<void> {
   const { list, host, topic, queueId } = log;

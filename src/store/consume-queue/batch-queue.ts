@@ -256,8 +256,8 @@ export class BatchQueueStore {
   }
 
   /**
-   * Finds the end of a queue: it ends at the first invalid unit. Everything from there on is cut. After an unclean stop
-   * the last three files are checked, otherwise the last one.
+   * Finds the end of a queue: it ends at the first invalid unit. Everything from there on is truncated. After an
+   * unclean stop the last three files are checked, otherwise the last one.
    */
   recoverEnd(queue: BatchQueue, clean: boolean): void {
     const { stream } = queue;
@@ -279,7 +279,7 @@ export class BatchQueueStore {
     this.endAt(queue, end);
   }
 
-  /** Ends a queue at the unit with this index, and cuts its files there. */
+  /** Ends a queue at the unit with this index, and truncates its files there. */
   endAt(queue: BatchQueue, end: number): void {
     const hasUnits = end > queue.firstUnit;
     this.#streams.cut(queue.stream, end * BATCH_UNIT_BYTES);

@@ -192,8 +192,8 @@ export class CombinedQueues implements QueueStore {
   }
 
   /**
-   * Applies a cut to both sides. A copy that ends before `queueOffset` is left alone, and one that begins after it is
-   * emptied.
+   * Applies a truncation to both sides. A copy that ends before `queueOffset` is left alone, and one that begins after
+   * it is emptied.
    */
   #shorten(queue: ConsumeQueue, queueOffset: number, change: (store: QueueStore, queue: ConsumeQueue) => void): void {
     this.#both(queue, (store, each) => {

@@ -7,7 +7,8 @@
 //   a unit never crosses files: if it and four more bytes don't fit, an i16 of -1 ends the file
 //
 // The ext stream of a queue ends after the ext unit that the queue's last address points to. If an ext unit is lost,
-// the queue is cut there and built again from the log. Until then a tag filter lets its message pass, as in RocketMQ.
+// the queue is truncated there and built again from the log. Until then a tag filter lets its message pass, as in
+// RocketMQ.
 //
 // Filter bits (src/filter/bloom-filter.ts) are optional. For a unit without them, the filter reads the message itself.
 
@@ -28,7 +29,7 @@ const END_MARK = -1;
 const TWO_31 = 0x8000_0000;
 const TWO_32 = 0x1_0000_0000;
 const STEP_UNITS = 3200;
-/** The number of newest units that are read first. A power cut may have torn any of them. */
+/** The number of newest units that are read first. A power failure may have torn any of them. */
 const NEWEST_UNITS = 64;
 const WALK_BYTES = 256 * 1024;
 /**
@@ -238,8 +239,8 @@ export class ConsumeQueueExt {
 
   /**
    * Finds the end of a queue's ext stream, and checks that it has what the queue's units refer to. Units of records
-   * below `logMinimum` are ignored. If an ext unit is missing, the queue is cut at the unit that refers to it, and must
-   * be built again from the log. Returns whether that happened.
+   * below `logMinimum` are ignored. If an ext unit is missing, the queue is truncated at the unit that refers to it,
+   * and must be built again from the log. Returns whether that happened.
    */
   recover(queues: QueueStore, queue: ConsumeQueue, logMinimum: number): boolean {
     const last = this.#lastAddress(queues, queue);
@@ -351,7 +352,7 @@ export class ConsumeQueueExt {
     return size < EXT_UNIT_BYTES ? -1 : position + size;
   }
 
-  /** Ends the ext stream at `end`. Bytes after it are old and are cut. */
+  /** Ends the ext stream at `end`. Bytes after it are old and are truncated. */
   #endAt(stream: Stream, end: number): void {
     const behind = new Uint8Array(LOOK_BEHIND_BYTES);
     this.#streams.readSync(stream, end, behind.length, behind);

@@ -58,7 +58,7 @@ export interface ConsumeQueueStoreOptions {
 }
 
 export class ConsumeQueueStore extends QueueTable implements QueueStore {
-  /** The ext units, which are cut and removed together with the queues' own units. `QueueKinds` sets this. */
+  /** The ext units, which are truncated and removed together with the queues' own units. `QueueKinds` sets this. */
   ext: ConsumeQueueExt | undefined;
   readonly #options: ConsumeQueueStoreOptions;
   readonly #fs: FileSystem;
@@ -172,7 +172,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
         this.#toWrite = queues.length - at;
       } catch (error) {
         this.#toWrite = 0;
-        // A queue that was cut meanwhile has nothing to write. Its next unit puts it on the list again.
+        // A queue that was truncated meanwhile has nothing to write. Its next unit puts it on the list again.
         for (const queue of queues.slice(at)) {
           queue.listed = queue.waiting > 0;
           if (queue.listed) this.#waiting.push(queue);
@@ -311,8 +311,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   /**
-   * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are cut even
-   * if no unit is known to be stored there.
+   * Removes the units from `queueOffset` on from memory and, durably, from disk. With `force`, the files are truncated
+   * even if no unit is known to be stored there.
    */
   cut(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number, force = false): void {
     this.ext?.beforeCut(this, queue, queueOffset, true);
@@ -355,7 +355,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
    * places before it, so that Java brokers begin there too. The next flush makes them durable.
    */
   beginAt(queue: ConsumeQueue, queueOffset: number): void {
-    assert(queue.isFresh, 'a queue that holds something begins anew', this.#options.logger);
+    assert(queue.isFresh, 'a queue that holds something begins from scratch', this.#options.logger);
     const end = queueOffset * CQ_UNIT_BYTES;
     const file = this.#create(queue, end);
     const fillers = fillerUnits(Math.min(this.unitsPerFile, WRITE_STEP_UNITS));

@@ -239,9 +239,9 @@ export class ConsumeQueue {
     return this.maxOffset - this.written;
   }
 
-  /** Removes the units from `queueOffset` on from memory. The caller cuts the files. */
+  /** Removes the units from `queueOffset` on from memory. The caller truncates the files. */
   cutTo(queueOffset: number, maxPhysicalEnd: number): void {
-    assert(queueOffset <= this.maxOffset, 'a queue is cut behind its end');
+    assert(queueOffset <= this.maxOffset, 'a queue is truncated behind its end');
     if (queueOffset <= this.minOffset) {
       this.minOffset = queueOffset;
       this.minPhysicalOffset = -1;

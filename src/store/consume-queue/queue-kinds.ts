@@ -115,7 +115,7 @@ export class QueueKinds {
         }
         throw new GantryError(
           'STORE_DAMAGED',
-          `${kind}/${topic} has queue files, but the topic's queue.type is ${isBatch ? 'BatchCQ' : 'SimpleCQ'}; remove that folder, or mend config/topics.json`,
+          `${kind}/${topic} has queue files, but the topic's queue.type is ${isBatch ? 'BatchCQ' : 'SimpleCQ'}; remove that folder, or repair config/topics.json`,
         );
       }
     }

@@ -45,8 +45,8 @@ export interface QueueStore {
     time: number,
   ): UnitPut;
   /**
-   * Writes a unit over a damaged one. It does not sync: if a power cut undoes the write, the damage is found and mended
-   * again. Returns false if the unit is not read from a file.
+   * Writes a unit over a damaged one. It does not sync: if a power failure undoes the write, the damage is found and
+   * repaired again. Returns false if the unit is not read from a file.
    * @throws GantryError IO, DISK_FULL.
    */
   mendUnit?(queue: ConsumeQueue, queueOffset: number, unit: Uint8Array): boolean;
@@ -105,7 +105,9 @@ export interface QueueStore {
    * Lowers the checkpoint that RocksDB keeps in a row, so that it doesn't cover records from this physical offset on.
    */
   doubtFrom?(physicalOffset: number): void;
-  /** Makes earlier cuts and removals durable. A store that lacks this method makes each cut durable immediately. */
+  /**
+   * Makes earlier cuts and removals durable. A store that lacks this method makes each truncation durable immediately.
+   */
   syncCuts?(): Promise<void>;
   /** Removes all units of a queue, which then begins at 0 again. */
   clear(queue: ConsumeQueue): void;

@@ -142,7 +142,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   beginAt(queue: ConsumeQueue, queueOffset: number): void {
-    assert(queue.isFresh, 'a queue that holds something begins anew', this.#options.logger);
+    assert(queue.isFresh, 'a queue that holds something begins from scratch', this.#options.logger);
     if (queueOffset === 0) return;
     queue.resetTo(queueOffset, -1);
     queue.minOffset = queueOffset;

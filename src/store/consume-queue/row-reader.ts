@@ -28,8 +28,8 @@ export class RowReader {
   /** The key is made of the numbers of queue and block. The least recently used block comes first. */
   readonly #blocks = new Map<string, Block>();
   /**
-   * The number of each queue in the keys of `#blocks`. A queue that is cut gets a new one, so its old blocks are not
-   * found.
+   * The number of each queue in the keys of `#blocks`. A queue that is truncated gets a new one, so its old blocks are
+   * not found.
    */
   readonly #numbers = new WeakMap<ConsumeQueue, number>();
   #nextNumber = 0;
@@ -42,7 +42,7 @@ export class RowReader {
     this.#maxBlocks = Math.max(MIN_BLOCKS, cacheBytes / BLOCK_UNITS / CQ_UNIT_BYTES);
   }
 
-  /** Call this when a queue is cut. */
+  /** Call this when a queue is truncated. */
   forget(queue: ConsumeQueue): void {
     this.#numbers.delete(queue);
   }
@@ -101,7 +101,7 @@ export class RowReader {
         return --missing > 0;
       },
       check: () => {
-        // A cut or retention may have deleted rows during the read.
+        // A truncation or retention may have deleted rows during the read.
         if (missing === 0 || this.#numbers.get(queue) !== number || from < queue.minOffset) return;
         const what = `${queue.topic} queue ${queue.queueId} lacks ${missing} of its units from ${from} to ${end - 1}`;
         this.#onError(new GantryError('STORE_DAMAGED', `${this.#database.path}: ${what}`));

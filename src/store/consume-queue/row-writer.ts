@@ -117,7 +117,7 @@ export class RowWriter {
   }
 
   /**
-   * Call this before a queue is cut at `queueOffset`. Returns where its rows end, including those that are being
+   * Call this before a queue is truncated at `queueOffset`. Returns where its rows end, including those that are being
    * written.
    */
   beforeCut(queue: ConsumeQueue, queueOffset: number): number {

@@ -1,5 +1,5 @@
-// Removes units from the end of queues of any kind. That is needed when the log is cut, and before a start dispatches
-// their records again.
+// Removes units from the end of queues of any kind. That is needed when the log is truncated, and before a start
+// dispatches their records again.
 
 import type { Logger } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
@@ -18,7 +18,7 @@ import {
 /**
  * Drops units whose records don't end at or below `logEnd`. From a plain queue it also drops units of records at or
  * after `dispatchFrom`. The caller passes `dispatchFrom` only if the scan dispatched none of these records to the
- * queue. If the queue still has units for them, a power cut has damaged the record properties that named the queue.
+ * queue. If the queue still has units for them, a power failure has damaged the record properties that named the queue.
  */
 export function cutToLog(
   { queues: store, batch }: QueueKinds,

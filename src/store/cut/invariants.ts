@@ -1,4 +1,5 @@
-// Asserts the invariants that must hold after a start and after a cut of the log (ARCHITECTURE.md, "Invariants").
+// Asserts the invariants that must hold after a start and after a truncation of the log (ARCHITECTURE.md,
+// "Invariants").
 
 import { assert, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';

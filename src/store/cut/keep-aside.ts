@@ -9,7 +9,7 @@ const STEP_BYTES = 1024 * 1024;
 /** The copy ends after this many zeros. */
 const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 
-/** The file with the bytes that were cut. */
+/** The file with the bytes that were truncated. */
 export interface Aside {
   path: string;
   bytes: number;

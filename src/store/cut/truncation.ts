@@ -1,5 +1,5 @@
-// Cuts the log while the store is open, and everything derived from it. Saved positions are lowered before the data is
-// cut. So after a crash in the middle, no saved position covers data that is gone.
+// Truncates the log while the store is open, and everything derived from it. Saved positions are lowered before the
+// data is cut. So after a crash in the middle, no saved position covers data that is gone.
 
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
@@ -12,7 +12,7 @@ import { cutToLog } from './cut-queues.ts';
 import { assertFitsLog } from './invariants.ts';
 import { reserveOffsets } from './unconfirmed.ts';
 
-/** What a cut needs from the flush of queues and index (flush/derived-flush.ts). */
+/** What a truncation needs from the flush of queues and index (flush/derived-flush.ts). */
 interface PausableFlush {
   pause(): Promise<() => void>;
   logCutTo(end: number): Promise<void>;
@@ -26,7 +26,7 @@ export interface TruncationOptions {
   log: CommitLog;
   kinds: QueueKinds;
   index: IndexService | undefined;
-  /** Cuts the files of an index that is turned off. */
+  /** Truncates the files of an index that is turned off. */
   cutIdleIndex: (offset: number) => Promise<void>;
   checkpoint: StoreCheckpoint;
   derived: PausableFlush;
@@ -34,15 +34,15 @@ export interface TruncationOptions {
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
-  /** Called right before the log is cut, while it still has its bytes. */
+  /** Called right before the log is truncated, while it still has its bytes. */
   beforeCut: (offset: number) => void;
-  /** Called when the log is cut, before dispatch resumes. */
+  /** Called when the log is truncated, before dispatch resumes. */
   onCut: (offset: number) => void;
 }
 
 /**
- * Cuts the log at a record boundary, durably. Everything must be written, synced and dispatched. Returns false, and
- * changes nothing, if retention has removed the file of `offset` meanwhile.
+ * Truncates the log at a record boundary, durably. Everything must be written, synced and dispatched. Returns false,
+ * and changes nothing, if retention has removed the file of `offset` meanwhile.
  *
  * With `base`, an empty log is moved to begin at that offset, and `offset` must be 0. The queues and the index are
  * emptied then.
@@ -81,11 +81,15 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     derived.saveBounds();
     await reserveOffsets(options, log.files, dispatcher.dispatched, offset);
     assertFitsLog(options, offset);
-    assert(Math.max(log.flushed, dispatcher.dispatched) <= log.committed, 'I4: a watermark lies behind a cut', logger);
+    assert(
+      Math.max(log.flushed, dispatcher.dispatched) <= log.committed,
+      'I4: a watermark lies behind a truncation',
+      logger,
+    );
     return true;
   } catch (error) {
-    // After half a cut, log and queues don't fit each other. The store accepts no messages until a start has recovered
-    // it.
+    // After half a truncation, log and queues don't fit each other. The store accepts no messages until a start has
+    // recovered it.
     if (error instanceof GantryError) {
       derived.giveUp(error);
       log.fail(error);

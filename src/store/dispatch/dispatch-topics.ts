@@ -68,10 +68,10 @@ export class DispatchTopics {
     return queue;
   }
 
-  /** Called after topics were deleted or the log was cut. */
+  /** Called after topics were deleted or the log was truncated. */
   forgetTopics(): void {
-    // All topics are forgotten, not only those whose offset of deletion has changed: after a cut, a topic may have been
-    // deleted again at the same offset, and then has new queues.
+    // All topics are forgotten, not only those whose offset of deletion has changed: after a truncation, a topic may
+    // have been deleted again at the same offset, and then has new queues.
     this.#topics = new ByteTable();
     this.changes++;
   }

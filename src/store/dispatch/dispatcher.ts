@@ -169,7 +169,7 @@ export class LogDispatcher {
     this.lastPhysicalOffset = record.physicalOffset;
   }
 
-  /** Called after topics were deleted or the log was cut. */
+  /** Called after topics were deleted or the log was truncated. */
   forgetTopics(): void {
     this.#topics.forgetTopics();
   }
@@ -205,7 +205,7 @@ export class LogDispatcher {
     } catch (error) {
       if (this.#indexRetryAt === 0) {
         this.#deps.logger.error(
-          `the index cannot take keys (${errorText(error)}); queues go on, the index is tried again`,
+          `the index cannot take keys (${errorText(error)}); queues continue, the index is tried again`,
         );
       }
       this.#indexRetryAt = this.#deps.clock.monotonic() + INDEX_RETRY_MS;

@@ -10,7 +10,7 @@ import type { Chunk } from '../segment/index.ts';
 const WINDOW_BYTES = 1024 * 1024;
 const RETRY_MS = 500;
 
-/** Holds whole, sound records. If `used` is 0, the bytes from `start` to `damagedTo` hold no record. */
+/** Holds whole, intact records. If `used` is 0, the bytes from `start` to `damagedTo` hold no record. */
 export type Records = Pick<Chunk, 'start' | 'used' | 'bytes' | 'view'> & { damagedTo?: number };
 
 export class LogWindow {
@@ -69,19 +69,19 @@ export class LogWindow {
       const records: Records = { start, used: this.#soundBytes(bytes, start, start + room), bytes, view };
       if (records.used === 0) {
         const [found, next] = recordStarts(bytes, start);
-        // A record that is longer than the window is read again. Its size is trusted only if its head is sound.
+        // A record that is longer than the window is read again. Its size is trusted only if its head is intact.
         const size = found !== undefined && found === start + headBytesAt(view, 0) ? this.#reader.wantedBytes : 0;
         if (size > bytes.length && size <= most) return this.#read(log, start, size);
         const searched = start + bytes.length - (bytes.length === most ? 0 : RECORD_HEAD_BYTES);
         records.damagedTo = (found === start ? next : found) ?? Math.max(start + 1, searched);
-        this.#logger.error(`the log is damaged from ${start} to ${records.damagedTo}: these bytes go to no queue`);
+        this.#logger.error(`the log is corrupt from ${start} to ${records.damagedTo}: these bytes go to no queue`);
       }
       this.#records = records;
       end();
     });
   }
 
-  /** Returns the length of the sound records at the front of `bytes`, and of the filler if one follows them. */
+  /** Returns the length of the intact records at the front of `bytes`, and of the filler if one follows them. */
   #soundBytes(bytes: Uint8Array, start: number, fileEnd: number): number {
     const reader = this.#reader;
     reader.setWindow(bytes, start, bytes.length, fileEnd);

@@ -111,7 +111,7 @@ export class QueueDispatch {
   }
 
   /**
-   * Leaves out a record whose topic was torn by a power cut (no CRC covers topics). Later records are dispatched as
+   * Leaves out a record whose topic was torn by a power failure (no CRC covers topics). Later records are dispatched as
    * usual.
    */
   setAside({ name }: DispatchTopic, record: RecordView): void {
@@ -133,7 +133,7 @@ export class QueueDispatch {
     if (isPossibleQueueId(queueId)) return;
     this.#seldom.warn(
       `queue ${queueId} of ${name}`,
-      `the record at ${physicalOffset} of ${name} has the queue id ${queueId}, which no topic has. It is probably damaged, ` +
+      `the record at ${physicalOffset} of ${name} has the queue id ${queueId}, which no topic has. It is probably corrupt, ` +
         `and no consumer gets it; "gantry store cat DIRECTORY --at ${physicalOffset}" shows it`,
     );
   }
@@ -342,7 +342,7 @@ export class QueueDispatch {
    */
   #beginsAgain(queue: AnyQueue, physicalOffset: number): void {
     this.#deps.logger.warn(
-      `${queue.topic} queue ${queue.queueId} begins again at ${physicalOffset}: its topic was deleted and made anew; ` +
+      `${queue.topic} queue ${queue.queueId} begins again at ${physicalOffset}: its topic was deleted and made again; ` +
         `the ${queue.maxOffset} messages before are not in the queue`,
     );
   }

@@ -159,8 +159,8 @@ export class AckQueue {
 
   /** Releases the answers whose bytes are written or synced. */
   progress(committed: number, flushed: number): void {
-    // The log was cut. What the replicas hold past the cut is old data, and must not be mistaken for copies of new
-    // messages.
+    // The log was truncated. What the replicas hold past the truncation is old data, and must not be mistaken for
+    // copies of new messages.
     if (committed < this.#committedTo) this.#replicas = this.#replicas.map((offset) => Math.min(offset, committed));
     this.#committedTo = committed;
     this.#flushedTo = flushed;
@@ -179,7 +179,7 @@ export class AckQueue {
 
   /**
    * Releases the answers that have waited too long for a sync. Their messages are in the log, and may or may not
-   * survive a power cut.
+   * survive a power failure.
    */
   expire(): void {
     const now = this.#clock.monotonic();

@@ -124,8 +124,8 @@ export class DerivedFlush {
   }
 
   /**
-   * Stops saving positions, even when the store closes. Call this when a cut has failed halfway. The positions on disk
-   * were lowered for the cut, while those in memory still cover bytes and units that may be gone.
+   * Stops saving positions, even when the store closes. Call this when a truncation has failed halfway. The positions
+   * on disk were lowered for the truncation, while those in memory still cover bytes and units that may be gone.
    */
   giveUp(reason: GantryError): void {
     this.#givenUpFor = reason;
@@ -290,18 +290,18 @@ export class DerivedFlush {
   }
 
   /**
-   * Lowers all saved positions that are past `end`, where the log is about to be cut. Call it before the cut, while
-   * flushes pause.
+   * Lowers all saved positions that are past `end`, where the log is about to be truncated. Call it before the
+   * truncation, while flushes pause.
    * @throws GantryError IO, DISK_FULL.
    */
   async logCutTo(end: number): Promise<void> {
     const { checkpoint, kinds, logger } = this.#deps;
-    assert(this.#flushing, 'the log is cut while a flush could save what is cut (I5)', logger);
+    assert(this.#flushing, 'the log is truncated while a flush could save what is truncated (I5)', logger);
     this.#cuts++;
     this.#covered = -1;
     this.#checkpointed = Math.min(this.#checkpointed, end);
-    // A cut to 0 is also used before an empty log moves to another offset. Its queues begin anew, so nothing of them is
-    // kept.
+    // A truncation to 0 is also used before an empty log moves to another offset. Its queues begin anew, so nothing of
+    // them is kept.
     dropQueueBounds(this.#deps, end === 0 ? [] : kinds.queues.all());
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
@@ -309,7 +309,7 @@ export class DerivedFlush {
     await new Promise<void>((resolve, reject) => checkpoint.takeBack((error) => (error ? reject(error) : resolve())));
   }
 
-  /** Saves the queues' bounds after a cut. Without them, a later loss of queue files would go unnoticed. */
+  /** Saves the queues' bounds after a truncation. Without them, a later loss of queue files would go unnoticed. */
   saveBounds(): void {
     try {
       this.#saveBounds();

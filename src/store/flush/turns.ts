@@ -50,7 +50,7 @@ export interface TurnsDependencies {
 }
 
 export class Turns {
-  /** The number of calls of `quiet` that are still waiting. A stop and a cut of the log make such calls. */
+  /** The number of calls of `quiet` that are still waiting. A stop and a truncation of the log make such calls. */
   quietWaits = 0;
   readonly #deps: TurnsDependencies;
   readonly #syncFlush: boolean;

@@ -52,8 +52,8 @@ export class LogFolders {
     const { fs, root } = this.#deps;
     for (const folder of this.list.writable) makeDirectoryDurably(fs, folder);
     if (!this.#isSeveral) return removeFolderNote(fs, root);
-    // A killed process may have made or removed a file without syncing its folder. A power cut could undo that after
-    // other folders have changed, and leave a gap or the same file twice.
+    // A killed process may have made or removed a file without syncing its folder. A power failure could undo that
+    // after other folders have changed, and leave a gap or the same file twice.
     this.sync();
     this.#folderAt.clear();
     for (const { base, folder } of files) this.#folderAt.set(base, folder);

@@ -77,7 +77,7 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
       end <= bases.at(-1)! ||
       Math.max(checkpoint.confirmPhyOffset, checkpoint.logicsPhysicalOffset) > end ||
       endsWithFiller(fs, paths.get(end - fileSize)!, fileSize);
-    if (goesOn) return refusal(empty, `the log goes on in ${segmentName(end)}, which no folder has`);
+    if (goesOn) return refusal(empty, `the log continues in ${segmentName(end)}, which no folder has`);
     // A read-only folder is in the settings only because it has files, and these are usually the oldest.
     const readOnly = empty.filter((folder) => list.readOnly.includes(folder));
     if (readOnly.length > 0 && bases[0]! > 0)

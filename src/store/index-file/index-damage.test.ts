@@ -40,7 +40,7 @@ async function tenInOneSlot(units = 64): Promise<Disk> {
 }
 
 function reports(b: Bench): string[] {
-  return b.logger.texts('warn').filter((text) => text.includes('damaged'));
+  return b.logger.texts('warn').filter((text) => text.includes('corrupt'));
 }
 
 async function newKeysGoToAFreshFile(b: Bench, index: IndexService): Promise<void> {

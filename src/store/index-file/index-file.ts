@@ -18,7 +18,7 @@ export class IndexFile {
   readonly header: IndexHeader;
   /** Set while the file grows, and until it is completely written. */
   writer: IndexWriter | undefined;
-  /** The slot table after a cut, when the one on disk is outdated and there is no writer. */
+  /** The slot table after a truncation, when the one on disk is outdated and there is no writer. */
   slots: Int32Array | undefined;
   /** Whether damage was found and reported. If so, `header` may be a guess, and no more keys go in. */
   damaged = false;

@@ -44,7 +44,7 @@ export interface IndexOptions {
   progress?: IndexProgress | undefined;
   /** A thread's scan result for the first file to scan (scanAhead). */
   scanned?: ScannedAhead | undefined;
-  /** Looks up the store times of records, to mend headers that are outdated after a crash. */
+  /** Looks up the store times of records, to repair headers that are outdated after a crash. */
   storeTimeOf?: StoreTimeOf;
   /** Called in file order when a full file is durable, with its last store time (checkpoint.indexMsgTimestamp). */
   onSealed?: (endTimestamp: number) => void;
@@ -171,7 +171,7 @@ function trust(options: IndexOptions, files: IndexFile[], faults: Array<string |
     const fault = faults[i];
     if (fault !== undefined) {
       options.logger.warn(
-        `index file ${file.path} is damaged (${fault}): lookups use what is readable, new keys go to another file`,
+        `index file ${file.path} is corrupt (${fault}): lookups use what is readable, new keys go to another file`,
       );
       guessHeader(options, file);
       // The last valid message may lack some of its keys.

@@ -88,7 +88,7 @@ export interface UnitScan {
   /** The number of valid units. They are numbered from 1. */
   units: number;
   usedSlots: number;
-  /** The physical offset of unit 1 and of the last sound unit, or -1 without units. */
+  /** The physical offset of unit 1 and of the last intact unit, or -1 without units. */
   firstOffset: number;
   lastOffset: number;
   /** The store time of the last valid unit, in seconds after the header's beginTimestamp. */

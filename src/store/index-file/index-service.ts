@@ -247,7 +247,7 @@ export class IndexService implements DerivedStore {
     try {
       removeNewestFirst(this.#fs, this.#path, this.#files.splice(bad));
     } catch (error) {
-      this.#logger.error(`index files that are not whole could not be removed: ${errorText(error)}`);
+      this.#logger.error(`index files that are incomplete could not be removed: ${errorText(error)}`);
     }
   }
 
@@ -443,8 +443,8 @@ export class IndexService implements DerivedStore {
   }
 
   /**
-   * Lowers the checkpoint's indexMsgTimestamp, so that it doesn't cover full files that a cut at this offset will
-   * change.
+   * Lowers the checkpoint's indexMsgTimestamp, so that it doesn't cover full files that a truncation at this offset
+   * will change.
    */
   async #unseal(physicalOffset: number): Promise<void> {
     const isFull = ({ header }: IndexFile): boolean => header.indexCount >= this.#layout.units;
@@ -476,7 +476,7 @@ export class IndexService implements DerivedStore {
   #damaged(file: IndexFile, what: string): void {
     if (file.damaged) return;
     file.damaged = true;
-    this.#logger.warn(`index file ${file.path} is damaged: ${what}; new keys go to another file`);
+    this.#logger.warn(`index file ${file.path} is corrupt: ${what}; new keys go to another file`);
     if (file === this.#files.at(-1)) this.#writer?.stopFilling();
   }
 

@@ -2,7 +2,7 @@
 // look-ups still find them.
 //
 // Units are stored in log order, so the units of neighbouring records can be read in one piece and compared. That
-// finds damaged units, but not a damaged slot or link, which hides sound units from a look-up. So one sample key is
+// finds damaged units, but not a damaged slot or link, which hides intact units from a look-up. So one sample key is
 // also looked up through its slot. If the sample is not found, all keys are looked up.
 
 import { peekI64, viewOf } from '../../common/index.ts';

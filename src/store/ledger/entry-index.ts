@@ -51,7 +51,7 @@ export class EntryIndex {
     const unit = inBuffer >= 0 ? unitAt(this.#view, inBuffer * UNIT_BYTES) : this.stored(index);
     if (unit?.index === index) return unit;
     const advice = 'stop the broker and remove this folder, and the next start builds it again';
-    throw new GantryError('STORE_DAMAGED', `${this.#folder}: the unit of entry ${index} is damaged; ${advice}`);
+    throw new GantryError('STORE_DAMAGED', `${this.#folder}: the unit of entry ${index} is corrupt; ${advice}`);
   }
 
   /** Returns what the files hold in the place of this entry. */

@@ -72,7 +72,8 @@ export class LedgerCheckpoint {
   }
 
   /**
-   * Saves run in the order of the calls. Before entries up to `endIndex` are cut, a lower `endIndex` must be saved.
+   * Saves run in the order of the calls. Before entries up to `endIndex` are truncated, a lower `endIndex` must be
+   * saved.
    * @throws GantryError
    */
   save(endIndex: number, committedIndex: number): Promise<void> {

@@ -240,7 +240,7 @@ export class Ledger {
       );
     }
     await this.cutAfter(Math.min(this.committedIndex, index - 1));
-    this.#deps.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts anew there`);
+    this.#deps.logger.warn(`the leader's log begins with entry ${index} at ${pos}; this log starts from scratch there`);
     await this.#cut(-1, async () => {
       await truncate(this.#deps, log.minimum);
       await this.#deps.replication.beginAt(pos);
@@ -284,7 +284,7 @@ export class Ledger {
   logCut(offset: number): void {
     this.#index.cutAfter(this.#index.lastBelow(offset));
     this.committedIndex = Math.min(this.committedIndex, this.#index.end);
-    this.#deps.acks.abandonReplicas(offset, 'the log was cut');
+    this.#deps.acks.abandonReplicas(offset, 'the log was truncated');
   }
 
   #confirm(offset: number): void {

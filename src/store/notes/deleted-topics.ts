@@ -110,7 +110,7 @@ export class DeletedTopics {
   }
 
   /**
-   * Called after the log was cut. It lowers the ends above `logEnd`, so that new records don't count as deleted.
+   * Called after the log was truncated. It lowers the ends above `logEnd`, so that new records don't count as deleted.
    * @throws GantryError IO, DISK_FULL.
    */
   lowerTo(logEnd: number): void {

@@ -10,7 +10,8 @@
 // file is ignored. A bound that is too high only costs a scan.
 //
 // Once all messages of a queue have expired, only its last file and this file know its next offset. So this file is
-// replaced in one step, and keeps the offsets of such queues through a cut of the log or an interrupted recovery.
+// replaced in one step, and keeps the offsets of such queues through a truncation of the log or an interrupted
+// recovery.
 
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
@@ -33,13 +34,13 @@ interface Saved {
   earlier?: SavedBounds;
   recoveryFrom?: number;
   times?: SavedTimeOrder;
-  /** Set while the log is being cut. Only `earlier` is valid then. */
+  /** Set while the log is being truncated. Only `earlier` is valid then. */
   cut?: true;
   /** How far the index was durable, if there was one. */
   index?: IndexProgress;
   /** Where the log began. */
   logMinimum?: number;
-  /** The checksums of the newest units of each queue. Only an orderly stop saves them. */
+  /** The checksums of the newest units of each queue. Only a graceful shutdown saves them. */
   sums?: Record<string, Record<string, SavedSum>>;
   /** For each topic that was deleted and created again, the physical offset of the deletion (DeletedTopics). */
   lives?: Record<string, number>;
@@ -59,8 +60,8 @@ export interface QueueBound {
   /** The physical offset of the record at `minOffset`; -1 if unknown. */
   minPhysicalOffset: number;
   /**
-   * The checksum of the units [from, end) at the last orderly stop; undefined if there was none, or if there were too
-   * many queues.
+   * The checksum of the units [from, end) at the last graceful shutdown; undefined if there was none, or if there were
+   * too many queues.
    */
   sum?: { from: number; crc: number; end: number };
 }
@@ -83,8 +84,8 @@ export interface QueueBounds {
   /** Topics that were deleted since are left out. */
   queues: BoundsByQueue;
   /**
-   * Bounds that queues had before a cut or an unfinished recovery. They say nothing about the files, only where a queue
-   * goes on if the log has no message for it.
+   * Bounds that queues had before a truncation or an unfinished recovery. They say nothing about the files, only where
+   * a queue goes on if the log has no message for it.
    */
   earlier: BoundsByQueue;
   /** Set if a long recovery saved the file before finishing. That recovery has dispatched the records in [from, to). */
@@ -112,7 +113,7 @@ export interface BoundsSource {
   /** A recovery gives the position at which it began to dispatch. */
   recoveryFrom?: number;
   cut?: true;
-  /** Only an orderly stop gives checksums. */
+  /** Only a graceful shutdown gives checksums. */
   sums?: Record<string, Record<string, SavedSum>>;
 }
 
@@ -356,8 +357,8 @@ export interface QueueBeginning {
 }
 
 /**
- * Invalidates the saved bounds durably, because the queues are about to be cut. The file keeps only where each queue
- * begins, since no cut reaches below that. It is removed if all queues begin at 0, or if the disk is full.
+ * Invalidates the saved bounds durably, because the queues are about to be truncated. The file keeps only where each
+ * queue begins, since no truncation reaches below that. It is removed if all queues begin at 0, or if the disk is full.
  * @throws GantryError IO.
  */
 export function dropQueueBounds(
@@ -383,7 +384,7 @@ export function dropQueueBounds(
 }
 
 /**
- * Removes the index's entry from the file durably, because the index is about to be cut.
+ * Removes the index's entry from the file durably, because the index is about to be truncated.
  * @throws GantryError IO, DISK_FULL.
  */
 export function dropIndexBound(fs: FileSystem, root: string): void {

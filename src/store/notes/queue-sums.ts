@@ -1,6 +1,6 @@
-// Computes checksums of the newest units of each queue. An orderly stop saves them with the queues' bounds. The next
-// start compares them, and so notices units that were damaged in between. They cover only what a start reads anyway:
-// units of each queue's last file, 64 MiB for all queues together.
+// Computes checksums of the newest units of each queue. A graceful shutdown saves them with the queues' bounds. The
+// next start compares them, and so notices units that were damaged in between. They cover only what a start reads
+// anyway: units of each queue's last file, 64 MiB for all queues together.
 //
 //   files      |---------------|-----------|
 //   covered             from ^=============^ bound

@@ -38,7 +38,7 @@ export class RawAppender {
     const { wrote } = this.#log;
     if (this.#fillerEnd !== wrote) this.#fillerRest = 0;
     if (offset !== wrote - this.#fillerRest + this.#partBytes) {
-      if (offset !== wrote) return `the log goes on at ${wrote}, and these bytes are from ${offset}`;
+      if (offset !== wrote) return `the log continues at ${wrote}, and these bytes are from ${offset}`;
       // The master has started again after the last whole record, so the buffered part of the next one is dropped.
       this.#partBytes = 0;
       this.#fillerRest = 0;
@@ -108,7 +108,7 @@ export class RawAppender {
     if (record.physicalOffset !== log.wrote)
       return this.#refuse(`the record says that it lies at ${record.physicalOffset}`);
     const chunk = log.reserve(size);
-    // The sound records after it that fit into the chunk are copied with it.
+    // The intact records after it that fit into the chunk are copied with it.
     const limit = Math.min(end, at + chunk.bytes.length - chunk.used, at + room - BLANK_BYTES);
     let length = 0;
     do {

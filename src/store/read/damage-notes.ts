@@ -29,7 +29,7 @@ export class DamageNotes {
   record(offset: number, reason: string): void {
     if (!this.#isNew(offset)) return;
     this.#logger.warn(
-      `the record at offset ${offset} of the log is damaged (${reason}) and cannot be read; those around it are served`,
+      `the record at offset ${offset} of the log is corrupt (${reason}) and cannot be read; those around it are served`,
     );
   }
 
@@ -38,7 +38,7 @@ export class DamageNotes {
     this.#noted.add(offset);
     if (this.#noted.size === MAX_WARNED) {
       this.#logger.warn(
-        `reads have met damage at ${MAX_WARNED} places; further ones are left out without a warning. "gantry store verify" checks the whole store`,
+        `reads have found corruption at ${MAX_WARNED} places; further ones are left out without a warning. "gantry store verify" checks the whole store`,
       );
     }
     return true;

@@ -77,8 +77,8 @@ test('of a file that was cut, what lies before the cut is read as ever', async (
   fs.open(FILE, 'write').truncateSync(at[10]! + 50);
   assert.equal(await pull(store, 0), 'IO after 10');
   assert.ok(await store.recordAt(at[5]!));
-  await assert.rejects(store.recordAt(at[10]!), /it was cut/);
-  await assert.rejects(store.recordAt(at[15]!), /it was cut/);
+  await assert.rejects(store.recordAt(at[10]!), /it was truncated/);
+  await assert.rejects(store.recordAt(at[15]!), /it was truncated/);
   assert.ok(await store.recordAt(at[9]!), 'a failed read leaves the others alone');
 });
 
@@ -96,7 +96,7 @@ test('a record whose head is damaged is left out of answers, and said once', asy
     assert.deepEqual(await pull(store, 5), expected.slice(4));
     assert.equal(await store.recordAt(at[5]!), undefined);
     assert.equal(
-      logger.texts('warn').filter((text) => /damaged .* cannot be read/.test(text)).length,
+      logger.texts('warn').filter((text) => /corrupt .* cannot be read/.test(text)).length,
       2,
       'once for each',
     );
@@ -175,6 +175,6 @@ test('the log says so when it stops naming damaged places', () => {
   const notes = new DamageNotes(logger);
   for (let offset = 0; offset < 1100; offset++) notes.record(offset, 'zeros');
   const warnings = logger.texts('warn');
-  assert.equal(warnings.filter((text) => text.includes('is damaged')).length, 1000);
+  assert.equal(warnings.filter((text) => text.includes('is corrupt')).length, 1000);
   assert.equal(warnings.filter((text) => text.includes('further ones are left out without a warning')).length, 1);
 });

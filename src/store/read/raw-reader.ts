@@ -47,9 +47,9 @@ export class RawReader {
     const fileEnd = (Math.floor(offset / fileSize) + 1) * fileSize;
     const length = Math.min(target.length, fileEnd - offset, log.committed - offset);
     const ended = (error: GantryError | undefined): void => {
-      // The bytes may be those from before the cut. No replica may get them.
+      // The bytes may be those from before the truncation. No replica may get them.
       const isCut = log.cuts !== cuts;
-      const reason = isCut ? new GantryError('REMOVED', `the log was cut while it was read at ${offset}`) : error;
+      const reason = isCut ? new GantryError('REMOVED', `the log was truncated while it was read at ${offset}`) : error;
       done(reason, reason === undefined || reason.code === 'STORE_DAMAGED' ? length : 0);
     };
     const { guard } = log.reads;

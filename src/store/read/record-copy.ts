@@ -89,7 +89,7 @@ export class RecordCopy {
   }
 
   /**
-   * Copies records from `index` on, as long as they are recent, sound and in the cache block that was used last.
+   * Copies records from `index` on, as long as they are recent, intact and in the cache block that was used last.
    * Returns the index after the last one copied. All are checked before any is copied, so that their misses of the CPU
    * cache overlap.
    */
@@ -120,7 +120,7 @@ export class RecordCopy {
 
   /**
    * Copies a record from the system's page cache, with those that follow it directly in the log, if together they are
-   * long enough. Returns the index after the last record that was copied whole and is sound.
+   * long enough. Returns the index after the last record that was copied whole and is intact.
    */
   #copyFromSystem(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): number {
     const { positions, sizes, count, queueId } = result;
@@ -172,7 +172,7 @@ export class RecordCopy {
   #fetch(result: GetResult, index: number, target: Uint8Array, to: number, ready: Ready): Look {
     const position = result.positions[index]!;
     const size = result.sizes[index]!;
-    // While the pull waited for the disk, retention or a cut of the log may have removed the record.
+    // While the pull waited for the disk, retention or a truncation of the log may have removed the record.
     if (position < this.#log.minimum || position + size > this.#log.committed) {
       removed(position, ready);
       return Look.WAIT;

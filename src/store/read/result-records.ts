@@ -25,7 +25,7 @@ export function removeRecord(result: GetResult, index: number): void {
   result.sizes.copyWithin(index, index + 1, result.count + 1);
 }
 
-/** Reports that retention or a cut of the log has removed a record since it was chosen. */
+/** Reports that retention or a truncation of the log has removed a record since it was chosen. */
 export function removed(position: number, ready: Ready): false {
   const error = new GantryError('REMOVED', `the message at ${position} was removed while it was read; pull again`);
   void Promise.resolve().then(() => ready(error));

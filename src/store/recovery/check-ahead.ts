@@ -1,6 +1,6 @@
 // Checks the records of a log while it is still being copied into a new store, and makes its checksums in the same
 // pass. The result is left in the note of an interrupted check (checked-ranges.ts), so the store's first start checks
-// only the records that this pass has not found sound. What a damaged record means is still decided by that start.
+// only the records that this pass has not found intact. What a damaged record means is still decided by that start.
 
 import type { Clock, Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -12,7 +12,7 @@ import { CheckedRanges } from './checked-ranges.ts';
 import { verifyOf } from './damage.ts';
 
 /**
- * Returns the physical offset up to which the log is sound and has durable checksums. `seedStore` must have run.
+ * Returns the physical offset up to which the log is intact and has durable checksums. `seedStore` must have run.
  * @throws GantryError IO, DISK_FULL
  */
 export async function checkAhead(

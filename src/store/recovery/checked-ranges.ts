@@ -8,7 +8,7 @@ import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
 import type { Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 
-/** A range reaches from the start of one sound record or file to the start of a later sound record. */
+/** A range reaches from the start of one intact record or file to the start of a later intact record. */
 type Range = [from: number, to: number];
 
 export class CheckedRanges {
@@ -33,7 +33,7 @@ export class CheckedRanges {
       const saved = bytes === undefined ? undefined : JSON.parse(Buffer.from(bytes).toString());
       if (saved?.key === key) for (const [from, to] of saved.ranges as Range[]) this.#add(from, to);
     } catch {
-      // The file is not synced, so a power cut may have torn it. The log is checked again then.
+      // The file is not synced, so a power failure may have torn it. The log is checked again then.
     }
     this.isResumed = this.#ranges.length > 0;
   }

@@ -2,17 +2,17 @@
 // tail). But below the offset up to which it was synced, a bad record means that the disk or somebody changed it, and
 // the good records after it must not be lost.
 //
-//   |== sound ==|xx bad xx|== sound ==|== sound ==|~~~~ written, not synced ~~~~|
+//   |== intact ==|xx bad xx|== intact ==|== intact ==|~~~~ written, not synced ~~~~|
 //               damage: refuse, cut or skip       ^ durable      torn tail: cut
 //
 // Gantry's own mark records how far the log was durable. In a store that Java left, it was durable up to the last
 // record that was stored by checkpoint.physicMsgTimestamp.
 //
-// If the log has another copy, the damage is first mended from that copy (../repair).
+// If the log has another copy, the damage is first repaired from that copy (../repair).
 //
 // The check comes before the start changes anything else on disk, so a refused start leaves every file as it was. Only
-// a slow check writes a file, to note its progress. RocketMQ cuts the log at the first bad record, whatever follows it.
-// Gantry does so only with `gantryDamagedRecord=cut`.
+// a slow check writes a file, to note its progress. RocketMQ truncates the log at the first bad record, whatever
+// follows it. Gantry does so only with `gantryDamagedRecord=cut`.
 
 import { GantryError } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
@@ -30,7 +30,7 @@ import { endSkip, plannedSkip, skipRuns, writePlanned } from './skip-damage.ts';
 import type { FoundStore } from './survey.ts';
 
 /**
- * In a store that Java left, bad bytes were durable if a sound record after them is older than the checkpoint. Such a
+ * In a store that Java left, bad bytes were durable if an intact record after them is older than the checkpoint. Such a
  * record is searched for in this many bytes.
  */
 const SEARCH_BYTES = 8 * 1024 * 1024;
@@ -39,13 +39,13 @@ const SEARCH_BYTES = 8 * 1024 * 1024;
 interface DamageMap {
   runs: DamagedRun[];
   finder: GapFinder;
-  /** The store time of the last sound record before each run. */
+  /** The store time of the last intact record before each run. */
   times: number[];
-  /** The start and the store time of the last sound record before the first run; -1 and 0 if there is none. */
+  /** The start and the store time of the last intact record before the first run; -1 and 0 if there is none. */
   lastBefore: number;
   lastTime: number;
   behind: { records: number; bytes: number; first: number; last: number };
-  /** No sound record follows the last run, so nobody knows where its lost record ended. */
+  /** No intact record follows the last run, so nobody knows where its lost record ended. */
   isOpen: boolean;
 }
 
@@ -127,8 +127,8 @@ export class DamageCheck {
   }
 
   /**
-   * Call this after the scan of the recovery, before the log is cut.
-   * @throws GantryError STORE_DAMAGED if the scan has met damage in a part that an earlier start had found sound.
+   * Call this after the scan of the recovery, before the log is truncated.
+   * @throws GantryError STORE_DAMAGED if the scan has met damage in a part that an earlier start had found intact.
    */
   endCheck({ end, damage }: ScanResult): void {
     const isNewDamage = this.#noted.isResumed && this.#noted.behind(end) > end;
@@ -136,7 +136,7 @@ export class DamageCheck {
     if (!isNewDamage) return;
     throw new GantryError(
       'STORE_DAMAGED',
-      `the log was sound at offset ${end} when an interrupted start checked it, and is not now (${damage ?? 'it ends there'}). ` +
+      `the log was intact at offset ${end} when an interrupted start checked it, and is not now (${damage ?? 'it ends there'}). ` +
         'The log was not changed. The next start checks it again',
     );
   }
@@ -148,7 +148,7 @@ export class DamageCheck {
     return durable === undefined ? storeTimestamp < checkpoint.physicMsgTimestamp : physicalOffset < durable.flushed;
   }
 
-  /** Records below this offset were synced, so no power cut can have torn them. */
+  /** Records below this offset were synced, so no power failure can have torn them. */
   get tornFrom(): number {
     return this.#durable?.flushed ?? 0;
   }
@@ -237,9 +237,9 @@ export class DamageCheck {
   }
 
   /**
-   * Whether the log has lost its end: no sound record follows `offset`, and there are zeros where the synced log should
-   * end. Refusing the start would protect nothing then. The rest is cut and kept aside like any torn tail, and the loss
-   * is logged.
+   * Whether the log has lost its end: no intact record follows `offset`, and there are zeros where the synced log
+   * should end. Refusing the start would protect nothing then. The rest is truncated and kept aside like any torn tail,
+   * and the loss is logged.
    */
   #isLostTail(offset: number, flushed: number): boolean {
     const { files } = this.#input;
@@ -258,7 +258,7 @@ export class DamageCheck {
   }
 
   /**
-   * Whether the bad record at `offset`, or a sound one after it, was stored by `time`. The log is synced in order, so
+   * Whether the bad record at `offset`, or an intact one after it, was stored by `time`. The log is synced in order, so
    * both were durable then.
    */
   #wasStoredBy(time: number, offset: number, newest: number): boolean {
@@ -348,22 +348,22 @@ export class DamageCheck {
     const durable = this.#durable;
     const first = runs[0]!;
     const why = mender?.book.open.get(keyOf({ kind: 'records', start: first.start }))?.why;
-    const tried = why === undefined ? '' : `It cannot be mended: ${why}. `;
-    const changed = (mender?.book.mended.log ?? 0) > 0 ? 'Other places were mended' : 'Nothing was changed';
+    const tried = why === undefined ? '' : `It cannot be repaired: ${why}. `;
+    const changed = (mender?.book.mended.log ?? 0) > 0 ? 'Other places were repaired' : 'Nothing was changed';
     const proof =
       durable !== undefined
         ? `below what was durable (offset ${durable.flushed})`
         : `stored before what was durable (${time(checkpoint.physicMsgTimestamp)})`;
-    const more = runs.length > 1 ? ` (the first of ${runs.length} damaged places)` : '';
+    const more = runs.length > 1 ? ` (the first of ${runs.length} corrupt places)` : '';
     const what =
       behind.records === 0
-        ? 'no sound record follows it'
-        : `${behind.records} sound records (${behind.bytes} bytes, stored ${time(behind.first)} to ${time(behind.last)}) follow it`;
+        ? 'no intact record follows it'
+        : `${behind.records} intact records (${behind.bytes} bytes, stored ${time(behind.first)} to ${time(behind.last)}) follow it`;
     return new GantryError(
       'STORE_DAMAGED',
       `${describeRun(first)}, ${proof}${more}; ${what}. ` +
         `${tried}${changed}. Restore the file from a copy, or set gantryDamagedRecord=skip, which puts a marked record in its place and keeps ` +
-        `what follows it, or =cut, which cuts the log there, as RocketMQ does, and keeps the bytes in ${root}/gantry/cut`,
+        `what follows it, or =cut, which truncates the log there, as RocketMQ does, and keeps the bytes in ${root}/gantry/cut`,
     );
   }
 
@@ -380,7 +380,7 @@ export class DamageCheck {
     }
     const runs = survey.runs.filter((run) => run.end > run.start);
     if (survey.isOpen && this.#durable === undefined) runs.pop();
-    if (survey.isOpen) logger.warn(`nothing sound follows offset ${survey.runs.at(-1)!.start}: the log ends there`);
+    if (survey.isOpen) logger.warn(`nothing intact follows offset ${survey.runs.at(-1)!.start}: the log ends there`);
     if (runs.length === 0) return;
     const propertyCrc = this.#propertyCrc;
     const times = new Map(survey.runs.map((run, i) => [run, survey.times[i]!]));

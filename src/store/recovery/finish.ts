@@ -1,5 +1,5 @@
-// The last round of a start (start.ts): cuts the log after its last sound record, and fits the saved positions, the
-// queues and the index to that end.
+// The last round of a start (start.ts): truncates the log after its last intact record, and fits the saved positions,
+// the queues and the index to that end.
 
 import { type ConsumeQueue, isLightQueue } from '../consume-queue/index.ts';
 import { cutToLog } from '../cut/cut-queues.ts';
@@ -21,7 +21,9 @@ import type { Recovery } from './replay.ts';
 import { emptyReport, type RecoveryReport } from './report.ts';
 import type { FoundStore } from './survey.ts';
 
-/** Returns the copy of the bytes that were cut, unless they were only zeros. @throws GantryError IO, DISK_FULL. */
+/**
+ * Returns the copy of the bytes that were truncated, unless they were only zeros. @throws GantryError IO, DISK_FULL.
+ */
 export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): Promise<Aside | undefined> {
   const { fs, clock, logger, files, root } = recovery;
   const plan = cutPlanOf(recovery, end, recovery.clean && damage === undefined);
@@ -30,7 +32,7 @@ export async function cutLog(recovery: Recovery, { end, damage }: ScanResult): P
     const { path, base } = segmentAt(files, end) ?? files.at(-1)!;
     const { tornFrom } = recovery.damage;
     if (damage !== undefined)
-      logger.warn(`${path}: byte ${end - base} (offset ${end}): ${damage}; the log is cut there`);
+      logger.warn(`${path}: byte ${end - base} (offset ${end}): ${damage}; the log is truncated there`);
     if (end < tornFrom)
       logger.error(`the log was durable up to ${tornFrom} and ends at ${end} now: what was between is lost`);
     lowerMark(recovery, end);
@@ -72,11 +74,11 @@ function cutPlanOf(
     indexClaim: bounds.index?.durableOffset ?? 0,
     confirmClaim: isConfirmedByOthers(config) ? checkpoint.confirmPhyOffset : 0,
   });
-  logger.debug(`the plan of the cut: ${describeCut(plan)}`);
+  logger.debug(`the plan of the truncation: ${describeCut(plan)}`);
   return plan;
 }
 
-/** Lowers the durable mark to `end`, where the log is about to be cut. */
+/** Lowers the durable mark to `end`, where the log is about to be truncated. */
 function lowerMark({ checkpoint }: FoundStore, end: number): void {
   const { mark } = checkpoint;
   if (mark === undefined || mark.flushed <= end) return;
@@ -120,7 +122,7 @@ export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, disp
       continue;
     }
     cutToLog(kinds, queue, scan.end, logger);
-    // After the cut, a batch queue may turn out to belong to a deleted topic.
+    // After the truncation, a batch queue may turn out to belong to a deleted topic.
     if (queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deleted.endOf(queue.topic)) kinds.removeQueue(queue);
     else kinds.batch.correctMinimum(queue, minimum);
   }
@@ -140,7 +142,7 @@ function fitPlainQueue(
 ): void {
   const isAsSaved = plain.ends.isAsSaved(queue);
   // If the queue's end was taken from the saved bounds, its files were not read. They may hold units of records that
-  // the cut has removed.
+  // the truncation has removed.
   if (isAsSaved && scan.damage !== undefined) kinds.queues.cut(queue, queue.maxOffset, queue.maxPhysicalEnd, true);
   // While enableMultiDispatch is off, light queues get no new units and keep their old ones.
   const isScanned = !clean && !rebuilt.has(queue) && (config.enableMultiDispatch || !isLightQueue(queue.topic));

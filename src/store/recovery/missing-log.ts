@@ -30,6 +30,6 @@ export function checkLogIsNotMissing({ root, logFolder, checkpoint, durable, bou
   throw new GantryError(
     'STORE_DAMAGED',
     `${logFolder} has no log files, but this store had ${size}${time}. If its disk is not mounted, mount it and start again. ` +
-      `To give the messages up and begin anew, delete ${root}/checkpoint, ${root}/consumequeue and ${root}/index`,
+      `To discard the messages and begin from scratch, delete ${root}/checkpoint, ${root}/consumequeue and ${root}/index`,
   );
 }

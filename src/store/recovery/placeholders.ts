@@ -3,10 +3,10 @@
 // property. Whoever builds the queues from the log again, RocketMQ included, then finds a record for every queue
 // offset.
 //
-//   |== sound ==|????????????????????????????????|== sound ==|   Three sources show which messages the bytes held:
+//   |== intact ==|????????????????????????????????|== intact ==|   Three sources show which messages the bytes held:
 //               |-- unit ---|-- head --|- jumps -|               1 queue units that point there
 //                                                                2 record heads with fields that fit the queue
-//                                                                3 offsets that are missing between sound records
+//                                                                3 offsets that are missing between intact records
 //
 // Bytes that held no known message become a rolled-back record, which belongs to no queue, or a filler if they end
 // the file.
@@ -106,9 +106,9 @@ function plausible(topic: string, queueId: number, queueOffset: number): boolean
 
 /**
  * Some lost messages are known only from a gap in their queue's offsets. This assigns each of them to a damaged run
- * located between the sound records before and after its gap. First, each run that is a single record gets one message;
- * then the other runs get as many as fit. If several messages can belong to a run, the one whose gap ends first in the
- * log is taken, since it has the fewest other choices.
+ * located between the intact records before and after its gap. First, each run that is a single record gets one
+ * message; then the other runs get as many as fit. If several messages can belong to a run, the one whose gap ends
+ * first in the log is taken, since it has the fewest other choices.
  */
 function assignGaps(
   runs: readonly DamagedRun[],

@@ -30,7 +30,7 @@ export interface SidesPlan {
 export function planSides({ layout, present, state, isNoted, clean, hasLog }: SidesSurvey): SidesPlan {
   const { sides, leader, reader } = layout;
   const whole = present.filter((side) => state.whole.includes(side));
-  // After a crash, no checkpoint says which of the units that were copied into files are sound.
+  // After a crash, no checkpoint says which of the units that were copied into files are intact.
   const goesOnFilling = (side: QueueSide): boolean =>
     state.filling === side && side !== leader && (clean || side === ROCKSDB);
   const keep = present.filter((side) => whole.includes(side) || goesOnFilling(side));

@@ -42,7 +42,7 @@ const accelerated = { ...crash, settings: { ...settings, enableAcceleratedRecove
 const short = { ...queue, maxOffset: 3, bound: 9 };
 
 const SCANS: Array<[string, Partial<Survey>, scanFrom: number, dispatchFrom: number, reason: RegExp]> = [
-  ['an orderly stop', {}, 2000, 2500, /^the queues end here$/],
+  ['a graceful shutdown', {}, 2000, 2500, /^the queues end here$/],
   ['a crash', crash, 1000, 1200, /^the checkpoint covers the queues/],
   [
     'a crash before the first checkpoint',
@@ -77,7 +77,7 @@ const SCANS: Array<[string, Partial<Survey>, scanFrom: number, dispatchFrom: num
   ],
   ['enableAcceleratedRecovery', accelerated, 1200, 1200, /the log before is not looked at/],
   ['enableAcceleratedRecovery with a claim inside a record', { ...accelerated, noRecordAt: 1200 }, 1000, 1200, /here$/],
-  ['enableAcceleratedRecovery and an orderly stop', { ...accelerated, clean: true }, 2000, 2500, /here$/],
+  ['enableAcceleratedRecovery and a graceful shutdown', { ...accelerated, clean: true }, 2000, 2500, /here$/],
   [
     'an interrupted recovery',
     { ...crash, queuesEnd: 400, bounds: { ...bounds, recovered: { from: 0, to: 1200 } } },
@@ -125,7 +125,7 @@ test('the plan of a start can be printed', () => {
   assert.equal(
     print({ lateQueues: [late] }),
     'build T queue 1 again; scan the log from offset 2000 and dispatch from 2500, since the queues end here; ' +
-      'if a durable record is damaged, refuse the start',
+      'if a durable record is corrupt, refuse the start',
   );
   assert.equal(print({ files: [] }), 'remove all queues and the index, since the log has no files');
   const skip = { ...settings, gantryDamagedRecord: 'skip' } as const;
@@ -152,7 +152,7 @@ const END: EndSurvey = {
 };
 const torn = { isCleanEnd: false };
 const CUTS: Array<[string, Partial<EndSurvey>, string]> = [
-  ['an orderly stop', {}, 'nothing after it'],
+  ['a graceful shutdown', {}, 'nothing after it'],
   ['a file that was made in advance', { lastFileBase: 3000 }, 'the files after it'],
   ['a torn end', torn, 'the bytes after it'],
   [
@@ -187,9 +187,9 @@ const fillingFiles: Partial<SidesSurvey> = {
   state: { whole: [ROCKSDB], filling: FILES, inUse: [ROCKSDB], filesLackLight: false },
 };
 const SIDES: Array<[string, Partial<SidesSurvey>, string]> = [
-  ['RocksDB goes on filling after a crash', crash, `keep ${FILES},${ROCKSDB}`],
-  ['files go on filling after an orderly stop', fillingFiles, `keep ${FILES},${ROCKSDB}`],
-  ['files are filled anew after a crash', { ...fillingFiles, ...crash }, `keep ${ROCKSDB}`],
+  ['RocksDB continues filling after a crash', crash, `keep ${FILES},${ROCKSDB}`],
+  ['files continue filling after a graceful shutdown', fillingFiles, `keep ${FILES},${ROCKSDB}`],
+  ['files are filled again after a crash', { ...fillingFiles, ...crash }, `keep ${ROCKSDB}`],
   ['a side that is filling cannot lead', toRocksDb, 'refuse'],
   ['a side that is filling cannot serve reads', { layout: { ...FILLING.layout, reader: ROCKSDB } }, 'refuse'],
   ['without a note, the new side is built from the log', { ...toRocksDb, isNoted: false }, 'rebuild'],

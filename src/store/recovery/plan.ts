@@ -99,7 +99,7 @@ const CLAIM_REASONS = {
 export function planAfterReplacing(plan: ScanPlan, files: Survey['files'], replacedFrom: number): ScanPlan {
   if (replacedFrom >= plan.dispatchFrom) return plan;
   const { base } = files.find((file) => file.base <= replacedFrom && replacedFrom < file.end) ?? files[0]!;
-  return scanOf(base, replacedFrom, 'damaged records were replaced');
+  return scanOf(base, replacedFrom, 'corrupt records were replaced');
 }
 
 /**
@@ -116,7 +116,7 @@ function scanOf(scanFrom: number, dispatchFrom: number, reason: string): ScanPla
 
 /** What the scan has found, and how far the saved positions reach. */
 export interface EndSurvey {
-  /** The end of the last sound record. */
+  /** The end of the last intact record. */
   readonly end: number;
   /** Whether the stop was orderly, and there are only zeros at `end`. */
   readonly isCleanEnd: boolean;
@@ -154,9 +154,9 @@ export function planCut({ end, isCleanEnd, lastFileBase, queuesClaim, indexClaim
 export function describeStart({ onDamage, sharedBecause, rebuild, scan }: StartPlan): string {
   if (scan === undefined) return 'remove all queues and the index, since the log has no files';
   const skip = sharedBecause === undefined ? 'replace the record' : `refuse the start (${sharedBecause})`;
-  const action = { refuse: 'refuse the start', cut: 'cut the log there', skip }[onDamage];
+  const action = { refuse: 'refuse the start', cut: 'truncate the log there', skip }[onDamage];
   const queues = rebuild.map((queue) => `build ${nameOf(queue)} again; `).join('');
-  return `${queues}${describeScan(scan)}; if a durable record is damaged, ${action}`;
+  return `${queues}${describeScan(scan)}; if a durable record is corrupt, ${action}`;
 }
 
 export function describeScan({ scanFrom, dispatchFrom, reason }: ScanPlan): string {

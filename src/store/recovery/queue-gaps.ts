@@ -1,4 +1,4 @@
-// Finds out which messages are lost, from the sound records around the damage. The offsets in each queue must follow
+// Finds out which messages are lost, from the intact records around the damage. The offsets in each queue must follow
 // one another, so a jump reveals the missing offsets and the part of the log that held their records. If a jump began
 // before the part of the log that was read, the queue's own units show where.
 
@@ -11,7 +11,7 @@ import { readUnit } from '../cut/cut-queues.ts';
 const MAX_GAP = 1_000_000;
 
 /**
- * A gap holds the offsets of a queue that no sound record has, and the physical offsets between which their records
+ * A gap holds the offsets of a queue that no intact record has, and the physical offsets between which their records
  * must have been.
  */
 export interface QueueGap {
@@ -56,7 +56,7 @@ export class GapFinder {
     this.#whole = from === 0;
   }
 
-  /** Call this for each sound record, in log order. */
+  /** Call this for each intact record, in log order. */
   pass(bytes: Uint8Array, record: RecordView): void {
     if (!isCounted(record.sysFlag)) return;
     const topic = topicOf(bytes, record);
@@ -86,7 +86,7 @@ export class GapFinder {
     seen.lastPosition = position;
   }
 
-  /** Whether a message with this queue offset can have begun at `start`, judging by the sound records. */
+  /** Whether a message with this queue offset can have begun at `start`, judging by the intact records. */
   allows(topic: string, queueId: number, queueOffset: number, start: number): boolean {
     const seen = this.#lastSeen.get(keyOf(topic, queueId)) ?? this.#outside(topic, queueId);
     if (seen === undefined) return true;
@@ -104,7 +104,7 @@ export class GapFinder {
 
   /**
    * Adds the damaged records whose queue and queue offset are still known, in log order. If one comes after the last
-   * sound record of its queue, the offsets between the two become a gap.
+   * intact record of its queue, the offsets between the two become a gap.
    */
   follow(
     placed: ReadonlyArray<{ start: number; topic: string; queueId: number; queueOffset: number; sysFlag: number }>,

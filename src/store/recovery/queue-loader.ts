@@ -312,7 +312,7 @@ export class QueueLoader {
     try {
       this.#note.write(error.message);
     } catch (failure) {
-      logger.error(`the damage cannot be noted for that start (${errorText(failure)}); run gantry store rebuild`);
+      logger.error(`the corruption cannot be noted for that start (${errorText(failure)}); run gantry store rebuild`);
     }
   }
 

@@ -72,8 +72,8 @@ export interface LostUnits {
 }
 
 /**
- * Finds the real ends of batch queues and extended units. Returns the queues that had to be cut, because extended units
- * were missing or the newest units were damaged since the last stop.
+ * Finds the real ends of batch queues and extended units. Returns the queues that had to be truncated, because extended
+ * units were missing or the newest units were damaged since the last stop.
  */
 export function recoverQueueKinds(
   kinds: QueueKinds,

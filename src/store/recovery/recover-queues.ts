@@ -102,8 +102,8 @@ export class QueueEnds {
     // For the following reads, all bytes in the files count as written.
     queue.resetTo(limit, -1);
     queue.minOffset = first;
-    // The checksum is removed before units below the saved bounds are cut. So if there is a checksum, the units must
-    // still match it.
+    // The checksum is removed before units below the saved bounds are truncated. So if there is a checksum, the units
+    // must still match it.
     const sum = saved?.sum;
     const fits = sum !== undefined && sum.from >= doubtful && bound > sum.from && bound <= limit;
     if (fits && this.#hasChanged(queue, sum, bound)) {
@@ -164,8 +164,8 @@ export class QueueEnds {
       count = STEP_UNITS;
     }
     if (end < bound) return false;
-    // If nothing was found from `from` on, the queue ends at its last valid unit before `from`: a power cut may have
-    // left zeros in older pages, too.
+    // If nothing was found from `from` on, the queue ends at its last valid unit before `from`: a power failure may
+    // have left zeros in older pages, too.
     if (end === from) while (end > first && !this.#isUnitAt(queue, end - 1)) end--;
     if (!dirty && !this.#clean && end < limit && end % store.unitsPerFile !== 0) {
       const got = store.readUnitsSync(queue, end, STEP_UNITS, step);
@@ -195,8 +195,8 @@ function placeOf(view: DataView): number {
 
 /**
  * Whether the files of a queue belong to a topic that was deleted at `deletedBelow`, and are there only because their
- * removal was not durable. The newest unit alone can't tell: after a cut of the log, old units may point to newer
- * records.
+ * removal was not durable. The newest unit alone can't tell: after a truncation of the log, old units may point to
+ * newer records.
  */
 export function belongsToDeletedTopic(
   store: QueueStore,
@@ -275,7 +275,7 @@ export function continueExpiredQueues(
   for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
     if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
     const { physicalEnd } = saved;
-    // Messages past the log's end were cut, and their offsets are reused.
+    // Messages past the log's end were truncated, and their offsets are reused.
     const bound = saved.minPhysicalOffset >= logEnd ? saved.minOffset : saved.bound;
     const queue = store.findOrCreate(topic, queueId);
     if (queue.nextOffset >= bound) continue;
@@ -284,7 +284,7 @@ export function continueExpiredQueues(
     if (!queue.isFresh && !(hasExpired && queue.maxPhysicalEnd <= logMinimum)) continue;
     store.clear(queue);
     store.beginAt(queue, bound);
-    logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it goes on at ${bound}`);
+    logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it continues at ${bound}`);
   }
 }
 

@@ -13,7 +13,10 @@ import type { FoundStore } from './survey.ts';
 
 const FINDING_MS = 3_600_000;
 
-/** Returns the queues that were cut or emptied. `topics` are those with a config. @throws GantryError IO, DISK_FULL. */
+/**
+ * Returns the queues that were truncated or emptied. `topics` are those with a config. @throws GantryError IO,
+ * DISK_FULL.
+ */
 export function repairQueues(store: FoundStore, { rebuild }: StartPlan, topics: Iterable<string>): LostUnits[] {
   const { logger, files, kinds, checkpoint } = store;
   const logMinimum = files[0]?.base ?? 0;

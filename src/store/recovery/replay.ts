@@ -27,7 +27,7 @@ export interface Recovery extends FoundStore {
   readonly rebuilt: Set<AnyQueue>;
   /** Records that end above this offset are not dispatched. */
   readonly confirmed: number;
-  /** Syncs the log while it is scanned; undefined after an orderly stop. */
+  /** Syncs the log while it is scanned; undefined after a graceful shutdown. */
   readonly syncs: LogSyncs | undefined;
 }
 
@@ -83,8 +83,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
     dispatcher.lastPhysicalOffset = last.physicalOffset;
   }
   let again = 0;
-  // Nothing after a torn record was synced. A replica cuts its log there and copies the rest again. Otherwise its log
-  // would differ from the master's for ever.
+  // Nothing after a torn record was synced. A replica truncates its log there and copies the rest again. Otherwise its
+  // log would differ from the master's for ever.
   const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
   const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
   let isTorn = false;

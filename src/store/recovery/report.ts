@@ -13,19 +13,19 @@ export interface RecoveryReport {
   /** Records from here to the end wait for other brokers to confirm them. */
   confirmed: number;
   scannedBytes: number;
-  /** The number of sound records, and of those that were dispatched again. */
+  /** The number of intact records, and of those that were dispatched again. */
   records: number;
   dispatched: number;
   /** The number of queues to which records were dispatched again. */
   queuesRebuilt: number;
   /** Why the scan began where it did. */
   reason: string;
-  /** What was wrong at the end of the log, and the file with the bytes that were cut. */
+  /** What was wrong at the end of the log, and the file with the bytes that were truncated. */
   damage: string | undefined;
   aside: Aside | undefined;
   /** Damaged bytes that were replaced, and the number of records in their place (gantryDamagedRecord=skip). */
   skipped: ReadonlyArray<{ offset: number; bytes: number; records: number }>;
-  /** The start of the last sound record; -1 if there is none. */
+  /** The start of the last intact record; -1 if there is none. */
   lastRecord: number;
   /** The milliseconds that the start took, in total and for each phase. */
   tookMs: number;
@@ -84,8 +84,8 @@ export class Stopwatch {
 /** Describes a start in one line for the log. */
 export function describeRecovery(report: RecoveryReport): string {
   const { phases } = report;
-  const cut = report.aside === undefined ? 'nothing was cut' : `${report.aside.bytes} bytes were cut`;
-  const skipped = report.skipped.length === 0 ? '' : `${report.skipped.length} damaged places were skipped, `;
+  const cut = report.aside === undefined ? 'nothing was truncated' : `${report.aside.bytes} bytes were truncated`;
+  const skipped = report.skipped.length === 0 ? '' : `${report.skipped.length} corrupt places were skipped, `;
   const rebuilt =
     report.dispatched === 0
       ? 'nothing was missing in the queues and the index'
@@ -96,7 +96,7 @@ export function describeRecovery(report: RecoveryReport): string {
   return (
     `the store was opened after ${report.clean ? 'a clean stop' : 'an unclean stop'} in ${Math.round(report.tookMs)} ms ` +
     `(${times.join(', ')}): scanned ${megabytes(report.scannedBytes)} from offset ${report.scannedFrom} on, since ${report.reason}; ` +
-    `${report.records} sound records up to ${report.end}, ${cut}, ${skipped}${rebuilt}`
+    `${report.records} intact records up to ${report.end}, ${cut}, ${skipped}${rebuilt}`
   );
 }
 

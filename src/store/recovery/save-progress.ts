@@ -28,7 +28,7 @@ export class ProgressSaver {
   #dueAt: number;
 
   /**
-   * `recoveryFrom` is where the first of the interrupted starts began. `syncLog` returns how far the log is sound and
+   * `recoveryFrom` is where the first of the interrupted starts began. `syncLog` returns how far the log is intact and
    * durable.
    */
   constructor(input: ProgressInput, recoveryFrom: number, syncLog: () => Promise<Durable>) {
@@ -42,7 +42,7 @@ export class ProgressSaver {
     return this.lastOffset > 0 && this.#input.clock.monotonic() >= this.#dueAt;
   }
 
-  /** Stops saving. The scan calls this when it finds a fault that is mended only after the scan has ended. */
+  /** Stops saving. The scan calls this when it finds a fault that is repaired only after the scan has ended. */
   stop(): void {
     this.#dueAt = Number.POSITIVE_INFINITY;
   }

@@ -7,7 +7,7 @@
 //
 // After a kill during 4, the next start finds damaged bytes again. It reads from `skip.json` which messages they held,
 // because the fields that identified them may be overwritten by then. It checks every record that `skip.json` lists, and
-// rewrites any that differs. A half-written one can look sound, because the body's CRC does not cover the property
+// rewrites any that differs. A half-written one can look intact, because the body's CRC does not cover the property
 // `gantryLost` that marks it as a replacement. After a kill later than step 4, the next start finds `skip.json` and
 // only cuts the index. RocketMQ never replaces a record.
 
@@ -33,8 +33,8 @@ interface Saved {
 }
 
 /**
- * Writes `placeholders` over `runs`, durably. `before` has the start and store time of the last sound record before the
- * first run. @throws GantryError IO, DISK_FULL; the next start completes the work.
+ * Writes `placeholders` over `runs`, durably. `before` has the start and store time of the last intact record before
+ * the first run. @throws GantryError IO, DISK_FULL; the next start completes the work.
  */
 export function skipRuns(
   input: SavedStore,
@@ -93,7 +93,7 @@ export function writePlanned(
   for (const file of written) file.handle().syncSync();
 }
 
-/** Call this when everything derived has been cut, too. @throws GantryError IO. */
+/** Call this when everything derived has been truncated, too. @throws GantryError IO. */
 export function endSkip(fs: FileSystem, root: string): void {
   const path = planPath(root);
   if (fs.stat(path) === undefined && fs.stat(`${path}.bak`) === undefined) return;
@@ -144,5 +144,5 @@ function keepRunAside({ fs, clock, root, logger }: SavedStore, run: DamagedRun):
   } finally {
     out.close();
   }
-  logger.warn(`${run.end - run.start} damaged bytes of the log from offset ${run.start} on are kept aside in ${path}`);
+  logger.warn(`${run.end - run.start} corrupt bytes of the log from offset ${run.start} on are kept aside in ${path}`);
 }

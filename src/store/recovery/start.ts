@@ -1,8 +1,8 @@
 // Starts a store: finds out where the log really ends, and dispatches again whatever queues and index lack.
 //
-// Only the log is the truth. The last run may have ended at any moment, and after a power cut each file may have lost
-// any of its pages that were not synced. So the files that are derived from the log can lack units, hold torn ones, or
-// point to records that never reached the disk. A running store saves a few positions, each only after what it
+// Only the log is the truth. The last run may have ended at any moment, and after a power failure each file may have
+// lost any of its pages that were not synced. So the files that are derived from the log can lack units, hold torn
+// ones, or point to records that never reached the disk. A running store saves a few positions, each only after what it
 // describes is durable (I5). They divide the log into parts that need different care:
 //
 //              scanFrom     dispatchFrom            durable mark          end
@@ -11,7 +11,7 @@
 //                 │◄─── a bad record here is damage ────►│◄── here it is a torn end ──►
 //
 // `dispatchFrom` is the lowest position from which a queue or the index may lack something, and `scanFrom` is normally
-// the start of its file. After an orderly stop, `dispatchFrom`, the durable mark and the end are one position.
+// the start of its file. After a graceful shutdown, `dispatchFrom`, the durable mark and the end are one position.
 //
 // A start surveys, plans and applies. A survey is a plain value that describes the store (survey.ts). A plan is a plain
 // value that a pure function derives from it (plan.ts), and is logged at the level debug. Some facts appear only when
@@ -23,7 +23,7 @@
 //                                       what to do about damage         write `abort`, repair queues (repair-queues.ts)
 //   2   the repaired queues,       ──►  planScan: where to scan     ──► check what round 1 has left out,
 //       the end of the index            and to dispatch from            scan and dispatch (replay.ts)
-//   3   the end that the scan      ──►  planCut: what to remove,    ──► cut the log, the saved positions,
+//   3   the end that the scan      ──►  planCut: what to remove,    ──► truncate log, saved positions,
 //       has found                       which claims to take back       the queues and the index (finish.ts)
 //
 // Round 2 is planned anew if damaged records were replaced, or if the scan meets a gap in a queue that the saved notes
@@ -33,7 +33,7 @@
 // Three rules fix the order of the steps:
 //
 //   - What can refuse the start comes first, so that a refused start leaves the store as it was. Above the dashed
-//     line, only the check changes files: it notes its progress if it is slow, mends damage from another copy of the
+//     line, only the check changes files: it notes its progress if it is slow, repairs damage from another copy of the
 //     log, and replaces records under gantryDamagedRecord=skip. Once it has passed, the index may repair its own files.
 //     Damage that only round 2 reaches refuses the start later, with the log unchanged.
 //   - A start may itself be killed at any moment. So the checkpoint's claim is lowered, durably, before the units
@@ -223,7 +223,8 @@ function cutSums({ fs, root, checkpoint, mender }: FoundStore, end: number): voi
 }
 
 /**
- * Makes the store's folders and the file `abort`. A start that finds this file knows that there was no orderly stop.
+ * Makes the store's folders and the file `abort`. A start that finds this file knows that there was no graceful
+ * shutdown.
  */
 function markRunning({ config, fs, root, folders, files, clean }: FoundStore, processId: number): void {
   const isNew = files.length === 0 && fs.stat(`${root}/consumequeue`) === undefined;

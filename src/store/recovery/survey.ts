@@ -37,7 +37,7 @@ export interface StartDependencies {
 
 /** The log's files, and what earlier runs have saved about the store. */
 export interface SavedStore extends StartDependencies {
-  /** Whether the last run ended with an orderly stop, which removes the file `abort`. */
+  /** Whether the last run ended with a graceful shutdown, which removes the file `abort`. */
   readonly clean: boolean;
   readonly files: SegmentFile[];
   readonly checkpoint: StoreCheckpoint;
@@ -68,7 +68,7 @@ export function readNotes(deps: StartDependencies, files: SegmentFile[], clean: 
   deps.onFailure(() => checkpoint.close());
   // Without a durable mark, a start trusts this time. A damaged one would make it take a torn end of the log for damage.
   if (checkpoint.physicMsgTimestamp > MAX_TIME_MS) {
-    logger.warn(`${checkpoint.path} is damaged: its time of the last sync is impossible, and is ignored`);
+    logger.warn(`${checkpoint.path} is corrupt: its time of the last sync is impossible, and is ignored`);
     checkpoint.physicMsgTimestamp = 0;
   }
   const deleted = DeletedTopics.load(fs, root, logger);

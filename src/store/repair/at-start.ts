@@ -1,5 +1,5 @@
-// Does the part of self-repair that belongs to a start: finds out which sums still describe the log, and mends what the
-// start is about to read.
+// Does the part of self-repair that belongs to a start: finds out which sums still describe the log, and repairs what
+// the start is about to read.
 
 import type { FileSystem } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, Verify } from '../../message/index.ts';
@@ -14,7 +14,8 @@ const STEP_BYTES = 64 * BLOCK_BYTES;
 const NEAR_BLOCKS = 64;
 
 /**
- * Removes all sums, for a store that runs without self-repair. They would be wrong after the next cut of its log.
+ * Removes all sums, for a store that runs without self-repair. They would be wrong after the next truncation of its
+ * log.
  * @throws GantryError IO.
  */
 export function removeSums(fs: FileSystem, root: string): void {
@@ -25,10 +26,10 @@ export function removeSums(fs: FileSystem, root: string): void {
 
 /**
  * Returns the offset below which the sums are still valid after a program has run that does not keep them, such as a
- * Java broker. That program may have cut the log anywhere, and written other records after the cut.
+ * Java broker. That program may have truncated the log anywhere, and written other records after the truncation.
  *
- * A cut removes all later files. So if a block still fits its sum, no cut has reached the files before the block's own.
- * Two cases need care:
+ * A truncation removes all later files. So if a block still fits its sum, no truncation has reached the files before
+ * the block's own. Two cases need care:
  * - The block proves nothing about its own file. Java does not erase what it cuts, so old blocks may follow new ones.
  * - The block must hold the head of a record. A block in the middle of a long body can be equal in two different logs.
  *
@@ -51,9 +52,9 @@ export function trustedEnd(sums: SumTable, files: readonly SegmentFile[]): numbe
 }
 
 /**
- * Compares [from, to) of the log with its sums, and mends what differs if a source has the bytes. Nothing from
- * `durableTo` on is mended. A cut lowers the durable mark first and removes the sums last, so after an interrupted cut
- * the sums past the mark may describe bytes that were cut.
+ * Compares [from, to) of the log with its sums, and repairs what differs if a source has the bytes. Nothing from
+ * `durableTo` on is repaired. A truncation lowers the durable mark first and removes the sums last, so after an
+ * interrupted truncation the sums past the mark may describe bytes that were truncated.
  */
 export async function mendBlocks(
   mender: Mender,
@@ -76,13 +77,13 @@ export async function mendBlocks(
 }
 
 /**
- * Mends damaged records, and returns whether any were mended. The newest come first, because a repair needs sound
+ * Repairs damaged records, and returns whether any were repaired. The newest come first, because a repair needs intact
  * records after the damage to prove that the source has the same history.
  */
 export async function mendRuns(mender: Mender, runs: readonly DamagedRun[]): Promise<boolean> {
   const before = mender.book.mended.log;
   for (const { file, start, end, reason } of runs.toReversed()) {
-    // A damaged run ends where the next sound record begins. In a DLedger log, the sound head of that record's entry
+    // A damaged run ends where the next intact record begins. In a DLedger log, the intact head of that record's entry
     // precedes the record, and is left out of the repair.
     const entry = end - ENTRY_HEAD_BYTES;
     const isEntry = entry > start && (frameAt(file, entry, Verify.STRUCTURE)?.record.headBytes ?? 0) > 0;

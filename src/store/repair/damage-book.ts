@@ -1,4 +1,4 @@
-// Remembers what was mended and what could not be, and reports both: in the broker's log, as findings for `doctor`,
+// Remembers what was repaired and what could not be, and reports both: in the broker's log, as findings for `doctor`,
 // and as figures for the metrics.
 
 import { bytesText, type Clock, clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';
@@ -36,7 +36,7 @@ type Part = 'log' | 'queues' | 'index';
 
 export class DamageBook {
   readonly mended: Record<Part, number> = { log: 0, queues: 0, index: 0 };
-  /** The places that could not be mended, by `keyOf`. The one that was tried last comes last. */
+  /** The places that could not be repaired, by `keyOf`. The one that was tried last comes last. */
   readonly open: Map<string, Place & { triedAt: number; why: string }> = new Map();
   readonly #logger: Logger;
   readonly #clock: Clock;
@@ -49,7 +49,7 @@ export class DamageBook {
     this.#clock = clock;
   }
 
-  /** Returns the places that could not be mended, in log order, without those that begin inside of another. */
+  /** Returns the places that could not be repaired, in log order, without those that begin inside of another. */
   get places(): Array<Place & { why: string }> {
     let covered = 0;
     return [...this.open.values()]
@@ -77,13 +77,13 @@ export class DamageBook {
     raiseFinding(this.#logger, {
       id: 'store-mended',
       severity: 'warning',
-      text: `This broker has found damage on its disk and mended it: ${counts.filter(Boolean).join(', ')}.`,
+      text: `This broker has found corruption on its disk and repaired it: ${counts.filter(Boolean).join(', ')}.`,
       advice: 'Nothing needs to be restored, but check the disk ("smartctl -a", "dmesg"). The log names each place.',
       forMs: MENDED_FINDING_MS,
     });
   }
 
-  /** Notes that a place could not be mended. `why` says what each source has answered. */
+  /** Notes that a place could not be repaired. `why` says what each source has answered. */
   noteOpen(place: Place, why: string): void {
     const isNew = !this.open.delete(keyOf(place));
     if (this.open.size >= MAX_PLACES) this.open.delete(this.open.keys().next().value!);
@@ -98,7 +98,7 @@ export class DamageBook {
     this.#tell();
   }
 
-  /** Forgets places that are sound again, or are not in the log any more. */
+  /** Forgets places that are intact again, or are not in the log any more. */
   close(isOver: (place: Place) => boolean): void {
     const before = this.open.size;
     for (const [key, place] of this.open) if (isOver(place)) this.open.delete(key);
@@ -115,14 +115,14 @@ export class DamageBook {
     raiseFinding(this.#logger, {
       id: 'log-damaged',
       severity: 'error',
-      text: `The log is damaged in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
+      text: `The log is corrupt in ${countOf(places.length, 'place')} (${bytes}). The first is that ${describe(first)}: ${first.why}.`,
       advice:
-        'It is mended as soon as a Gantry replica or the bucket has these bytes. Until then, a replica that lacks them ' +
+        'It is repaired as soon as a Gantry replica or the bucket has these bytes. Until then, a replica that lacks them ' +
         `copies nothing from there on. If no copy exists, see "If no copy has the bytes" in docs/reference/self-repair.md.${this.#offer}`,
     });
   }
 }
 
 function describe({ start, end, reason }: Place): string {
-  return `the bytes from ${start} to ${end} are damaged (${reason}) and cannot be mended`;
+  return `the bytes from ${start} to ${end} are corrupt (${reason}) and cannot be repaired`;
 }

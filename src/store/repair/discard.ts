@@ -84,11 +84,13 @@ export class DamageDiscard {
     this.#offered.number = number;
     if (number !== config.gantryDiscardDamage) {
       const loss = lost.length === 0 ? 'no message' : `${countOf(lost.length, 'message')} (${listText(lost)})`;
-      return mender.book.offer(`To give up ${loss} and go on, set gantryDiscardDamage=${number} on this broker.`);
+      return mender.book.offer(`To discard ${loss} and continue, set gantryDiscardDamage=${number} on this broker.`);
     }
     const writes = Array.from(replacements, ([at, { bytes }]) => [at, bytes] as const);
     await mender.overwrite(places, writes, cuts);
-    logger.error(`gantryDiscardDamage has given up the damage of the log. Lost: ${lost.join(', ') || 'no message'}`);
+    logger.error(
+      `gantryDiscardDamage has discarded the corrupt bytes of the log. Lost: ${lost.join(', ') || 'no message'}`,
+    );
   }
 
   #places(): Place[] {

@@ -23,7 +23,7 @@ export interface ClosedLog {
 }
 
 /**
- * Sums the log up to its first frame that is not sound, and returns the start and the end of the last record before
+ * Sums the log up to its first frame that is not intact, and returns the start and the end of the last record before
  * that. The sums are durable on return. The log must be made durable before they are used, and the unused end of each
  * file must be zeros. A start trusts the sums only if the durable mark has `keepsSums`.
  * @throws GantryError IO, DISK_FULL

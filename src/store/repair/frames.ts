@@ -48,7 +48,7 @@ export async function soundRecordsIn(
 }
 
 /**
- * Checks that `bytes` fill [start, end) with sound frames, without a gap. Returns the starts of these frames, and in
+ * Checks that `bytes` fill [start, end) with intact frames, without a gap. Returns the starts of these frames, and in
  * `used` the number of bytes up to `end` or to the end of a filler's head. Otherwise it returns what is wrong.
  */
 export function framesOf(
@@ -63,7 +63,7 @@ export function framesOf(
   while (reader.position < end) {
     const at = reader.position;
     const found = reader.next(Verify.BODY_CRC, record);
-    if (found === Found.DAMAGE) return `has no sound record at ${at} (${reader.reason})`;
+    if (found === Found.DAMAGE) return `has no intact record at ${at} (${reader.reason})`;
     if (found === Found.TOO_FEW_BYTES) return `has no record that ends by ${end}`;
     if (found === Found.FILE_END)
       return end === fileEnd ? { frames, used: at + BLANK_BYTES - start } : 'has a filler there';

@@ -24,7 +24,7 @@ export class IndexCheck {
     this.#book = book;
   }
 
-  /** Notes the keys of a sound record. Tags are left out, since older versions of RocketMQ do not index them. */
+  /** Notes the keys of an intact record. Tags are left out, since older versions of RocketMQ do not index them. */
   expect(bytes: Uint8Array, record: RecordView, seed: number, properties: RecordProperties): void {
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
     const { physicalOffset, storeTimestamp } = record;

@@ -1,5 +1,5 @@
 // Checks one piece of a running store: the blocks against their sums, the records by their own CRC, and the queues and
-// the index against the records. What is damaged is mended if possible. Sound bytes that have no sum get one.
+// the index against the records. What is damaged is repaired if possible. Intact bytes that have no sum get one.
 
 import { ByteTable, copyBytes } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, RecordView, Verify } from '../../message/index.ts';
@@ -17,7 +17,7 @@ import type { QueueCheck } from './queue-check.ts';
 import { BLOCK_BYTES, isZeros, Rest } from './sum-table.ts';
 
 export const STEP_BYTES: number = 16 * BLOCK_BYTES;
-/** A record that claims a larger size counts as damaged. The damage then reaches to the next sound record. */
+/** A record that claims a larger size counts as damaged. The damage then reaches to the next intact record. */
 const MAX_RECORD_BYTES = 256 * 1024 * 1024;
 
 export interface LogCheckDependencies {
@@ -30,7 +30,7 @@ export interface LogCheckDependencies {
 export class LogCheck {
   /** Counts the bytes that were read. */
   checkedBytes = 0;
-  /** Whether the last step has mended bytes of the log. */
+  /** Whether the last step has repaired bytes of the log. */
   hasMended = false;
   readonly #deps: LogCheckDependencies;
   readonly #reader = new LogReader();
@@ -92,13 +92,13 @@ export class LogCheck {
     return this.hasMended ? from : place.end;
   }
 
-  /** Returns the range from a damaged frame to the next sound one, or to the end of the file or the log. */
+  /** Returns the range from a damaged frame to the next intact one, or to the end of the file or the log. */
   async damagedFrom(file: SegmentFile, start: number, reason: string): Promise<Place> {
     const stop = Math.min(file.end, this.#deps.log.committed);
     return { kind: 'records', start, end: await this.nextFrame(file, start + 1, stop), reason };
   }
 
-  /** Returns the start of the first sound frame in [from, stop) of a file; `stop` if there is none. */
+  /** Returns the start of the first intact frame in [from, stop) of a file; `stop` if there is none. */
   async nextFrame(file: SegmentFile, from: number, stop: number): Promise<number> {
     const { log, mender } = this.#deps;
     for (let at = from; at < stop && log.files.includes(file) && !log.isClosed; at += STEP_BYTES) {
@@ -115,7 +115,7 @@ export class LogCheck {
     return stop;
   }
 
-  /** Passes the sound records at the front of `bytes` to the checks of queues and index. */
+  /** Passes the intact records at the front of `bytes` to the checks of queues and index. */
   #walk(bytes: Uint8Array, from: number, fileEnd: number, unmended: readonly Place[]): Found {
     const { queues, index } = this.#deps;
     const [reader, record, properties] = [this.#reader, this.#record, this.#properties];
@@ -126,7 +126,7 @@ export class LogCheck {
       const found = reader.next(Verify.BODY_CRC, record);
       if (found === Found.FILE_END) this.#fillerAt = at;
       if (found !== Found.RECORD) return found;
-      // A record in a damaged block may have a wrong topic or queue offset, which must not reach a sound queue.
+      // A record in a damaged block may have a wrong topic or queue offset, which must not reach an intact queue.
       if (unmended.length > 0 && unmended.some(({ start, end }) => start < reader.position && at < end)) continue;
       let topic = topics.find(bytes, record.topicStart, record.topicEnd);
       if (topic === undefined) {

@@ -1,14 +1,14 @@
 // Replaces damaged bytes of the log with bytes from another copy, which is called a source. Both a start and the
 // running store use it.
 //
-//   what is damaged       the fetched bytes are used if                              after a power cut in the middle
-//   a block with a sum    they have that sum                                         the sum still fails
-//   a block that was cut  they are a replica's, and provably of our history          the block is still doubtful
-//   records without one   they are sound, and provably of our history (history.ts)   the records are still invalid
+//   what is damaged       the fetched bytes are used if                              after a power failure in the
+//   middle a block with a sum    they have that sum                                         the sum still fails
+//   a block that was truncated  they are a replica's, and provably of our history          the block is still doubtful
+//   records without one   they are intact, and provably of our history (history.ts)   the records are still invalid
 //
-// So a repair needs no journal: an interrupted one leaves damage that is found and mended again. Repairs run one at a
-// time. The log may be cut or lose files while a repair waits for a source. So each write is preceded by `lookAgain`,
-// which returns the file, or throws OVERTAKEN if the log has changed.
+// So a repair needs no journal: an interrupted one leaves damage that is found and repaired again. Repairs run one at a
+// time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
+// `lookAgain`, which returns the file, or throws OVERTAKEN if the log has changed.
 
 import { type Clock, errorText, GantryError, type Logger, sameBytes, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
@@ -23,7 +23,7 @@ import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
 import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable, sumOf } from './sum-table.ts';
 
-/** A place that could not be mended, and a source that has failed to answer, are left alone for this long. */
+/** A place that could not be repaired, and a source that has failed to answer, are left alone for this long. */
 export const RETRY_MS = 10_000;
 /** The sources are looked up again after this time. */
 const SOURCES_MS = 2000;
@@ -50,7 +50,7 @@ export interface MenderDependencies {
 
 /** The part of the running log that a repair depends on, or must notify. */
 export interface MendedLog {
-  /** Changes with each cut. */
+  /** Changes with each truncation. */
   readonly cuts: number;
   /** Called when bytes of a file have changed. */
   changed(file: SegmentFile, place: Place): void;
@@ -70,7 +70,7 @@ export class Mender {
   readonly hasSources: boolean;
   /** During a start, the sums from this offset on may be those of bytes that another broker has cut. */
   trustedEnd: number = Number.POSITIVE_INFINITY;
-  /** The places that the start has mended. What was derived from them is checked once the store runs. */
+  /** The places that the start has repaired. What was derived from them is checked once the store runs. */
   readonly mendedAtStart: Place[] = [];
   readonly #deps: MenderDependencies;
   readonly #kept: KeptBytes;
@@ -113,13 +113,13 @@ export class Mender {
       const [sum, end] = [sums.get(block), sums.blockEnd(block)];
       const own = bytes.subarray(block - start, end - start);
       if (sum === undefined || sum.used > own.length || isIntact(sum, own)) continue;
-      const reason = `their checksum ${sum.rest === Rest.DOUBTFUL ? 'was wrong before the log was cut there' : 'is wrong'}`;
+      const reason = `their checksum ${sum.rest === Rest.DOUBTFUL ? 'was wrong before the log was truncated there' : 'is wrong'}`;
       bad.push({ kind: 'block', start: block, end, reason });
     }
     return bad;
   }
 
-  /** Resolves with whether the place is sound now, or has left the log. Only a broken invariant rejects it. */
+  /** Resolves with whether the place is intact now, or has left the log. Only a broken invariant rejects it. */
   mend(place: Place): Promise<boolean> {
     const key = keyOf(place);
     const asked = this.#asked.get(key);
@@ -134,7 +134,7 @@ export class Mender {
 
   /**
    * Gives up damaged places: writes new bytes, and drops the sums of all blocks concerned. The next pass makes new ones.
-   * If a power cut interrupts this, the places are found damaged again. @throws GantryError IO, DISK_FULL, REMOVED
+   * If a power failure interrupts this, the places are found damaged again. @throws GantryError IO, DISK_FULL, REMOVED
    */
   overwrite(
     places: readonly Place[],
@@ -208,7 +208,7 @@ export class Mender {
     return why === undefined;
   }
 
-  /** Returns why the block stays damaged, or undefined if it is sound now. */
+  /** Returns why the block stays damaged, or undefined if it is intact now. */
   async #mendBlock(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
     // The sum is taken before the bytes, because the last block may grow during the read.
@@ -236,8 +236,8 @@ export class Mender {
       if (!fitsSum(sum, theirs)) return 'has other bytes there';
       if (!(await this.#isOtherHistory(source, start, ours, theirs, lookAgain)))
         return await putBack(theirs, `those of ${source.name}`).then(() => undefined);
-      // Another program has cut the log here and written other records. So this sum and the later ones of the file
-      // describe bytes that were cut. The next pass makes new ones.
+      // Another program has truncated the log here and written other records. So this sum and the later ones of the
+      // file describe bytes that were truncated. The next pass makes new ones.
       this.sums.drop(start, Math.max(end, Math.min(lookAgain().end, this.sums.savedEnd())));
       this.#deps.logger.warn(`the log holds other messages from ${start} to ${end} than when its checksum was made`);
       return undefined;
@@ -245,8 +245,8 @@ export class Mender {
   }
 
   /**
-   * Compares `ours`, which a cut has left of a damaged block, with a replica's bytes, and takes those if they differ.
-   * Returns why the block stays doubtful, or undefined if it has a sum again.
+   * Compares `ours`, which a truncation has left of a damaged block, with a replica's bytes, and takes those if they
+   * differ. Returns why the block stays doubtful, or undefined if it has a sum again.
    */
   #settleDoubt(
     start: number,
@@ -255,11 +255,11 @@ export class Mender {
     lookAgain: () => SegmentFile,
   ): Promise<string | undefined> {
     return this.#fromSources(async (source) => {
-      if (source.mayHideDamage) return 'is not asked, since it may have the same damage';
+      if (source.mayHideDamage) return 'is not asked, since it may have the same corruption';
       const theirs = await this.#fetch(source, start, ours.length);
       if (theirs.length < ours.length) return 'lacks them';
       if (Buffer.compare(ours, theirs) !== 0) {
-        // The cut was made at the end of a record, so the last head in the block is that of the last record.
+        // The truncation was made at the end of a record, so the last head in the block is that of the last record.
         const last = [...recordStarts(theirs, start)].at(-1);
         const isOwnWitness =
           last !== undefined && isSameRecord(ours.subarray(last - start), theirs.subarray(last - start), last);
@@ -274,7 +274,7 @@ export class Mender {
   }
 
   /**
-   * Tells whether `theirs`, the source's bytes of a block, would overwrite a sound record or filler that the source's
+   * Tells whether `theirs`, the source's bytes of a block, would overwrite an intact record or filler that the source's
    * log does not have. The block is not damaged then, but its sum is out of date.
    */
   async #isOtherHistory(
@@ -314,10 +314,10 @@ export class Mender {
     return false;
   }
 
-  /** Returns why the records stay damaged, or undefined if they are sound now. */
+  /** Returns why the records stay damaged, or undefined if they are intact now. */
   async #mendRecords(place: Place, lookAgain: () => SegmentFile): Promise<string | undefined> {
     const { start, end } = place;
-    if (end - start > MAX_KEPT_BYTES) return `without checksums, at most ${MAX_KEPT_BYTES} bytes in a row are mended`;
+    if (end - start > MAX_KEPT_BYTES) return `without checksums, at most ${MAX_KEPT_BYTES} bytes in a row are repaired`;
     const fileEnd = lookAgain().end;
     const ours = await this.read(lookAgain(), start, end);
     if (typeof framesOf(ours, start, end, fileEnd) !== 'string') return undefined;
@@ -333,9 +333,9 @@ export class Mender {
       if (fault !== undefined) return fault;
       await this.#dropBlindSums(place, lookAgain);
       const kept = this.#keep(lookAgain(), start, ours);
-      // A record's CRC covers only its body, so a half-written record could pass as sound after a power cut. Therefore
-      // the write has three synced steps: spoil the magic of each record, write all other bytes, and restore the
-      // magics.
+      // A record's CRC covers only its body, so a half-written record could pass as intact after a power failure.
+      // Therefore the write has three synced steps: invalidate the magic of each record, write all other bytes, and
+      // restore the magics.
       const bytes = theirs.slice(0, found.used);
       const view = viewOf(bytes);
       const magics = found.frames.map((frame) => frame - start + headBytesAt(view, frame - start) + MAGIC_AT);
@@ -352,12 +352,12 @@ export class Mender {
   /** Returns why `theirs`, the source's bytes of [start, end), may be of another history. A frame begins at `end`. */
   async #lacksProof(source: LogSource, start: number, end: number, theirs: Uint8Array): Promise<string | undefined> {
     if (!(await this.#hasWitness(source, end))) return 'has records there that are not provably ours';
-    // The source may have cut its log between the two answers.
+    // The source may have truncated its log between the two answers.
     const again = await this.#fetch(source, start, end - start);
     return Buffer.compare(theirs, again) === 0 ? undefined : 'has changed its log';
   }
 
-  /** Tells whether the source has one of the sound records that follow the damage in our log. */
+  /** Tells whether the source has one of the intact records that follow the damage in our log. */
   async #hasWitness(source: LogSource, from: number): Promise<boolean> {
     for (let at = from, asked = 0; asked < MAX_WITNESSES; asked++) {
       const file = segmentAt(this.#deps.files, at);
@@ -476,7 +476,7 @@ export class Mender {
   #tell(file: SegmentFile, { start, end, reason }: Place, origin: string, kept: string): void {
     this.book.noteMended(
       'log',
-      `${file.path}: the bytes from offset ${start} to ${end} were damaged (${reason}), and are replaced with ${origin}; ${kept}`,
+      `${file.path}: the bytes from offset ${start} to ${end} were corrupt (${reason}), and are replaced with ${origin}; ${kept}`,
     );
   }
 }

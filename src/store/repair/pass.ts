@@ -19,7 +19,7 @@ const REST_FACTOR = 99;
 const MAX_REST_MS = 10_000;
 /** The position is saved this often, so that a broker which restarts daily still reaches the end of a long log. */
 const SAVE_MS = 60_000;
-/** At most this many mended places wait for the check of their queues. The others are left to the pass. */
+/** At most this many repaired places wait for the check of their queues. The others are left to the pass. */
 const MAX_REVISITS = 1000;
 
 type Range = Pick<Place, 'start' | 'end'>;
@@ -43,7 +43,7 @@ export class Pass {
   readonly #path: string;
   /** The next step begins here. */
   #position: number;
-  /** After a start or a cut, `#position` may be inside a record. */
+  /** After a start or a truncation, `#position` may be inside a record. */
   #isAtFrame = false;
   /** The present pass ends here, or else it would follow a busy log for ever. */
   #goal: number | undefined;
@@ -68,7 +68,7 @@ export class Pass {
     return isOff ? Number.POSITIVE_INFINITY : this.#dueAt - this.#deps.clock.monotonic();
   }
 
-  /** Makes the next step check a range that has been mended or is in doubt, with its queue units and index keys. */
+  /** Makes the next step check a range that has been repaired or is in doubt, with its queue units and index keys. */
   revisit(place: Range): void {
     if (this.#revisits.size < MAX_REVISITS) this.#revisits.set(place.start, place);
   }

@@ -32,7 +32,7 @@ export interface QueueCheckDependencies {
   readonly kinds: QueueKinds;
   readonly book: DamageBook;
   readonly deletedBelow: (topic: string) => number;
-  /** Returns the sound record at a physical offset, if there is one. */
+  /** Returns the intact record at a physical offset, if there is one. */
   readonly recordAt: (offset: number) => Promise<Uint8Array | undefined>;
 }
 
@@ -54,7 +54,7 @@ export class QueueCheck {
     this.#deps = deps;
   }
 
-  /** Notes the unit of a sound record that has been dispatched. */
+  /** Notes the unit of an intact record that has been dispatched. */
   expect(bytes: Uint8Array, record: RecordView, topic: string, { tagsStart, tagsEnd }: RecordProperties): void {
     const { physicalOffset, queueOffset } = record;
     const queue =
@@ -134,7 +134,7 @@ export class QueueCheck {
       this.wrong.delete(position);
       const old = Buffer.from(bytes.subarray(at, at + CQ_UNIT_BYTES)).toString('hex');
       const name = `${queue.topic} queue ${queue.queueId}: the unit of offset ${first + i}`;
-      book.noteMended('queues', `${name} was damaged (${old}), and names the record at ${position} again`);
+      book.noteMended('queues', `${name} was corrupt (${old}), and names the record at ${position} again`);
     }
   }
 

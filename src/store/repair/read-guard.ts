@@ -82,7 +82,7 @@ export class RepairingGuard implements ReadGuard {
       if (first === undefined) return;
       if (repairs < MAX_REPAIRS && (await this.#mendAll(bad))) continue;
       const { start, end, reason } = first;
-      throw new GantryError('STORE_DAMAGED', `the log is damaged from ${start} to ${end} (${reason})`);
+      throw new GantryError('STORE_DAMAGED', `the log is corrupt from ${start} to ${end} (${reason})`);
     }
   }
 
@@ -128,10 +128,10 @@ export class RepairingGuard implements ReadGuard {
     if (bad.length === 0) return bytes;
     // The answer does not wait for this repair, which may have to ask the same peer.
     void this.#orFalse(this.#mendAll(bad));
-    throw new GantryError('STORE_DAMAGED', `its own log is damaged from ${bad[0]!.start} to ${bad[0]!.end}`);
+    throw new GantryError('STORE_DAMAGED', `its own log is corrupt from ${bad[0]!.start} to ${bad[0]!.end}`);
   }
 
-  /** Returns the first record in `bytes` that is not sound. It checks nothing if sums cover all of the bytes. */
+  /** Returns the first record in `bytes` that is not intact. It checks nothing if sums cover all of the bytes. */
   async #badRecords(start: number, bytes: Uint8Array): Promise<Place[]> {
     const { sums } = this.#mender;
     const file = segmentAt(this.#log.files, start);
@@ -171,9 +171,10 @@ export class RepairingGuard implements ReadGuard {
     if (log.isClosed || !log.files.includes(file)) return false;
     const reader = new LogReader();
     reader.setWindow(bytes.subarray(frame - start), frame, offset + size - frame, file.end);
-    // The record is sound. Another repair may have mended it after the reader got its bytes, so a second read can help.
+    // The record is intact. Another repair may have repaired it after the reader got its bytes, so a second read can
+    // help.
     if (reader.next(Verify.BODY_CRC, new RecordView()) === Found.RECORD) return mender.book.mended.log > 0;
-    // The fault may be in the queue's unit, which can point into the middle of a sound record. So the log is mended
+    // The fault may be in the queue's unit, which can point into the middle of an intact record. So the log is repaired
     // only if a record does begin here, as shown by its size field or its physical offset.
     const view = viewOf(bytes);
     const isThere = view.getInt32(offset - start) === size || [...recordStarts(bytes, start)].includes(offset);

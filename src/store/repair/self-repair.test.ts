@@ -47,7 +47,7 @@ class World {
     read: async (offset, length) => {
       const bytes = this.copy?.slice(offset, offset + length);
       await this.onFetch();
-      return bytes ?? Promise.reject(new Error('it is away'));
+      return bytes ?? Promise.reject(new Error('it is unavailable'));
     },
   };
 
@@ -156,7 +156,7 @@ test('a sound store is never taken for damaged, through restarts, cuts, kills an
   assert.deepEqual([world.findings, world.figures.mended], [[], { log: 0, queues: 0, index: 0 }]);
   assert.ok(
     !world.lines.lines.some((line) =>
-      /(is|are|was|were) damaged \(|cannot be checked|other messages/.test(JSON.stringify(line)),
+      /(is|are|was|were) corrupt \(|cannot be checked|other messages/.test(JSON.stringify(line)),
     ),
   );
 
@@ -204,7 +204,7 @@ test('what cannot be mended is named, is not passed on as sound, and is mended w
   await world.pass();
   assert.match(
     world.logger.findings!.list()[0]!.text,
-    /from 0 to 65536 .* the copy does not serve them \(it is away\)/,
+    /from 0 to 65536 .* the copy does not serve them \(it is unavailable\)/,
   );
   assert.equal(world.figures.unmended.log, 1);
   await assert.rejects(world.readRaw(60_000, 100), { code: 'STORE_DAMAGED' });
@@ -267,7 +267,7 @@ test('records without sums are mended from a log with the same history, and from
   for (const message of [3, 490]) world.flip(message, BODY);
   alter(world.fs, `${LOG}/${segmentName(0)}`, FILE - 9000, 9000, (bytes) => bytes.fill(0));
   world.copy = other.copy;
-  await assert.rejects(world.open(), /cannot be mended: the copy has records there that are not provably ours/);
+  await assert.rejects(world.open(), /cannot be repaired: the copy has records there that are not provably ours/);
 
   world.copy = copy;
   await world.open();
@@ -297,9 +297,9 @@ test('bytes that are cut while their repair waits for the copy do not come back'
 });
 
 for (const [where, damaged] of [
-  ['before the cut', [465]],
-  ['behind the cut', [480]],
-  ['on both sides of the cut', [465, 480]],
+  ['before the truncation', [465]],
+  ['behind the truncation', [480]],
+  ['on both sides of the truncation', [465, 480]],
 ] as const) {
   test(`a cut into a block with damage ${where} leaves it in doubt until a copy is compared`, async (t) => {
     const world = new World(t);

@@ -154,8 +154,9 @@ export class SelfRepair {
   }
 
   /**
-   * The store calls this right before a cut, while the block of `offset` can still be compared with its sum. The part
-   * of the block that stays gets a sum of its own. Without one, the pass would make it from whatever the disk holds.
+   * The store calls this right before a truncation, while the block of `offset` can still be compared with its sum. The
+   * part of the block that stays gets a sum of its own. Without one, the pass would make it from whatever the disk
+   * holds.
    */
   beforeCut(offset: number): void {
     const { sums } = this.#mender;
@@ -171,7 +172,7 @@ export class SelfRepair {
     });
   }
 
-  /** The store calls this after a cut, before anything is appended. @throws GantryError IO. */
+  /** The store calls this after a truncation, before anything is appended. @throws GantryError IO. */
   cut(offset: number): void {
     this.#summed = Math.min(this.#summed, offset);
     this.#pass.cut(offset);

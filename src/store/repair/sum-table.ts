@@ -5,7 +5,7 @@
 //   gantry/sums/00000000001073741824    | entry, 16 B   | entry | entry            |
 //
 // An entry that is missing, torn or altered fails its own check, and its block simply has no sum. So the files need no
-// sync when they grow. Only a removal is synced, since the sum of bytes that were cut must never be used again.
+// sync when they grow. Only a removal is synced, since the sum of bytes that were truncated must never be used again.
 
 import { crc32, crc32On, longCrc32, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
@@ -27,8 +27,9 @@ export const Rest = {
   /** The unused end of a file, in which a Java broker has left other bytes. */
   ANY: 3,
   /**
-   * The log was cut here while the block failed its sum. Nobody knows whether the damage went with the cut, or what the
-   * sum of the remaining bytes should be. So the block counts as damaged until it has been compared with a replica's.
+   * The log was truncated here while the block failed its sum. Nobody knows whether the damage went with the
+   * truncation, or what the sum of the remaining bytes should be. So the block counts as damaged until it has been
+   * compared with a replica's.
    */
   DOUBTFUL: 4,
 } as const;
@@ -102,7 +103,7 @@ export class SumTable {
     return sum.rest >= Rest.OPEN && page.getUint32(at + 12) === this.#checkOf(block, sum) ? sum : undefined;
   }
 
-  /** Adds sound bytes of the log to the sums. A block's sum grows only if the bytes continue it without a gap. */
+  /** Adds intact bytes of the log to the sums. A block's sum grows only if the bytes continue it without a gap. */
   extend(offset: number, bytes: Uint8Array): void {
     const end = offset + bytes.length;
     for (let at = offset; at < end; at = this.blockEnd(at)) {
@@ -126,7 +127,8 @@ export class SumTable {
   }
 
   /**
-   * Writes the entries of bytes below `durableTo`. The others wait, as their bytes could still be lost in a power cut.
+   * Writes the entries of bytes below `durableTo`. The others wait, as their bytes could still be lost in a power
+   * failure.
    */
   save(durableTo: number): void {
     const due = [...this.#unsaved].filter(([block, { used }]) => block + used <= durableTo);

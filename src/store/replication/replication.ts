@@ -201,13 +201,13 @@ export class Replication {
       const length = file.handle().readSync(bytes, 0, size, offset - file.base);
       const outcome = readRecord(bytes, viewOf(bytes), 0, length, Verify.STRUCTURE, record);
       if (outcome === RecordOutcome.RECORD) dispatcher.dispatchRecord(bytes, record, false);
-      else logger.warn(`${queue.topic} queue ${queue.queueId}: the record at ${offset} is damaged and is set aside`);
+      else logger.warn(`${queue.topic} queue ${queue.queueId}: the record at ${offset} is corrupt and is set aside`);
     }
   }
 
   /**
-   * Returns up to `length` bytes of one file, with which another replica mends its log. The array is empty if this log
-   * lacks them, and the result is undefined if self-repair is off. @throws GantryError STORE_DAMAGED, REMOVED, IO.
+   * Returns up to `length` bytes of one file, with which another replica repairs its log. The array is empty if this
+   * log lacks them, and the result is undefined if self-repair is off. @throws GantryError STORE_DAMAGED, REMOVED, IO.
    */
   readForRepair(offset: number, length: number): Promise<Uint8Array> | undefined {
     return this.#deps.log.reads.guard?.serve(offset, length);
@@ -234,7 +234,7 @@ export class Replication {
     await this.settle();
     const path = await copyAside(fs, clock, this.#deps.log, offset, `${config.storePathRootDir}/gantry/cut`);
     if (await truncate(this.#deps, offset)) return path;
-    throw new GantryError('REMOVED', `the log cannot be cut at ${offset}: that file has expired`);
+    throw new GantryError('REMOVED', `the log cannot be truncated at ${offset}: that file has expired`);
   }
 
   /** Makes an empty log begin at `base`, the start of one of the master's files. @throws GantryError IO, DISK_FULL. */

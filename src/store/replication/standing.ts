@@ -194,7 +194,7 @@ export class Standing {
 
   /** Reports that `master` lacks confirmed messages of this log, and returns the error that ends the copying. */
   stop(master: string, lacks: string, advice: string): GantryError {
-    const text = `This replica has stopped copying and cuts nothing: the master ${master} lacks ${lacks}.`;
+    const text = `This replica has stopped copying and truncates nothing: the master ${master} lacks ${lacks}.`;
     if (text !== this.#stopped) {
       const giveUp = 'To give these messages up instead, set gantryUncleanElections=true here.';
       raiseFinding(this.#deps.logger, {

@@ -63,7 +63,7 @@ export class IndexRows implements RowMaker {
       this.follower.position = this.lastOffset + last.storeSize;
       return;
     }
-    logger.warn(`${db.path}: the log has lost the last indexed record, at ${this.lastOffset}; the index is mended`);
+    logger.warn(`${db.path}: the log has lost the last indexed record, at ${this.lastOffset}; the index is repaired`);
     await this.cut(this.lastOffset >= log.committed ? log.committed : log.minimum);
   }
 

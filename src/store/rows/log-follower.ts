@@ -1,6 +1,6 @@
 // Reads the log in the background and passes each dispatched record to a RowMaker, which turns it into rows of RocksDB.
-// Only synced records are read, so a power cut never leaves a row without its record. Each batch of rows also saves how
-// far the log was read. If a power cut loses rows, they are made again from that position.
+// Only synced records are read, so a power failure never leaves a row without its record. Each batch of rows also saves
+// how far the log was read. If a power failure loses rows, they are made again from that position.
 
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';

@@ -131,8 +131,8 @@ export class MessageRows {
   }
 
   /**
-   * Removes the rows of all records from `offset` on, before the log is cut there. No new rows are made until `cut` is
-   * called.
+   * Removes the rows of all records from `offset` on, before the log is truncated there. No new rows are made until
+   * `cut` is called.
    * @throws GantryError
    */
   async beforeCut(offset: number): Promise<void> {

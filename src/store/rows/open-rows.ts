@@ -9,7 +9,7 @@ import { holdsRows, openRowDatabase, ROWS_FOLDER } from './row-database.ts';
 
 const SETTINGS = ['indexRocksDBEnable', 'timerRocksDBEnable', 'transRocksDBEnable'] as const;
 
-/** `isCleanStart` says whether the last run ended with an orderly stop. */
+/** `isCleanStart` says whether the last run ended with a graceful shutdown. */
 type OpenDependencies = Omit<MessageRowsDependencies, 'db'> & { readonly isCleanStart: boolean };
 
 /**
@@ -38,7 +38,7 @@ async function loadOrReplace(deps: OpenDependencies, neededBy: string): Promise<
   const { fs, config, logger } = deps;
   const root = config.storePathRootDir;
   const [folder, note] = [`${root}/${ROWS_FOLDER}`, `${root}/${DAMAGE_NOTE}`];
-  let reason = 'the last run found damage';
+  let reason = 'the last run found corruption';
   try {
     if (fs.stat(note) === undefined) return await load(deps, neededBy, false);
   } catch (error) {

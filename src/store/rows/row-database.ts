@@ -59,5 +59,5 @@ export function readPosition(db: Database, family: Family, key: Uint8Array): num
 
 export function badRow(db: Database, family: Family, key: Uint8Array): GantryError {
   const row = Buffer.from(key).toString('hex');
-  return new GantryError('STORE_DAMAGED', `${db.path}: the row ${row} of the family ${family.name} makes no sense`);
+  return new GantryError('STORE_DAMAGED', `${db.path}: the row ${row} of the family ${family.name} is invalid`);
 }

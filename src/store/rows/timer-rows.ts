@@ -1,5 +1,5 @@
 // Keeps timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced
-// their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power cut.
+// their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power failure.
 
 import { viewOf, writeI64 } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';

@@ -124,8 +124,8 @@ export class TransRows implements RowMaker, RetentionFloor {
   }
 
   /**
-   * A cut may remove the record that ended a transaction, which is then open again. So all rows are made anew. The
-   * follower must be paused.
+   * A truncation may remove the record that ended a transaction, which is then open again. So all rows are made anew.
+   * The follower must be paused.
    */
   async cut(offset: number): Promise<void> {
     this.follower.position = Math.min(this.follower.position, offset);

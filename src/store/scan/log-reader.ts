@@ -1,5 +1,5 @@
 // The one reader of the CommitLog. It steps from record to record through bytes that are in memory, and it alone says
-// what a sound record is, what ends a file, and where a record may begin after damage. It understands plain records
+// what an intact record is, what ends a file, and where a record may begin after damage. It understands plain records
 // and DLedger entries.
 //
 // The reader does no I/O. Its users fetch the bytes in the way that suits them, and decide what damage means to them:
@@ -27,7 +27,7 @@ const MAGIC_AT = 4;
 
 /** What `LogReader.next` has found. */
 export const Found = {
-  /** A sound record. The position is now just past it. */
+  /** An intact record. The position is now just past it. */
   RECORD: 0,
   /** The filler that ends the file. The position is now the start of the next file. */
   FILE_END: 1,

@@ -1,4 +1,4 @@
-// Looks at single places of a log file, and finds the next sound record after damaged bytes.
+// Looks at single places of a log file, and finds the next intact record after damaged bytes.
 
 import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, isFillerAt, MIN_RECORD_BYTES, RecordView, Verify } from '../../message/index.ts';
@@ -9,7 +9,7 @@ const STEP_BYTES = 1024 * 1024;
 /** The magic of a filler. */
 const BLANK: Buffer = Buffer.from([0xcb, 0xd4, 0x31, 0x94]);
 
-/** The damaged bytes in one file of the log, up to the next sound record. */
+/** The damaged bytes in one file of the log, up to the next intact record. */
 export interface DamagedRun {
   file: SegmentFile;
   /** `start` and `end` are physical offsets. */
@@ -21,7 +21,7 @@ export interface DamagedRun {
 }
 
 /**
- * Finds the end of the damaged bytes that begin at `start`: the next sound record or filler, but at most `limit` (a
+ * Finds the end of the damaged bytes that begin at `start`: the next intact record or filler, but at most `limit` (a
  * known boundary) or the file's end. If the size of the bad record leads to another record, that is the end.
  */
 export function damagedRun(
@@ -40,7 +40,7 @@ export function damagedRun(
   return { file, start, end: nextSound(file, start + 1, stop, verify), isOne: false, reason };
 }
 
-/** Returns the start of the next sound record or filler in [from, stop); `stop` if there is none. */
+/** Returns the start of the next intact record or filler in [from, stop); `stop` if there is none. */
 export function nextSound(file: SegmentFile, from: number, stop: number, verify: Verify): number {
   const step = Buffer.alloc(Math.min(STEP_BYTES, Math.max(0, stop - from)) + RECORD_HEAD_BYTES);
   let found = stop;
@@ -72,7 +72,7 @@ export function recordLike(
   return found !== undefined && found.bytes.length <= file.end - offset - BLANK_BYTES ? found : undefined;
 }
 
-/** Returns the sound record or DLedger entry that begins at an offset, if there is one. */
+/** Returns the intact record or DLedger entry that begins at an offset, if there is one. */
 export function frameAt(
   file: SegmentFile,
   offset: number,

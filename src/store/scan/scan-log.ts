@@ -20,9 +20,9 @@ const SLICE_BYTES = 16 * 1024 * 1024;
 
 /** Where a scan ended and why. */
 export interface ScanResult {
-  /** The end of the sound data. */
+  /** The end of the intact data. */
   end: number;
-  /** The start of the last sound record, or -1 if there is none. */
+  /** The start of the last intact record, or -1 if there is none. */
   lastRecord: number;
   /** Counts the records that were visited. */
   records: number;
@@ -56,7 +56,7 @@ export interface ScanOptions {
   /** The bodies of records below this offset have been checked already. */
   checkedTo?: number;
   /**
-   * Called for each sound record, in order. If it returns false, the scan ends before that record. Bytes and
+   * Called for each intact record, in order. If it returns false, the scan ends before that record. Bytes and
    * view are reused after the call.
    */
   visit: (bytes: Uint8Array, record: RecordView) => unknown;
@@ -107,7 +107,7 @@ export async function scanLog(options: ScanOptions): Promise<ScanResult> {
   if (shares.ended) {
     return { ...before, end: shares.at, lastRecord: shares.lastRecord, fillerEnd: shares.at, damage: undefined };
   }
-  // `LogScan` continues with the first thing that is not a plain sound record, and judges it.
+  // `LogScan` continues with the first thing that is not a plain intact record, and judges it.
   const progress = options.progress === undefined ? {} : { progress: addTo(options.progress, before.scannedBytes) };
   const rest = await new LogScan({ ...options, first: shares.first, from: shares.at, ...progress }).run();
   rest.records += before.records;
@@ -298,8 +298,8 @@ class LogScan {
 }
 
 /**
- * Returns whether a sound record starts at a physical offset in `files[index]`. If a filler is there, the start of the
- * next file is checked instead.
+ * Returns whether an intact record starts at a physical offset in `files[index]`. If a filler is there, the start of
+ * the next file is checked instead.
  */
 function soundFollows(files: readonly SegmentFile[], index: number, offset: number, verify: Verify): boolean {
   const next = files[index + 1];

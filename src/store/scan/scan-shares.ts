@@ -1,9 +1,9 @@
 // Scans the log with the help of threads. The log is divided into shares (share.ts) of a few MiB each. The threads
 // parse these, and the main thread visits their records in log order. The scan stops before the first thing that is not
-// a plain sound record. `LogScan` continues there. It also gets the last record before that place, because whether a
+// a plain intact record. `LogScan` continues there. It also gets the last record before that place, because whether a
 // record may be torn depends on what follows it.
 //
-//   |== share ==|== share ==|== share ==|= sound =|X bad ...
+//   |== share ==|== share ==|== share ==|= intact =|X bad ...
 //    visited     visited     parsed       parsed    ^ `at`: the record before
 
 import { MAGIC_BLANK, MAGIC_V1, MAGIC_V2, MIN_RECORD_BYTES, RecordView, Verify } from '../../message/index.ts';

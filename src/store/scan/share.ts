@@ -28,7 +28,7 @@ export class Share {
   base = 0;
   length = 0;
   verify: Verify = 0;
-  /** The number of sound records, counted from the beginning. */
+  /** The number of intact records, counted from the beginning. */
   count = 0;
   readonly #ints: Int32Array;
   readonly #floats: Float64Array;
@@ -42,7 +42,7 @@ export class Share {
     this.#floats = new Float64Array(this.memory.floats);
   }
 
-  /** Parses the records up to the first that is not sound. */
+  /** Parses the records up to the first that is not intact. */
   parse(): void {
     const record = new RecordView();
     const reader = new LogReader();
@@ -51,7 +51,7 @@ export class Share {
     while (reader.next(this.verify, record) === Found.RECORD) this.#note(record);
   }
 
-  /** Returns whether all records are sound. */
+  /** Returns whether all records are intact. */
   get isSound(): boolean {
     return this.count > 0 && this.startOf(this.count - 1) + this.#ints[(this.count - 1) * INTS]! === this.length;
   }

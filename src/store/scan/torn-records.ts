@@ -14,7 +14,7 @@ const MIN_LOST_BYTES = 8;
 
 /**
  * Returns whether the record that begins at `bytes[start]`, at byte `position` of its file, has lost bytes of its topic
- * or properties in a power cut. Bytes that did not reach the disk are zeros: whole sectors, or everything up to the
+ * or properties in a power failure. Bytes that did not reach the disk are zeros: whole sectors, or everything up to the
  * record's end. A single byte 0 among others was sent by the client.
  */
 export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, position: number): boolean {

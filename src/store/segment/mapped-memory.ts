@@ -210,7 +210,7 @@ export class MappedMemory implements SegmentMemory {
     this.#off = true;
     this.#dropPanes(() => true);
     this.#deps.onShortened(
-      new GantryError('IO', `${file.path} has ${length} bytes, ${file.size} are expected: it was cut`),
+      new GantryError('IO', `${file.path} has ${length} bytes, ${file.size} are expected: it was truncated`),
     );
     return true;
   }

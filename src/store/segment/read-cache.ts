@@ -5,7 +5,8 @@
 //   block key = file number * 2^24 + block index
 //
 // Eviction uses the second-chance rule: the oldest block is dropped, unless it was used since it was last considered;
-// then it becomes the newest. Bytes below a block's `valid` never change in the file. Call `forget` when a file is cut.
+// then it becomes the newest. Bytes below a block's `valid` never change in the file. Call `forget` when a file is
+// truncated.
 
 import { assert, type GantryError, setBytes, viewOf } from '../../common/index.ts';
 import { type Piece, PieceCache } from './piece-cache.ts';
@@ -67,7 +68,7 @@ export class ReadCache {
   /** This field exists only so that the compiler keeps the reads of `#warm`. */
   warmed = 0;
   /**
-   * Sees each block that comes from the disk. If it returns a promise, the block's readers wait for that. It may mend
+   * Sees each block that comes from the disk. If it returns a promise, the block's readers wait for that. It may repair
    * the file and call `forget` meanwhile, so that they read the block again.
    */
   onLoaded: ((file: SegmentFile, position: number, bytes: Uint8Array) => Promise<unknown> | undefined) | undefined;
@@ -142,7 +143,7 @@ export class ReadCache {
     return this.#lastStart;
   }
 
-  /** Drops all blocks and pieces of a file; call it before a file is cut or removed. */
+  /** Drops all blocks and pieces of a file; call it before a file is truncated or removed. */
   forget(file: SegmentFile): void {
     const number = this.#numbers.get(file);
     if (number === undefined) return;

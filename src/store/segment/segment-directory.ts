@@ -106,7 +106,7 @@ export class SegmentFile {
 export function shortRead(file: SegmentFile, position: number, wanted: number, got: number): GantryError {
   return new GantryError(
     'IO',
-    `${file.path} ends at byte ${position + got}, ${position + wanted} are expected: it was cut`,
+    `${file.path} ends at byte ${position + got}, ${position + wanted} are expected: it was truncated`,
   );
 }
 
@@ -186,7 +186,7 @@ export function loadSegments(folder: SegmentFolder): SegmentFile[] {
     }
     const file = new SegmentFile(fs, path, Number(name), size, true);
     if (gap && index === ours.length - 1 && isBlank(file)) {
-      logger.warn(`${full} has nothing in it (it was made ahead, and the log was cut meanwhile); it is removed`);
+      logger.warn(`${full} has nothing in it (it was made ahead, and the log was truncated meanwhile); it is removed`);
       fs.remove(full);
       break;
     }
@@ -250,8 +250,8 @@ export function zeroBytes(handle: FileHandle, position: number, length: number):
 }
 
 /**
- * A cut looks for the last byte that it must erase, and stops after this many zeros in a row. Even a torn write leaves
- * no gap that long.
+ * A truncation looks for the last byte that it must erase, and stops after this many zeros in a row. Even a torn write
+ * leaves no gap that long.
  */
 const ZERO_RUN_BYTES = 4 * 1024 * 1024;
 
@@ -271,7 +271,7 @@ export function cutSegments(
     const file = files.pop()!;
     file.close();
     fs.remove(file.path);
-    // Sync each removal, newest first. Otherwise a power cut could restore any of the files and leave a gap.
+    // Sync each removal, newest first. Otherwise a power failure could restore any of the files and leave a gap.
     fs.syncDirectory(file.folder);
   }
   const last = files.at(-1);

@@ -40,8 +40,8 @@ export interface SegmentMemory {
   /** Called as the log moves on: `next` is the file after the one that contains `offset`. */
   advance(file: SegmentFile, offset: number, next: SegmentFile | undefined): void;
   /**
-   * Releases everything held for a file, except chunks. It is called before a cut or removal, and, with no `file`
-   * argument, when the log closes.
+   * Releases everything held for a file, except chunks. It is called before a truncation or removal, and, with no
+   * `file` argument, when the log closes.
    */
   forget(file?: SegmentFile): void;
 }

@@ -105,7 +105,7 @@ export class TimeOrder {
     for (const stretch of newer) this.#append(stretch);
   }
 
-  /** Called when the log is cut at `end`. */
+  /** Called when the log is truncated at `end`. */
   cut(end: number): void {
     this.from = Math.min(this.from, end);
     if (this.#to < end) return;

@@ -82,7 +82,7 @@ export class TimeSurvey {
     const base = Math.floor((end - 1) / log.fileSize) * log.fileSize;
     const older = new TimeOrder();
     older.beginAt(base);
-    // Retention may remove the file meanwhile, and a cut may change it.
+    // Retention may remove the file meanwhile, and a truncation may change it.
     const isCurrent = (): boolean => this.#hasWork && this.#order.from === end && base >= log.minimum;
     for (let position = base; end - position >= MIN_RECORD_BYTES; ) {
       const bytes = window.subarray(0, Math.min(window.length, end - position));

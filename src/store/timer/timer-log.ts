@@ -65,7 +65,8 @@ export class TimerLog {
     for (const [i, start] of starts.entries()) {
       const path = this.#path(start);
       const size = this.#fs.stat(path)?.size ?? 0;
-      // Ignore a last file whose length was never set. After a power cut it may hold data, but none that was synced.
+      // Ignore a last file whose length was never set. After a power failure it may hold data, but none that was
+      // synced.
       if (i === starts.length - 1 && (size === 0 || (size < this.fileSize && synced <= start))) {
         starts.pop();
         break;
@@ -79,7 +80,7 @@ export class TimerLog {
       if (start !== starts[0]! + i * this.fileSize) {
         throw new GantryError(
           'STORE_DAMAGED',
-          `${this.folder}: a file is missing before ${path}; remove the folder and it is built anew`,
+          `${this.folder}: a file is missing before ${path}; remove the folder and it is built again`,
         );
       }
     }
@@ -281,7 +282,7 @@ export class TimerLog {
       const file = this.#fs.open(this.#path(base), 'create');
       try {
         if (fresh) {
-          // A power cut may have left an earlier file here. Its bytes must not be mistaken for units.
+          // A power failure may have left an earlier file here. Its bytes must not be mistaken for units.
           file.truncateSync(0);
           file.truncateSync(this.fileSize);
         }

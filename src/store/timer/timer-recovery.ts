@@ -119,7 +119,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   if (!whole || (since !== undefined && since < end)) {
     const built = buildWheel(wheel, log, readMs, end, since);
     if (built.end < end) {
-      logger.warn(`the timer log is damaged at ${built.end}: what it held from there on is taken from the queue again`);
+      logger.warn(`the timer log is corrupt at ${built.end}: what it held from there on is taken from the queue again`);
       ({ end, lastPos } = built);
     }
   }
@@ -165,7 +165,7 @@ async function saveMended(wheel: TimerWheel, checkpoint: TimerCheckpoint, logger
   } catch (error) {
     if (!(error instanceof GantryError) || error.code !== 'DISK_FULL') throw error;
     wheel.giveBack(pages);
-    logger.warn(`the timer goes on in memory and is saved when there is space: ${error.message}`);
+    logger.warn(`the timer continues in memory and is saved when there is space: ${error.message}`);
     return false;
   }
 }
@@ -176,7 +176,9 @@ function floor(timeMs: number, precisionMs: number): number {
 
 function readTime(saved: number, now: number, precisionMs: number, logger: Logger): number {
   if (saved > now) {
-    logger.warn(`the timer had come to ${new Date(saved).toISOString()}, which is in the future; it goes on from now`);
+    logger.warn(
+      `the timer had come to ${new Date(saved).toISOString()}, which is in the future; it continues from now`,
+    );
     return now;
   }
   const oldest = now - (WHEEL_SLOTS_TOTAL - BLANK_SLOTS) * precisionMs;

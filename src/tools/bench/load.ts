@@ -19,7 +19,7 @@ export interface Load {
 }
 
 export interface LoadDependencies {
-  /** Ends the load early, in good order, when it returns true. */
+  /** Ends the load early, gracefully, when it returns true. */
   isStopped?(): boolean;
   /** Is called often, with the seconds since the load began. */
   progress?(seconds: number): void;

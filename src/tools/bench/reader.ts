@@ -149,7 +149,7 @@ export class Reader implements FrameHandler {
     let count = 0;
     for (let at = start; at < end; at += record.totalSize, count++) {
       if (readRecord(bytes, view, at, end, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) {
-        throw new Error(`a record of ${queue.topic} is damaged`);
+        throw new Error(`a record of ${queue.topic} is corrupt`);
       }
       if (this.#mode === 'follow') run.took(1, this.#readAt - view.getFloat64(record.bodyStart));
     }

@@ -42,7 +42,7 @@ Run it where the broker runs, with the same environment. A directory that is mis
       'after',
       helpText({
         notes: 'The bucket is only read, and its broker may be running. Without --quick, all of the log is downloaded.',
-        failsIf: 'an object is missing, cut or altered, or the bucket holds no backup',
+        failsIf: 'an object is missing, truncated or corrupt, or the bucket holds no backup',
         examples: ['gantry backup verify --from s3://backups/broker-a', 'gantry backup verify -c broker.conf --quick'],
       }),
     )

@@ -20,7 +20,7 @@ export function addDrain(cluster: Command): void {
     'Move producers off a broker, and wait until it may go. Without --yes it is a preview.',
   )
     .argument('<broker>', 'its name, or the host:port of its master')
-    .option('--yes', 'begin the drain, or go on waiting for it')
+    .option('--yes', 'begin the drain, or continue waiting for it')
     .addOption(new Option('--undo', 'end the drain, so that producers come back').conflicts('yes'))
     .option('--force', 'also if no other broker takes sends for some of its topics')
     .addOption(
@@ -32,7 +32,7 @@ export function addDrain(cluster: Command): void {
       ...names,
       name,
     ])
-    .option('--timeout <time>', 'wait at most this long; the drain goes on', timeSpan)
+    .option('--timeout <time>', 'wait at most this long; the drain continues', timeSpan)
     .option('--no-wait', 'return as soon as the drain has begun')
     .option('--json', 'print JSON')
     .addHelpText(

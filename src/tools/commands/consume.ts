@@ -8,13 +8,13 @@ export function addConsume(program: Command, ends: Ends): void {
     .argument('<topic>', 'topic to read')
     .option(
       '--group <group>',
-      'required: the consumer group; its members share the messages, and it goes on where it stopped',
+      'required: the consumer group; its members share the messages, and it continues where it stopped',
     )
     .option('--from-start', 'let a new group begin with the first message; otherwise it begins with the next')
     .option('--tags <expression>', 'only messages with these tags: "a || b"')
     .option('--count <n>', 'end after so many messages', wholeNumber)
     .option('--json', 'print whole messages as lines of JSON')
-    .option('--pop', 'take messages from any queue and acknowledge each (pop), instead of sharing out the queues')
+    .option('--pop', 'take messages from any queue and acknowledge each (pop), instead of rebalancing the queues')
     .addHelpText(
       'after',
       `

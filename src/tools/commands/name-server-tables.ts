@@ -54,7 +54,7 @@ export function addWrites(program: Command): void {
   nameServerCommand(
     writes,
     'stop <brokerName>',
-    'Take the write permission out of all routes to a broker. Consumers go on reading.',
+    'Take the write permission out of all routes to a broker. Consumers continue reading.',
     'gantry writes stop broker-a',
     `Producers follow when they next ask for routes, within 30 s by default. It lasts until the broker restarts or
 its topics change. "gantry config set brokerPermission 4" lasts beyond that.`,

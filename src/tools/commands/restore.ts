@@ -20,15 +20,23 @@ export function addRestore(program: Command): void {
       '--rehearse',
       'only try the backup out: a broker on this store reads from the bucket, but never writes to it',
     )
-    .option('--log-start <offset>', 'leave out the log before this physical offset, to get around damage', zeroOrMore)
-    .option('--log-end <offset>', 'leave out the log from this physical offset on, to get around damage', zeroOrMore)
+    .option(
+      '--log-start <offset>',
+      'leave out the log before this physical offset, to get around corruption',
+      zeroOrMore,
+    )
+    .option(
+      '--log-end <offset>',
+      'leave out the log from this physical offset on, to get around corruption',
+      zeroOrMore,
+    )
     .option('--secrets-key <file>', 'the key that has sealed the users (default: gantryBucketSecretsKeyFile of -c)')
     .option('--without-users', 'leave out the users and their passwords, for example because that key is lost')
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
       helpText({
-        notes: `The bucket is only read. If a restore is interrupted, the same command goes on where it was.
+        notes: `The bucket is only read. If a restore is interrupted, the same command continues where it was.
 S3 is reached as -c says, or else by AWS_ENDPOINT_URL and AWS_REGION, with the credentials in
 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
         failsIf: 'the store is not complete',

@@ -91,7 +91,7 @@ If the command is interrupted, run it again. Do not run two of them for one topi
   })
     .option('--queues <n>', 'queues on all brokers together', wholeNumber)
     .option('--on <brokers>', 'their names, with commas (default: the present ones, or all)', (text) => text.split(','))
-    .option('--force', 'create anew the queues that no running broker has')
+    .option('--force', 'create again the queues that no running broker has')
     .action(onCluster(setStatic));
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
     examples: ['gantry topics delete orders'],

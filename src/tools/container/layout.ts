@@ -41,7 +41,7 @@ export function readLayout(store: string): Layout | undefined {
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return undefined;
-    const advice = 'put it back from a copy, or write it anew as {"brokers":["broker-a","broker-b"],"replicas":1}';
+    const advice = 'put it back from a copy, or write it again as {"brokers":["broker-a","broker-b"],"replicas":1}';
     throw new GantryError('CONFIG_FILE', `${path} cannot be read: ${errorText(error)}; ${advice}`, { cause: error });
   }
 }

@@ -10,7 +10,7 @@ import type { FromMember, Household, LogLine, MemberFacts, MemberMetrics, Member
 export interface MemberLife {
   /** Resolves once the member serves, or with undefined if it ends before that. */
   readonly ready: Promise<MemberFacts | undefined>;
-  /** Resolves with the reason once the process is gone, or with undefined after an orderly stop. */
+  /** Resolves with the reason once the process is gone, or with undefined after a graceful shutdown. */
   readonly ended: Promise<string | undefined>;
   readonly stopState: StopState;
   /** Resolves with undefined if the member has no metrics, or ends first. */

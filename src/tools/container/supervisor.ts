@@ -101,7 +101,7 @@ export class Supervisor {
   async remove(name: string): Promise<void> {
     const member = this.#members.get(name);
     const reason = member && (await this.#stop(member));
-    if (reason !== undefined) throw new GantryError('IO', `${name} has not stopped in order: ${reason}`);
+    if (reason !== undefined) throw new GantryError('IO', `${name} has not shut down gracefully: ${reason}`);
   }
 
   /** Stops all members in parallel. @throws as `remove` */

@@ -39,7 +39,7 @@ export async function inspect(
     ];
     print(parts.filter(Boolean).join('\n\n'));
     printEach('foreign', found.foreignFiles, 'yellow');
-    printEach('damaged', found.problems.map(faultText), 'red');
+    printEach('corrupt', found.problems.map(faultText), 'red');
   }
   failOnFaults(found.problems.length);
 }
@@ -61,7 +61,7 @@ function summary({
   const synced = (field: string): string => timeText(checkpoint?.[`${field}MsgTimestamp`] || undefined);
   return facts([
     ['store', root],
-    ['state', isClean ? 'stopped in good order (no abort file)' : 'running or crashed (the abort file is there)'],
+    ['state', isClean ? 'shut down gracefully (no abort file)' : 'running or crashed (the abort file is there)'],
     ['log', `${bytesText(log.end - log.start)}, offsets ${log.start} to ${log.end}${isDLedger ? ', DLedger' : ''}`],
     ['messages', log.firstTime === undefined ? 'none' : `${timeText(log.firstTime)} to ${timeText(log.lastTime)}`],
     [

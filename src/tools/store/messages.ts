@@ -27,7 +27,7 @@ export async function cat(directory: string, options: Options & { at?: number })
   const messages = at === undefined ? finder.all() : finder.at(at);
   if (messages === undefined) {
     if (options.hex && at! >= store.log.start && at! < store.log.limit) print(recordText(store, at!, options));
-    throw new CommandFailure(`no sound record begins at offset ${at}`);
+    throw new CommandFailure(`no intact record begins at offset ${at}`);
   }
   await printer.print(messages, options.count);
   printer.end();

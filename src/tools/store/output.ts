@@ -38,7 +38,7 @@ export class FaultNotes {
 
   readonly add = (fault: Fault): void => {
     const text = safeText(faultText(fault));
-    if (!this.#seen.has(text)) process.stderr.write(`damaged: ${text}\n`);
+    if (!this.#seen.has(text)) process.stderr.write(`corrupt: ${text}\n`);
     this.#seen.add(text);
   };
 

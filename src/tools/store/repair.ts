@@ -57,7 +57,7 @@ async function mend(store: StoreDirectory, report: StoreReport, options: Options
 
 /** Moves damaged derived files aside. Gantry's next start builds them again. */
 async function moveAside(store: StoreDirectory, { faults }: StoreReport): Promise<Outcome> {
-  // If one of the log's folders is missing, sound queues look damaged.
+  // If one of the log's folders is missing, intact queues look damaged.
   store.requireFolders();
   const outcome: Outcome = { steps: [], advice: [], moved: [], left: faults };
   // Without a log, all derived files look damaged, and none could be built again.
@@ -66,7 +66,7 @@ async function moveAside(store: StoreDirectory, { faults }: StoreReport): Promis
       Object.assign(outcome, moveDerivedAside(store, journal, faults)),
     );
   }
-  if (outcome.left.length > 0) outcome.advice.push('--dry-run shows how the rest can be mended, and --write does it');
+  if (outcome.left.length > 0) outcome.advice.push('--dry-run shows how the rest can be repaired, and --write does it');
   else if (faults.length > 0) outcome.advice.push('before a Java broker starts on this store, run this with --write');
   return outcome;
 }
@@ -77,9 +77,9 @@ function printOutcome({ steps, advice, moved, left, journal }: Outcome, { write 
     moved.map(({ from, to }) => `${from} to ${to}; the next start builds it again`),
   );
   if (journal !== undefined) printJournal(journal);
-  if (write && steps.length > 0) printEach('still damaged', left.map(faultText), 'red');
+  if (write && steps.length > 0) printEach('still corrupt', left.map(faultText), 'red');
   printEach('to do', advice, 'yellow');
   if (steps.length === 0) return;
   if (!write) print(DRY_RUN);
-  else if (left.length === 0) print(paint('green', 'Repaired. A second check found no damage.'));
+  else if (left.length === 0) print(paint('green', 'Repaired. A second check found no corruption.'));
 }

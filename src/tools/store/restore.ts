@@ -87,7 +87,7 @@ export async function restore(directory: string, options: RestoreCommandOptions)
   } catch (error) {
     bar.end();
     if (!(error instanceof GantryError) || !existsSync(`${root}/${RESTORE_STATE}`)) throw error;
-    throw new CommandFailure(`${errorText(error)}. What is fetched stays, and the next attempt goes on from there`);
+    throw new CommandFailure(`${errorText(error)}. What is fetched stays, and the next attempt continues from there`);
   } finally {
     clearInterval(stayAlive);
     bucket.close();
@@ -135,7 +135,7 @@ function loggerOf(bar: Progress, warnings: string[]): Logger {
   };
   const info = (text: string): void =>
     text.startsWith('recovering:') ? say(text.replace('recovering', 'building')) : undefined;
-  return { ...silentLogger, info, warn: warn('warning'), error: warn('damaged') };
+  return { ...silentLogger, info, warn: warn('warning'), error: warn('corrupt') };
 }
 
 function printRestored(root: string, { url }: Bucket, restored: Restored, isRehearsal = false): void {

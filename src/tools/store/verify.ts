@@ -33,8 +33,8 @@ export function printReport(report: StoreReport): void {
   const shown = report.faults.filter(
     ({ file }) => counts.set(file, (counts.get(file) ?? 0) + 1).get(file)! <= FAULTS_PER_FILE,
   );
-  printEach('damaged', shown.map(faultText), 'red');
+  printEach('corrupt', shown.map(faultText), 'red');
   if (shown.length < report.faults.length)
     print(`These files have ${report.faults.length - shown.length} more faults, which --json lists.`);
-  if (shown.length === 0) print(paint('green', 'Nothing is damaged.'));
+  if (shown.length === 0) print(paint('green', 'Nothing is corrupt.'));
 }

@@ -54,7 +54,7 @@ export const divergence: Suite = {
           conf.gantryUncleanElections = true;
           await slave.start();
           await until('the slave names the place', () =>
-            slave.broker.tail(Infinity).includes(`at ${end} and was cut there`),
+            slave.broker.tail(Infinity).includes(`at ${end} and was truncated there`),
           );
           await assertSameLogs(master, slave);
           const folder = join(storeDir, 'gantry/cut');

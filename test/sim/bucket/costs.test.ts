@@ -171,12 +171,12 @@ test('damage on the disk waits a minute for a repair, and then keeps no later me
   q.replica.frames[1]!.bytes[0] = 0x7f;
   const read = q.replica.readRaw.bind(q.replica);
   q.replica.readRaw = (offset, target, done) =>
-    read(offset, target, (_, length) => done(new GantryError('STORE_DAMAGED', 'the log is damaged'), length));
+    read(offset, target, (_, length) => done(new GantryError('STORE_DAMAGED', 'the log is corrupt'), length));
   await q.pass(50_000, 1000);
-  assert.deepEqual([q.uploader.status.problem, q.keys('log/')], ['the log is damaged', []]);
+  assert.deepEqual([q.uploader.status.problem, q.keys('log/')], ['the log is corrupt', []]);
   await q.pass(20_000, 1000);
   assert.equal(q.uploader.manifest?.end, q.replica.end);
-  assert.match((await verifyBucket(q.bucket))!.problems[0]!.text, /damaged before its upload, at 192/);
+  assert.match((await verifyBucket(q.bucket))!.problems[0]!.text, /corrupt before its upload, at 192/);
 });
 
 test('a prefix that is emptied under a running master is named, and filled again only on request', async () => {

@@ -41,7 +41,7 @@ describe('records above the confirm offset', () => {
 
   it('give back the queue offsets of those that are cut', async () => {
     const { small, results } = await halfConfirmed();
-    await small.world.settle(small.store.truncateTo(results[8]!.wroteOffset), 'the log is cut');
+    await small.world.settle(small.store.truncateTo(results[8]!.wroteOffset), 'the log is truncated');
     assert.equal(small.put().queueOffset, 8);
     await small.expectQueue(0, 5);
   });
@@ -70,7 +70,7 @@ describe('records above the confirm offset', () => {
     );
     assert.match(
       small.log.texts().join(),
-      new RegExp(`damaged from ${results[5]!.wroteOffset} to ${results[6]!.wroteOffset}`),
+      new RegExp(`corrupt from ${results[5]!.wroteOffset} to ${results[6]!.wroteOffset}`),
     );
   });
 

@@ -24,7 +24,7 @@ class BucketPair extends Pair {
 
   readonly readOlder: ReadOlder = async (offset) => {
     await new Promise<void>((resolve) => this.time.at(this.time.now + 20, resolve));
-    if (offset >= this.failsFrom) throw new GantryError('BUCKET', 'the bucket is away');
+    if (offset >= this.failsFrom) throw new GantryError('BUCKET', 'the bucket is unavailable');
     if (offset < this.expiredTo) return undefined;
     this.reads++;
     const at = offset % FILE;
@@ -113,10 +113,10 @@ test('a slave waits while the bucket is away, at its first byte or later, and se
     pair.failsFrom = failsFrom;
     await pair.time.pass(3000);
     assert.equal(pair.slave.store!.watermarks.wrote, end);
-    assert.match(ha.runtimeInfo().gantryProblem!, /must wait for the log from .* the bucket is away/);
+    assert.match(ha.runtimeInfo().gantryProblem!, /must wait for the log from .* the bucket is unavailable/);
     assert.equal((await pair.send()).status, Status.PUT_OK);
   }
-  assert.match(pair.master.warnings.join(), /the bucket is away/);
+  assert.match(pair.master.warnings.join(), /the bucket is unavailable/);
   assert.doesNotMatch(pair.slave.warnings.join(), /empty its store/);
   pair.failsFrom = Number.POSITIVE_INFINITY;
   await pair.expectWholeLog();

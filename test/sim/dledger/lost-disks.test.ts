@@ -149,7 +149,7 @@ test('a member follows although the block of its last entry is damaged', async (
   await restartDamaged(group, follower, first!.offset);
   await send(group, leader, 2);
   await group.inStep();
-  assert.match(follower.warnings.join(), /damaged/);
+  assert.match(follower.warnings.join(), /corrupt/);
   assert.doesNotMatch(follower.warnings.join(), /are not in the leader's log/);
 });
 
@@ -158,7 +158,7 @@ test('a member does not take its damaged entry for one that the leader lacks', a
   const last = (await send(group, leader, 3)).at(-1)!;
   await group.inStep();
   await restartDamaged(group, follower, last.offset);
-  await group.until('it says why', () => /cannot follow the leader: the log is damaged/.test(follower.warnings.join()));
+  await group.until('it says why', () => /cannot follow the leader: the log is corrupt/.test(follower.warnings.join()));
   assert.equal(follower.ledger.endIndex, leader.ledger.endIndex);
   assert.doesNotMatch(follower.warnings.join(), /are not in the leader's log/);
 });

@@ -20,7 +20,7 @@ export async function readableAfter(
       throw error;
     }
   };
-  // The search begins with small steps and doubles them, so that it seldom jumps over sound rows between two damaged
+  // The search begins with small steps and doubles them, so that it seldom jumps over intact rows between two damaged
   // blocks. A binary search within the last step follows.
   let [low, step] = [damagedMs, 1];
   for (; low + step < toMs && !(await isReadable(low + step)); step *= 2) low += step;

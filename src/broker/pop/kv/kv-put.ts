@@ -96,8 +96,8 @@ export class KvPut extends RevivePut {
     const { clock, logger, store } = this.#deps;
     this.#loggedMs = clock.now();
     try {
-      // A power cut may have removed a message from the log. That message's row must not redeliver the new message that
-      // gets the same offset.
+      // A power failure may have removed a message from the log. That message's row must not redeliver the new message
+      // that gets the same offset.
       this.rows.survey((row) => this.isMaster && row.offset >= store.maxOffsetInQueue(row.topicId, row.queueId, false));
     } catch (error) {
       this.rows.latestMs = Number.POSITIVE_INFINITY;

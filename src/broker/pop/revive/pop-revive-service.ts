@@ -90,7 +90,7 @@ export class PopReviveService implements RetentionFloor {
     return count;
   }
 
-  /** Resumes from the new end of the log after a cut, which may have removed records that were already read. */
+  /** Resumes from the new end of the log after a truncation, which may have removed records that were already read. */
   logCut(): void {
     const { deps, running, topic } = this.#state;
     for (let queueId = 0, count = this.#queueCount; queueId < count; queueId++) {

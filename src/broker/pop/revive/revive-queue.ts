@@ -178,7 +178,7 @@ export class ReviveQueue {
     const { status } = this.#result;
     if (status !== GetMessageStatus.OFFSET_TOO_SMALL) this.#state.counts.setAside += next - this.scanned;
     this.#state.logLoss(
-      `queue ${this.queueId} cannot be read at ${this.scanned} (${getStatusName(status)}); it goes on at ${next}`,
+      `queue ${this.queueId} cannot be read at ${this.scanned} (${getStatusName(status)}); it continues at ${next}`,
     );
     this.scanned = next;
     return true;

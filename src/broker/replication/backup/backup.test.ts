@@ -101,7 +101,7 @@ test('a new store with the same names leaves the backup alone, and says so', asy
   assert.match(findingsOf(second)[0]!.advice, /gantry restore.*gantryBucketTakeOver=1\b/);
   await second.stop();
   assert.deepEqual(findingsOf(second), []);
-  assert.ok(!group.logger.texts('info').some((text) => text.startsWith('This is over: This broker has no backup')));
+  assert.ok(!group.logger.texts('info').some((text) => text.startsWith('Resolved: This broker has no backup')));
   assert.deepEqual([...group.bucket.objects.keys()], before);
 });
 

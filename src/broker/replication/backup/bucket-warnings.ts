@@ -18,7 +18,7 @@ export function warnOfBucket(context: {
   if (backup === undefined) {
     if (store.watermarks.minimum === 0 || fs.stat(`${root}/gantry/bucket.json`) === undefined) return;
     logger.warn(
-      'gantryBucket is not set, but this store has had a bucket. Consumers pass over the messages that lie only ' +
+      'gantryBucket is not set, but this store has had a bucket. Consumers skip the messages that lie only ' +
         'there. Set it again, or remove gantry/bucket.json and its .bak from the store to end this warning',
     );
     return;

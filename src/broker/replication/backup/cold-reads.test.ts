@@ -94,7 +94,7 @@ test('records stay as they are while the memory of the cache is used again, howe
   const short = await Promise.all([log.read(1000, MIB / 2), log.read(MIB / 2, MIB + 2000)]);
   assert.ok(Buffer.concat(short).equals(await log.read(1000, MIB + 2000)));
   world.bucket.objects.get(keys[1]!)![MIB / 2]! ^= 1;
-  await assert.rejects(read(0, 1), /is altered: the block at byte \d+ has a wrong checksum/);
+  await assert.rejects(read(0, 1), /is corrupt: the block at byte \d+ has a wrong checksum/);
 });
 
 test('old messages are read over S3, and their consumers wait while it refuses', async (t) => {
@@ -249,5 +249,5 @@ test('a piece is indexed in parts, also if a record is longer than a part or was
   await world.settle();
   await world.emptyDisk();
   assert.deepEqual(await world.numbers('T'), [0, 1, 2, 3, 4, 6, 7]);
-  assert.ok(world.logged(/1 records of the CommitLog from 0 to \d+ are damaged/));
+  assert.ok(world.logged(/1 records of the CommitLog from 0 to \d+ are corrupt/));
 });

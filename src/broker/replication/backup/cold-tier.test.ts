@@ -118,7 +118,7 @@ test('a consumer waits while the bucket is away or an object is damaged, even ac
   await world.fill('T', 1);
   assert.equal((await world.pull('T', 100)).code, ResponseCode.SUCCESS);
   world.group.aheadMs += 2 * HOUR_MS;
-  await world.group.until(() => world.logged(/timer.*the bucket is away/));
+  await world.group.until(() => world.logged(/timer.*the bucket is unavailable/));
   world.bucket.outage = undefined;
   await world.group.until(() => {
     world.group.aheadMs += 1000;

@@ -1,4 +1,4 @@
-// Lets the brokers of a group fetch bytes of the log from each other, to mend their own. Any of them may ask and any
+// Lets the brokers of a group fetch bytes of the log from each other, to repair their own. Any of them may ask and any
 // may answer, whatever its role. The request goes to the clients' port, so it is signed and guarded like all others:
 // under ACL it needs Update on the cluster. docs/formats/replica-requests.md describes it.
 

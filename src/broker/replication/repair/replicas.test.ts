@@ -163,7 +163,7 @@ test('damage without a sound copy stops a new slave and is named, until self-rep
   flip(fs, `/store/commitlog/${'0'.repeat(20)}`, logBytes(fs, '/store/commitlog', end).indexOf('body'));
   const slave = await group.start({ brokerId: 1 }, { ...STORE, brokerRole: 'SLAVE' });
   await group.until(() =>
-    /the slave \S+ is refused: the log is damaged from 0 /.test(group.logger.texts('warn').join()),
+    /the slave \S+ is refused: the log is corrupt from 0 /.test(group.logger.texts('warn').join()),
   );
   assert.equal(slave.internals.store.watermarks.wrote, 0);
 
@@ -189,7 +189,7 @@ for (const [field, distance] of Object.entries(DAMAGED_FIELDS)) {
     const advice = (): string => logger.findings!.list().find(({ id }) => id === 'log-damaged')?.advice ?? '';
     await group.until(() => advice().includes('gantryDiscardDamage'));
     const [, number] =
-      /give up 1 message \(T queue 0 offset 1\) and go on, set gantryDiscardDamage=(\d+)/.exec(advice()) ??
+      /discard 1 message \(T queue 0 offset 1\) and continue, set gantryDiscardDamage=(\d+)/.exec(advice()) ??
       assert.fail(advice());
     assert.equal(slave.internals.store.watermarks.wrote, 0);
     await group.ask(master, RequestCode.UPDATE_BROKER_CONFIG, {}, `gantryDiscardDamage=${number}`);

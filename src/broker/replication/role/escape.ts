@@ -9,7 +9,7 @@
 // that were sent meanwhile.
 //
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
-// it is dropped with all that follows it, as in a cut of the log.
+// it is dropped with all that follows it, as in a truncation of the log.
 
 import { type Clock, clearFinding, errorText, type Logger, raiseFinding } from '../../../common/index.ts';
 import { parsePropertyBytes } from '../../../message/index.ts';

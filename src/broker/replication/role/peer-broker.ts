@@ -124,7 +124,7 @@ export class PeerBroker {
       );
       const next = readInteger(ext, 'next') ?? 0;
       if (next <= offset)
-        throw new GantryError('RESPONSE', `its compaction log of ${topic} does not go on at ${offset}`);
+        throw new GantryError('RESPONSE', `its compaction log of ${topic} does not continue at ${offset}`);
       offset = next;
       yield body;
     }

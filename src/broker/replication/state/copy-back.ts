@@ -1,6 +1,6 @@
 // A master with a fixed role may start with a shorter log than its slaves: on a new disk, from a backup, or after a
-// power cut. It then copies the rest back from the slave with the longest log, before it registers or takes a message.
-// By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
+// power failure. It then copies the rest back from the slave with the longest log, before it registers or takes a
+// message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
 import {
   type Clock,
@@ -142,7 +142,7 @@ export class CopyBack {
       // After a mere crash, or if the logs differ, this broker leads all the same. The slave then decides whether to
       // cut its own log.
       if (standing.origin === undefined && standing.stopped === undefined) throw error;
-      logger.warn(`this master goes on without what its slave has: ${errorText(error)}`);
+      logger.warn(`this master continues without what its slave has: ${errorText(error)}`);
     }
     return true;
   }

@@ -117,7 +117,7 @@ export class CopyStatus {
       severity: 'warning',
       text:
         `For ${seconds} s this slave has not copied the ${late.map(([table]) => table).join(', ')} of its master ` +
-        `${this.#masterAddr}: ${[...reasons].join('; ')}. After a failover it would go on from its older copy.`,
+        `${this.#masterAddr}: ${[...reasons].join('; ')}. After a failover it would continue from its older copy.`,
       advice: 'Check that the master runs, and that both have the same innerClientAuthenticationCredentials.',
     });
   }

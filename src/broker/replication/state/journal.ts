@@ -66,7 +66,7 @@ export class Journal {
     return this.#deps.store.maxOffsetInQueue(JOURNAL_TOPIC, 0, false);
   }
 
-  /** Goes on from a saved position, which a power cut may have left beyond the end. @throws as `lowerTo` */
+  /** Goes on from a saved position, which a power failure may have left beyond the end. @throws as `lowerTo` */
   begin(position: number): void {
     this.applied = position;
     this.lowerTo(this.end);

@@ -121,7 +121,8 @@ function endKind({ logger, peerClock: clock, store, topics }: QueueKindDependenc
         for (const [queueId, maxOffset] of theirs) lacking.push({ topic, queueId, maxOffset });
       });
       await queues.continueQueues(lacking);
-      if (lacking.length > 0) logger.info(`${lacking.length} queues without a message here go on at the master's ends`);
+      if (lacking.length > 0)
+        logger.info(`${lacking.length} queues without a message here continue at the master's ends`);
       reportDiffering(logger, [...differing]);
     },
     files() {

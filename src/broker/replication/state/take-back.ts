@@ -40,7 +40,8 @@ export async function takeBackProgress(deps: Dependencies, registration: NameSer
   for (const [, address] of members) {
     if (address === brokerAddress) continue;
     await takeFrom(deps, new PeerBroker(invoke, address)).then(
-      () => logger.info(`after the crash, this master goes on from the progress that its slave ${address} has copied`),
+      () =>
+        logger.info(`after the crash, this master continues from the progress that its slave ${address} has copied`),
       (error: unknown) =>
         logger.info(`the progress of the slave ${address} is not taken, so more may be repeated: ${errorText(error)}`),
     );

@@ -9,7 +9,7 @@ export function addCompaction(parent: Command): void {
       'after',
       helpText({
         notes: 'The store may be in use; what is written meanwhile may then look unfinished.',
-        failsIf: 'something is damaged',
+        failsIf: 'something is corrupt',
         examples: ['gantry store compaction ~/store', 'gantry store compaction /var/lib/mq --json'],
       }),
     )

@@ -12,7 +12,7 @@ export function addConvert(parent: Command): void {
       helpText({
         notes: `The broker must be stopped. The original stays as it is, and the copy is compared with it.
 Queue offsets and consumers' progress stay. Offset ids of messages change.`,
-        failsIf: 'the store is in use or damaged, or has compacted topics',
+        failsIf: 'the store is in use or corrupt, or has compacted topics',
         examples: [
           'gantry store convert ~/store --layout dledger --dLegerSelfId n0 --to ~/store-n0',
           'gantry store convert ~/store-n0 --layout plain --to ~/store-plain',

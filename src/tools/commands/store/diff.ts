@@ -12,7 +12,7 @@ export function addDiff(parent: Command): void {
       'after',
       helpText({
         notes: 'Messages are paired by topic, queue and queue offset.',
-        failsIf: 'the stores differ, or one is damaged',
+        failsIf: 'the stores differ, or one is corrupt',
         examples: ['gantry store diff ~/store /backup/store', 'gantry store diff master/store slave/store --strict'],
       }),
     )

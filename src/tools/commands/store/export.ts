@@ -11,7 +11,7 @@ export function addExport(parent: Command): void {
       helpText({
         notes: `Deleted topics and the broker's internal ones are left out, unless --topic names one.
 So are messages that still wait for their time or their commit, and consumer offsets.`,
-        failsIf: 'something that had to be read is damaged',
+        failsIf: 'something that had to be read is corrupt',
         examples: [
           'gantry store export ~/store -t orders --since 1d --to orders.jsonl',
           'gantry store export ~/store -t orders --to-store /tmp/orders',

@@ -12,7 +12,7 @@ export function addGrep(parent: Command): void {
       'after',
       helpText({
         notes: 'Compressed bodies are searched too. Finding nothing is no failure.',
-        failsIf: 'something that had to be read is damaged',
+        failsIf: 'something that had to be read is corrupt',
         examples: [
           'gantry store grep ~/store "customer 4711" --since 2h',
           'gantry store grep ~/store -Ei "time(d )?out" -t orders',

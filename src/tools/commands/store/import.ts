@@ -10,7 +10,7 @@ export function addImport(parent: Command): void {
       'after',
       helpText({
         notes: 'A line needs "topic" and "body". One bad line refuses the whole import.',
-        failsIf: 'the source is not valid, or the store is damaged or in use',
+        failsIf: 'the source is not valid, or the store is corrupt or in use',
         examples: ['gantry store import ~/store orders.jsonl', 'gantry store import ~/store /tmp/orders --write'],
       }),
     )

@@ -24,7 +24,7 @@ ones first. If the command is interrupted, run it again.
 
 A running broker moves in three steps, with a restart after each. The command waits until older units are copied,
 compares both kinds, and prints the settings of the next step. --write saves them in the broker's configuration file.`,
-        failsIf: 'the store is in use or damaged, or switching is not safe',
+        failsIf: 'the store is in use or corrupt, or switching is not safe',
         examples: [
           'gantry store migrate ~/store -c broker.conf --to rocksdb --write',
           'gantry store migrate -b broker-a --to rocksdb',

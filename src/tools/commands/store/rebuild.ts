@@ -9,7 +9,7 @@ export function addRebuild(parent: Command): void {
     .option('--timer', 'timer log and wheel')
     .option('--offsets', 'consumer offsets: saved ones stay, and lost ones are filled in')
     .option('--reader <topic@group...>', 'with --offsets: a group that reads a topic')
-    .option('--since <time>', 'with --offsets: where lost ones go on (default: the oldest message)', pointInTime)
+    .option('--since <time>', 'with --offsets: where lost ones continue (default: the oldest message)', pointInTime)
     .addOption(new Option('--to <directory>', 'build in this new folder, and only read the store').conflicts('write'))
     .option('--write', WRITE_HELP)
     .addHelpText(
@@ -17,7 +17,7 @@ export function addRebuild(parent: Command): void {
       helpText({
         notes: `The default is --queues --index. New files are built beside the old ones, then swapped.
 The broker must be stopped for --write.`,
-        failsIf: 'the log is damaged, or the store is in use',
+        failsIf: 'the log is corrupt, or the store is in use',
         examples: [
           'gantry store rebuild ~/store --write',
           'gantry store rebuild ~/store --queues --to /tmp/rebuilt',

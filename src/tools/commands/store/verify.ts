@@ -9,8 +9,8 @@ export function addVerify(parent: Command): void {
       'after',
       helpText({
         notes: `It checks queues, index, timer, pop records, compaction logs and config files, and changes nothing.
-While a broker runs, what it is just writing may look damaged.`,
-        failsIf: 'something is damaged',
+While a broker runs, what it is just writing may look corrupt.`,
+        failsIf: 'something is corrupt',
         examples: [
           'gantry store verify ~/store',
           'gantry store verify /var/lib/mq -c broker.conf --report report.json',

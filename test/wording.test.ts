@@ -1,0 +1,57 @@
+// Users search for the field's own terms, so no text that the program prints may paraphrase them.
+
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { sep } from 'node:path';
+import { test } from 'node:test';
+import { tokenizer, tokTypes } from 'acorn';
+import { transformSync } from 'esbuild';
+
+/** Each paraphrase, and the term to use for it. */
+const TERMS: ReadonlyArray<[paraphrase: RegExp, term: string]> = [
+  [/\bpower cuts?\b/, 'power failure'],
+  [/\bcut(s|ting)?\b/, 'truncate'],
+  [/\b(un)?mend(s|ed|ing)?\b/, 'repair'],
+  [/\b(un)?sound\b/, 'intact'],
+  [/\bdamage[ds]?\b|\bspoil/, 'corrupt'],
+  [/\borderly (stop|close|shutdown)|\bgood order|\b(stop|stopped|closed) in order/, 'graceful shutdown'],
+  [/\bvouch/, 'confirm'],
+  [/\bmajority\b/, 'quorum'],
+  [/\bshar(e|es|ing) out\b/, 'rebalance or assign'],
+  [/\bout of sight\b/, 'invisible'],
+  [/\banew\b/, 'again'],
+];
+/** Released names stay: files, options, ids, and the values `cut` and `power cut`. */
+const RELEASED_NAMES = /\S*[\w*][/.-]damaged\S*|\.damaged\S*|gantry\/\w+|=cut|set it to cut|cut truncates|^power cut$/g;
+
+/** The strings of a source that have more than one word. Comments and names are not among them. */
+function textsOf(path: string): string[] {
+  const { code } = transformSync(readFileSync(path, 'utf8'), { loader: path.endsWith('x') ? 'tsx' : 'ts' });
+  return [...tokenizer(code, { ecmaVersion: 'latest', sourceType: 'module' })]
+    .filter(({ type }) => type === tokTypes.string || type === tokTypes.template)
+    .map((token) => String(Reflect.get(token, 'value')))
+    .filter((text) => text.includes(' '));
+}
+
+const texts = readdirSync('src', { recursive: true, encoding: 'utf8' })
+  .filter((name) => /\.tsx?$/.test(name) && !/\.(test|d)\./.test(name))
+  .map((name) => `src/${name.replaceAll(sep, '/')}`)
+  .flatMap((path) => textsOf(path).map((text) => ({ path, text })));
+
+test('logs, errors, help, findings and descriptions use the standard terms', () => {
+  assert.ok(texts.length > 5000);
+  const wrong = texts.flatMap(({ path, text }) => {
+    const prose = text.replace(RELEASED_NAMES, '').toLowerCase();
+    const [, term] = TERMS.find(([paraphrase]) => paraphrase.test(prose)) ?? [];
+    return term === undefined ? [] : `${path}: write "${term}" in: ${text}`;
+  });
+  assert.deepEqual(wrong, []);
+});
+
+test('no text sends the user to mqadmin for what Gantry has a command for', () => {
+  const onlyInMqadmin = ['addBroker', 'haStatus'];
+  const wrong = texts.filter(({ text }) =>
+    [...text.matchAll(/mqadmin ([a-z]+[A-Z]\w+)/g)].some(([, name]) => !onlyInMqadmin.includes(name!)),
+  );
+  assert.deepEqual(wrong, []);
+});
