@@ -126,8 +126,9 @@ function* mixedVersions(present: readonly MemberState[]): Iterable<Finding> {
     id: 'member-copies-less',
     severity: 'note',
     figures: { addresses: older.join(', ') },
-    text: `${older.join(' and ')} run RocketMQ or an older Gantry. Such a member does not copy users, live settings, pending resets, deletions or the ends of queues whose messages have expired, and would lead without them.`,
-    advice: 'Change users and settings on every member. Give such a member a copy of a store, not an empty disk.',
+    text: `${older.join(' and ')} run RocketMQ or an older Gantry. Such a member does not copy users, live settings, pending resets, deletions or the ends of queues whose messages have expired, and would lead without them. If a topic is deleted and created again, it may serve the old messages in place of new ones.`,
+    advice:
+      'Change users and settings on every member. Delete a topic on every member too, before you create it again. Give such a member a copy of a store, not an empty disk.',
   };
 }
 
