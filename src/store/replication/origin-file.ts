@@ -41,9 +41,10 @@ export class OriginFile {
     this.#path = `${this.#folder}/replica`;
   }
 
-  /** Differs between any two copies of the file. It is undefined if there is no file. */
+  /** Differs between any two copies of the file, also where files have no birth time. It is undefined without a file. */
   get identity(): string | undefined {
-    return this.#fs.stat(this.#path) && this.#identityOf(this.#path);
+    const stat = this.#fs.stat(this.#path);
+    return stat && `${this.#identityOf(this.#path)}-${stat.modifiedMs}`;
   }
 
   /** Returns undefined if the file is missing, damaged or a copy. @throws GantryError IO */
