@@ -27,6 +27,11 @@ export interface FileHandle {
    * the first one is not in memory, if this system has no such reads, or if anything fails.
    */
   readCached?(target: Uint8Array, targetStart: number, length: number, position: number): number;
+  /**
+   * Returns one byte for each page of a range, whose lowest bit says whether the page cache has it. Returns undefined if
+   * the system can't tell. `position` is a multiple of the page size.
+   */
+  cachedPages?(position: number, length: number): Uint8Array | undefined;
   /** Writes all bytes or throws. */
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void;
   /** Writes all bytes or fails. The source must not change before `done`. */

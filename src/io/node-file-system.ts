@@ -10,6 +10,7 @@ import { loadFileMapper } from './mmap.ts';
 import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
+import { cachedPages } from './page-cache.ts';
 import { adviseRandom } from './read-advice.ts';
 
 class NodeFileHandle implements FileHandle {
@@ -52,6 +53,10 @@ class NodeFileHandle implements FileHandle {
     // more.
     this.readNoMore();
     return readCached(this.fd, target, targetStart, length, position);
+  }
+
+  cachedPages(position: number, length: number): Uint8Array | undefined {
+    return cachedPages(this.fd, position, length);
   }
 
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {

@@ -445,7 +445,7 @@ export class MessageStore {
     return this.#readers.units(topic, queueId, offset, count, units, ready);
   }
 
-  /** Tells whether a physical offset is so far back that its data counts as old (`accessMessageInMemoryHotRatio`). */
+  /** Tells whether a physical offset counts as cold (`accessMessageInMemoryHotRatio`, `coldDataScanEnable`). */
   isCold(offset: number): boolean {
     return this.#reader.isCold(offset);
   }

@@ -37,6 +37,21 @@ export interface BrokerOptions extends ServerOptions {
   advertise?: string;
   dashboardPort?: string;
   dashboard?: boolean;
+  enableProxy?: boolean;
+  proxyConfigPath?: string;
+}
+
+export interface ProxyCommandOptions extends ServerOptions {
+  namesrvAddr?: string;
+  /** RocketMQ's name for `configFile`. */
+  proxyConfigPath?: string;
+  proxyMode?: string;
+  brokerConfigPath?: string;
+}
+
+export interface ContainerOptions extends ServerOptions {
+  namesrvAddr?: string;
+  brokerConfigFiles?: string;
 }
 
 export type EnvironmentVariables = Readonly<Record<string, string | undefined>>;
@@ -110,23 +125,24 @@ export function namesrvSettings(options: ServerOptions, portOption = '--port'): 
 
 /** Reads the settings of a proxy. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
 export function proxySettings(
-  options: Omit<ServerOptions, 'logLevel'> & { namesrvAddr?: string },
+  options: Omit<ProxyCommandOptions, 'logLevel'>,
   environment: EnvironmentVariables,
   portOption = '--port',
 ): Settings {
   const overrides: Override[] = [];
   add(overrides, 'grpcServerPort', options.port, portOption);
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
-  const input = {
-    file: options.configFile === undefined ? undefined : readSettingsFile(options.configFile),
-    strict: options.strict ?? false,
-  };
+  add(overrides, 'proxyMode', options.proxyMode, '-pm');
+  add(overrides, 'brokerConfigPath', options.brokerConfigPath, '-bc');
+  const path = options.proxyConfigPath ?? options.configFile;
+  const input = { file: path === undefined ? undefined : readSettingsFile(path), strict: options.strict ?? false };
   return withNamesrvAddr(environment, overrides, () => readProxySettings({ ...input, overrides }));
 }
 
 /** Reads the settings of a broker container. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
-export function containerSettings(options: ServerOptions & { namesrvAddr?: string }): Settings {
+export function containerSettings(options: ContainerOptions): Settings {
   const overrides: Override[] = [];
+  add(overrides, 'brokerConfigPaths', options.brokerConfigFiles, '-b');
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, '--port');
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');

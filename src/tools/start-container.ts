@@ -10,14 +10,11 @@ import { BrokerContainer, configPaths, Supervisor } from './container/index.ts';
 import { ExitCode } from './exit.ts';
 import { checkListening, listenHost } from './open-broker.ts';
 import { run } from './run-server.ts';
-import { containerSettings, type EnvironmentVariables, printed, type ServerOptions } from './server-settings.ts';
+import { type ContainerOptions, containerSettings, type EnvironmentVariables, printed } from './server-settings.ts';
 
 const STOP_GRACE_MS = 1_000;
 
-export async function startContainer(
-  options: ServerOptions & { namesrvAddr?: string },
-  environment: EnvironmentVariables,
-): Promise<number> {
+export async function startContainer(options: ContainerOptions, environment: EnvironmentVariables): Promise<number> {
   const settings = containerSettings(options);
   if (printed(settings, options)) return ExitCode.OK;
   // Without a file, listen only locally, like gantry start: there is no access control.

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Settings } from '../common/config/index.ts';
 import { splitEntries, systemClock } from '../common/index.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
-import { ExitCode } from './exit.ts';
+import { CommandFailure, ExitCode } from './exit.ts';
 import { checkListening, listenHost, openBroker, planBroker, takeStore } from './open-broker.ts';
 import { run } from './run-server.ts';
 import {
@@ -15,6 +15,7 @@ import {
   type EnvironmentVariables,
   hostBrokerName,
   namesrvSettings,
+  type ProxyCommandOptions,
   printed,
   proxySettings,
   type ServerOptions,
@@ -64,9 +65,23 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
 
 /** Runs `gantry broker`. */
 export async function startBroker(options: BrokerOptions, environment: EnvironmentVariables): Promise<number> {
+  const { enableProxy, proxyConfigPath, strict = false } = options;
+  if (!enableProxy && proxyConfigPath !== undefined) {
+    throw new CommandFailure('--proxyConfigPath needs --enable-proxy', ExitCode.USAGE);
+  }
+  const proxy = enableProxy ? proxySettings({ strict, ...(proxyConfigPath && { proxyConfigPath }) }, {}) : undefined;
+  return runBroker(options, environment, proxy);
+}
+
+/** With the settings of a proxy, this is RocketMQ's local mode. */
+async function runBroker(given: BrokerOptions, environment: EnvironmentVariables, proxy?: Settings): Promise<number> {
+  // As in RocketMQ, the name servers of the proxy's file count for the broker too.
+  const namesrvAddr = given.namesrvAddr ?? (proxy?.isGiven('namesrvAddr') ? proxy.text('namesrvAddr') : undefined);
+  const options = { ...given, ...(namesrvAddr !== undefined && { namesrvAddr }) };
   const settings = brokerSettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
   const plan = await planBroker(settings, listenHost(settings), options, hostBrokerName());
+  if (proxy !== undefined) await checkListening(proxy, plan.host, 'grpcServerPort', 'grpcServerPort');
   settings.warnings.push(...warningsOfLoneBroker(plan.store));
   if (
     splitEntries(settings.text('namesrvAddr') ?? '').length === 0 &&
@@ -76,14 +91,15 @@ export async function startBroker(options: BrokerOptions, environment: Environme
       'no name server is configured, so clients cannot find this broker: set namesrvAddr or use -n',
     );
   }
-  return run(options, [settings], async (running, logger) => {
+  return run(options, proxy === undefined ? [settings] : [settings, proxy], async (running, logger) => {
     const undoStore = takeStore(plan, running);
     const { broker, facts } = await openBroker(plan, undefined, environment, running, logger);
     undoStore.keep();
+    const grpc = proxy && (await openLocalProxy(proxy, plan.host, broker, settings, running, logger));
     const dashboard = settings.isGiven('gantryDashboardPort')
       ? await openDashboard({ settings, options, environment }, broker, running, logger)
       : undefined;
-    return { namesrv: undefined, broker: facts, dashboard };
+    return { namesrv: undefined, broker: facts, grpc, dashboard };
   });
 }
 
@@ -118,12 +134,19 @@ export async function startController(options: ControllerCommandOptions): Promis
 }
 
 /** Runs `gantry proxy`. */
-export async function startProxy(
-  options: ServerOptions & { namesrvAddr?: string },
-  environment: EnvironmentVariables,
-): Promise<number> {
+export async function startProxy(options: ProxyCommandOptions, environment: EnvironmentVariables): Promise<number> {
   const settings = proxySettings(options, environment);
   if (printed(settings, options)) return ExitCode.OK;
+  // Earlier releases ran no broker for a file that says LOCAL, so the command line must ask for one too.
+  const wantsBroker = options.proxyMode !== undefined || options.brokerConfigPath !== undefined;
+  if (wantsBroker && settings.text('proxyMode')?.toUpperCase() === 'LOCAL') {
+    const { configFile: _file, port: _port, ...shared } = options;
+    const configFile = settings.text('brokerConfigPath');
+    const own = proxySettings(options, {});
+    const host = configFile === undefined && own.file === undefined ? { host: LOOPBACK } : {};
+    return runBroker({ ...host, ...shared, ...(configFile && { configFile }) }, environment, own);
+  }
+  if (options.brokerConfigPath !== undefined) settings.warnings.push('-bc has no effect without -pm local');
   // Without a file, listen only locally, like gantry start: there is no access control.
   const host = options.host ?? (settings.file === undefined ? LOOPBACK : '0.0.0.0');
   return run(options, [settings], async (running, logger) => {

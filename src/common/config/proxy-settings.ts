@@ -386,8 +386,8 @@ const PROXY = {
   brokerConfigPath: {
     type: 'text',
     default: null,
-    unneeded: true,
-    text: 'Java: file of the broker in local mode; gantry start -c reads it.',
+    config: 'none',
+    text: 'With gantry proxy -pm local: the configuration file of the broker that runs in the same process.',
   },
   enablePrintJstack: {
     type: 'bool',

@@ -233,7 +233,7 @@ export const FILES = {
   warmMapedFileEnable: {
     type: 'bool',
     default: false,
-    text: 'Fill each new CommitLog file with zeros before it is used, and keep it in memory. It evens out the time of sends, but costs extra writing.',
+    text: 'Fill each new CommitLog file with zeros before it is used, and lock the newest part of the log in memory. It evens out the time of sends, but costs extra writing. Locking needs Linux, the optional package koffi and an ulimit -l of two files; without them the log says so.',
   },
   flushLeastPagesWhenWarmMapedFile: {
     type: 'int',

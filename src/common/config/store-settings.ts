@@ -35,15 +35,14 @@ const OTHERS = {
   coldDataScanEnable: {
     type: 'bool',
     default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ asks the system which messages are in memory. Gantry judges by their age.',
+    text: 'For coldDataFlowControlEnable: count a message as old if the page cache lacks it, instead of judging by accessMessageInMemoryHotRatio. It needs Linux and the optional package koffi; without them the log says so.',
   },
   sampleSteps: {
     type: 'int',
     default: 32,
     unit: 'pages',
     unneeded: true,
-    text: 'How exactly coldDataScanEnable of RocketMQ looks: it checks one page out of this many.',
+    text: 'How exactly coldDataScanEnable of RocketMQ looks: it checks one page out of this many. Gantry checks the first page of each message.',
   },
 
   // Settings for Java's threads, locks and mapped memory.
@@ -155,7 +154,7 @@ const OTHERS = {
   enableBuildConsumeQueueConcurrently: {
     type: 'bool',
     default: false,
-    text: 'Use several threads at a start if many messages are missing in their queues. On two cores this took more CPU and saved no time.',
+    text: 'Let two threads parse the log if a start must scan much of it. Unlike in RocketMQ, it changes nothing while the broker runs: new messages always reach their queues on the main thread. On two cores it took more CPU and saved no time.',
   },
   batchDispatchRequestThreadPoolNums: {
     type: 'int',

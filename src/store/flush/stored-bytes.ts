@@ -1,7 +1,13 @@
 // Sums up the lengths of a store's files. RocketMQ calls this DefaultMessageStore#getMajorFileSize.
 
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import {
+  BATCH_UNIT_BYTES,
+  CombinedQueues,
+  CQ_UNIT_BYTES,
+  EXT_UNIT_BYTES,
+  type QueueKinds,
+} from '../consume-queue/index.ts';
 import type { IndexService } from '../index-file/index.ts';
 
 /** Returns the bytes of log, queues and index together. */
@@ -9,4 +15,19 @@ export function storedBytes(log: CommitLog, kinds: QueueKinds, index: IndexServi
   let bytes = log.files.length * log.fileSize + (index?.storedBytes ?? 0) + kinds.queues.storedBytes;
   for (const queue of kinds.batch.all()) for (const file of queue.stream.files) bytes += file.size;
   return bytes;
+}
+
+/**
+ * Returns the bytes of queues and index for each byte of the log. It counts units, because a file has its full length
+ * from the start. A unit in RocksDB counts like one in a file.
+ */
+export function derivedRatio(log: CommitLog, kinds: QueueKinds, index: IndexService | undefined): number {
+  const copies = kinds.queues instanceof CombinedQueues ? 2 : 1;
+  const unitBytes = copies * CQ_UNIT_BYTES + (kinds.ext === undefined ? 0 : EXT_UNIT_BYTES);
+  let bytes = 0;
+  for (const { minOffset, maxOffset } of kinds.queues.all()) bytes += (maxOffset - minOffset) * unitBytes;
+  for (const { firstUnit, endUnit } of kinds.batch.all()) bytes += (endUnit - firstUnit) * BATCH_UNIT_BYTES;
+  // The oldest file of the index may begin long before the log does.
+  const indexFrom = index?.describe()[0]?.header.beginPhyOffset ?? 0;
+  return bytes / Math.max(1, log.wrote - log.minimum) + (index?.usedBytes ?? 0) / Math.max(1, log.wrote - indexFrom);
 }

@@ -287,6 +287,12 @@ export class IndexService implements DerivedStore {
     return this.#files.length * this.#layout.fileBytes;
   }
 
+  /** The bytes of the units in use, each with its part of its file's slots. */
+  get usedBytes(): number {
+    const { fileBytes, units } = this.#layout;
+    return this.#files.reduce((sum, { header }) => sum + (header.unitCount * fileBytes) / units, 0);
+  }
+
   /**
    * Durably removes files that end below `minPhysicalOffset`, except the last. Returns their number.
    * @throws GantryError IO.

@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import type { BrokerSnapshot } from '../../broker/index.ts';
-import { bytesText, countText, durationText, percentText } from '../../common/index.ts';
+import type { BrokerSnapshot, LogGrowth } from '../../broker/index.ts';
+import { bytesText, countText, durationText, percentText, timeText } from '../../common/index.ts';
+import type { Cluster } from '../cluster.ts';
 import { ExitCode } from '../exit.ts';
 import { facts, print, printJson } from '../output/index.ts';
 import { clusterCommand, onCluster } from './cluster-command.ts';
@@ -18,6 +19,10 @@ export interface Forecast {
   readonly bytesPerDay: number;
   /** For how long the rate was measured. It is undefined if the rate was assumed. */
   readonly measuredMs: number | undefined;
+  /** When the peak began, if the rate is that of the peak. */
+  readonly peakAtMs?: number | undefined;
+  /** The bytes on disk for each byte of the log: the log itself, its queues and the index. */
+  readonly withDerived: number;
   readonly hours: number;
   /** The value of `gantryLocalReservedBytes`, if the log reaches it in less than `hours`. */
   readonly keptBytes?: number | undefined;
@@ -53,12 +58,12 @@ interface BucketForecast {
 }
 
 const DAY_MS = 86_400_000;
-/** Each message takes one unit of its queue and one of the index. */
+/** For a broker of an earlier release, each message is assumed to take one unit of its queue and one of the index. */
 const DERIVED_BYTES_PER_MESSAGE = 40;
 
 export function addCapacity(program: Command, ends: Ends): void {
   clusterCommand(program, 'capacity', 'Work out whether and when each disk will be full.', {
-    notes: 'The rate is the mean over the messages in the log, or since the start if that is higher.',
+    notes: 'The rate is that of the busiest hour in the log, or the mean since the start if that is higher.',
     failsIf: 'a broker did not tell its figures',
     examples: ['gantry capacity', 'gantry capacity --rate 5MB --hours 168 --copies 3'],
   })
@@ -68,8 +73,9 @@ export function addCapacity(program: Command, ends: Ends): void {
     .action(
       onCluster(async (cluster, assumed: Assumptions) => {
         const reports = await cluster.reports();
-        const rows = reports.map(({ address, report, error = 'the broker does not tell the size of its disk' }) => {
-          const forecast = report && forecastOf(report.broker, assumed);
+        const growths = await Promise.all(reports.map(({ address, report }) => report && growthOf(cluster, address)));
+        const rows = reports.map(({ address, report, error = 'the broker does not tell the size of its disk' }, i) => {
+          const forecast = report && forecastOf(report.broker, assumed, growths[i]);
           return { address, forecast, error: forecast === undefined ? error : undefined };
         });
         const texts = rows.map(({ forecast, error }) =>
@@ -82,12 +88,24 @@ export function addCapacity(program: Command, ends: Ends): void {
     );
 }
 
-export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Forecast | undefined {
+/** A broker of an earlier release answers with RocketMQ's table, which has none of these fields. */
+async function growthOf(cluster: Cluster, address: string): Promise<Partial<LogGrowth>> {
+  const { body } = await cluster.ask(address, 'GET_BROKER_RUNTIME_INFO', { gantryGrowth: true });
+  return JSON.parse(Buffer.from(body).toString());
+}
+
+export function forecastOf(
+  broker: BrokerSnapshot,
+  assumed: Assumptions,
+  growth: Partial<LogGrowth> = {},
+): Forecast | undefined {
   const { disk, log, retention, totals } = broker;
   if (disk?.totalBytes === undefined) return undefined;
   const { hours = retention.hours, copies = 1 + broker.replication.replicas.length } = assumed;
-  const withDerived = 1 + (DERIVED_BYTES_PER_MESSAGE * totals.messagesIn) / Math.max(1, totals.bytesIn);
-  const { perMs, measuredMs } = assumed.rate === undefined ? measuredRate(broker) : { perMs: assumed.rate / 1000 };
+  const { derivedRatio = (DERIVED_BYTES_PER_MESSAGE * totals.messagesIn) / Math.max(1, totals.bytesIn) } = growth;
+  const withDerived = 1 + derivedRatio;
+  const rate: Rate = assumed.rate === undefined ? measuredRate(broker, growth) : { perMs: assumed.rate / 1000 };
+  const { perMs, measuredMs, peakAtMs } = rate;
   const bytesPerDay = perMs * DAY_MS * withDerived;
   const limit = Math.min(disk.forcedAt ?? 1, disk.fullAt);
   const { freeBytes, share, disks } = spaceOf(log, { ...disk, totalBytes: disk.totalBytes }, limit);
@@ -104,6 +122,8 @@ export function forecastOf(broker: BrokerSnapshot, assumed: Assumptions): Foreca
   return {
     bytesPerDay,
     measuredMs,
+    peakAtMs,
+    withDerived,
     hours,
     ...(ofBytes < ofHours && { keptBytes: retention.bytes }),
     copies,
@@ -148,7 +168,9 @@ function spaceOf(
   return { freeBytes, share, disks };
 }
 
-function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: number; measuredMs?: number } {
+type Rate = { perMs: number; measuredMs?: number; peakAtMs?: number };
+
+function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot, { peak }: Partial<LogGrowth>): Rate {
   const over = (bytes: number, sinceMs: number) => ({
     perMs: bytes / Math.max(1, atMs - sinceMs),
     measuredMs: atMs - sinceMs,
@@ -157,7 +179,9 @@ function measuredRate({ atMs, bootMs, log, totals }: BrokerSnapshot): { perMs: n
   // The rate since the start counts the bytes that producers sent. The growth of the log would overstate it on a slave
   // that is catching up.
   const sinceStart = over(totals.bytesIn, bootMs);
-  return sinceStart.perMs > ofLog.perMs ? sinceStart : ofLog;
+  const mean = sinceStart.perMs > ofLog.perMs ? sinceStart : ofLog;
+  if (peak === undefined || peak.perMs <= mean.perMs) return mean;
+  return { perMs: peak.perMs, measuredMs: peak.toMs - peak.fromMs, peakAtMs: peak.fromMs };
 }
 
 function forecastText(forecast: Forecast): string {
@@ -171,6 +195,8 @@ function forecastText(forecast: Forecast): string {
   const remedy = hoursThatFit ? `add space, or set fileReservedTime to ${hoursThatFit} or less` : 'add space';
   return facts([
     ['growth', `${bytesText(bytesPerDay)} a day, ${source}`],
+    ['peak', forecast.peakAtMs === undefined ? undefined : `this rate began at ${timeText(forecast.peakAtMs)}`],
+    ['derived', `queues and index add ${percentText(forecast.withDerived - 1)} to the log`],
     ['needs', `${bytesText(neededBytes)} to keep ${kept}`],
     [`${copies} copies`, copies > 1 ? `${bytesText(copies * neededBytes)} on all disks together` : undefined],
     [

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { ServerOptions } from '../server-settings.ts';
+import type { ProxyCommandOptions } from '../server-settings.ts';
 import { command, type Ends } from './frame.ts';
 import { addServerOptions } from './server-options.ts';
 
@@ -16,9 +16,10 @@ gantry start serves gRPC clients by itself. Without -c or --host the proxy liste
 
 Examples:
   gantry proxy -n 10.0.0.1:9876 --host 0.0.0.0
-  gantry proxy -c rmq-proxy.json`,
+  gantry proxy -c rmq-proxy.json
+  gantry proxy -pm local -pc rmq-proxy.json -bc broker.conf`,
     )
-    .action(async (options: ServerOptions & { namesrvAddr?: string }) => {
+    .action(async (options: ProxyCommandOptions) => {
       const { startProxy } = await import('../start.ts');
       ends(await startProxy(options, process.env));
     });

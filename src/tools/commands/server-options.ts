@@ -2,8 +2,45 @@
 
 import { type Command, Option } from 'commander';
 
+const PROXY_FILE: OptionText = ['--proxyConfigPath <file>', "read the proxy's rmq-proxy.json; also -pc"];
+const UNUSED_NAME_SERVERS: OptionText = ['-n, --namesrvAddr <addresses>', 'has no effect, as in RocketMQ'];
+
+type OptionText = readonly [flags: string, description: string];
+
+/** The further options of RocketMQ's start script for each server. */
+const SCRIPT_OPTIONS: Readonly<Record<string, readonly OptionText[]>> = {
+  namesrv: [UNUSED_NAME_SERVERS],
+  controller: [UNUSED_NAME_SERVERS],
+  broker: [['--enable-proxy', 'also serve gRPC clients'], PROXY_FILE],
+  proxy: [
+    PROXY_FILE,
+    ['--proxyMode <mode>', 'cluster, or local to run a broker in this process; also -pm'],
+    ['--brokerConfigPath <file>', "in local mode, read the broker's configuration file; also -bc"],
+  ],
+  container: [
+    ['-m, --printImportantConfig', 'print the important settings in force, and exit'],
+    ['-b, --brokerConfigFiles <files>', "the brokers' files, separated by colons, instead of brokerConfigPaths"],
+  ],
+};
+const TWO_LETTERS: Readonly<Record<string, string>> = {
+  '-pc': '--proxyConfigPath',
+  '-pm': '--proxyMode',
+  '-bc': '--brokerConfigPath',
+};
+
+/** Commander would read `-pc` as `-p -c`. It still does for a command that runs no proxy. */
+function addScriptOptions(cmd: Command): Command {
+  for (const [flags, description] of SCRIPT_OPTIONS[cmd.name()] ?? []) cmd.option(flags, description);
+  const parse = cmd.parseOptions.bind(cmd);
+  cmd.parseOptions = (words) => {
+    if (cmd.name() !== 'proxy' && !words.includes('--enable-proxy')) return parse(words);
+    return parse(words.map((word) => word.replace(/^-\w\w(?==|$)/, (flag) => TWO_LETTERS[flag] ?? flag)));
+  };
+  return cmd;
+}
+
 export function addServerOptions(cmd: Command, port: string): Command {
-  return cmd
+  return addScriptOptions(cmd)
     .option('-c, --configFile <file>', "read RocketMQ's configuration file")
     .option('-p, --printConfigItem', 'print all settings in force, and exit')
     .option('--host <address>', 'listen on this address; 0.0.0.0 means all of this machine')
