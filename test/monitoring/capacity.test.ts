@@ -8,8 +8,13 @@ const HOUR_MS = 3_600_000;
 const FILE_BYTES = 65_536;
 
 test('capacity uses the busiest hour and the real size of queues and index, also after a restart', async (t) => {
-  const config = { mappedFileSizeCommitLog: FILE_BYTES, maxMessageSize: 4096, maxHashSlotNum: 100, maxIndexNum: 100_000 };
-  const broker = await startBroker({ config });
+  const storeConfig = {
+    mappedFileSizeCommitLog: FILE_BYTES,
+    maxMessageSize: 4096,
+    maxHashSlotNum: 100,
+    maxIndexNum: 100_000,
+  };
+  const broker = await startBroker({ storeConfig });
   t.after(() => broker.stop());
   const gantry = new Gantry(broker.namesrvAddress);
   const keys = Array.from({ length: 10 }, (_, i) => `key-${i}`);
@@ -18,9 +23,9 @@ test('capacity uses the busiest hour and the real size of queues and index, also
   for (const files of [1, 1, 6, 1, 1]) {
     if (files === 6) peakAtMs = broker.broker.internals.clock.now();
     const end = (Math.floor(wrote() / FILE_BYTES) + files) * FILE_BYTES;
-    for (; wrote() < end - 2000; count++) await broker.publish('orders', 'x'.repeat(200), { keys });
+    for (; wrote() < end - 2000; count++) await broker.publish('orders', { body: 'x'.repeat(200), keys });
     await broker.advance('1h');
-    for (; wrote() < end; count++) await broker.publish('orders', 'x'.repeat(200), { keys });
+    for (; wrote() < end; count++) await broker.publish('orders', { body: 'x'.repeat(200), keys });
   }
   // A message has a unit in its queue, and in the index one for its id and one for each key.
   const real = 1 + (count * 20 * (2 + keys.length)) / wrote();
@@ -30,7 +35,7 @@ test('capacity uses the busiest hour and the real size of queues and index, also
     const [{ forecast }] = (await gantry.json('capacity')) as [{ forecast: Forecast }];
     assert.equal(forecast.withDerived.toFixed(1), real.toFixed(1));
     assert.equal(Math.round(forecast.bytesPerDay / forecast.withDerived / 24 / FILE_BYTES), 6);
-    assert.equal(Math.round((forecast.peakAtMs! - peakAtMs) / HOUR_MS), 0);
+    assert.equal(Math.round(Math.abs(forecast.peakAtMs! - peakAtMs) / HOUR_MS), 0);
   }
   assert.match(await gantry.run('capacity'), /\npeak +this rate began at .*\nderived +queues and index add \d+/);
 });
