@@ -1,5 +1,6 @@
 export { topicNames } from '../protocol/index.ts';
 export type { DoubleWriteReport } from './admin/double-write-admin.ts';
+export type { LogGrowth } from './admin/log-growth.ts';
 export { runtimeTable } from './admin/runtime-info.ts';
 export { Broker } from './broker.ts';
 export { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';

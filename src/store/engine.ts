@@ -15,7 +15,7 @@ import { DerivedFlush } from './flush/derived-flush.ts';
 import { DiskGuard } from './flush/disk-guard.ts';
 import { PoolCommit } from './flush/pool-commit.ts';
 import { PutGuard } from './flush/put-guard.ts';
-import { storedBytes } from './flush/stored-bytes.ts';
+import { derivedRatio, storedBytes } from './flush/stored-bytes.ts';
 import { Turns } from './flush/turns.ts';
 import type { FolderUsage } from './folders/index.ts';
 import { EntryWriter } from './ledger/entry-writer.ts';
@@ -51,6 +51,8 @@ export interface StoreFigures {
   /** Measures each folder of a log that has several. */
   readonly logFolders: () => readonly FolderUsage[] | undefined;
   readonly logFiles: number;
+  /** Counts the bytes of queues and index for each byte of the log. It visits every queue. */
+  readonly derivedRatio: () => number;
   readonly syncing: boolean;
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly neededReplicas: number;
@@ -165,6 +167,7 @@ export class Engine {
       logFolder: this.#deps.folders.name,
       logFolders: () => this.#deps.folders.usage(),
       logFiles: this.log.files.length,
+      derivedRatio: () => derivedRatio(this.log, this.#deps.kinds, this.#deps.index),
       syncing: this.log.syncing,
       troubles: { queues: this.derived.trouble, index: this.#deps.index?.trouble },
       neededReplicas: this.replicas.needed,

@@ -23,7 +23,10 @@ test('proxy -pc serves with that file, and runs no broker', async () => {
   assert.doesNotMatch(text, /^ +broker/m);
 });
 
-for (const line of ['proxy -pm local -pc=proxy.json -bc broker.conf', 'broker -c broker.conf --enable-proxy -pc proxy.json']) {
+for (const line of [
+  'proxy -pm local -pc=proxy.json -bc broker.conf',
+  'broker -c broker.conf --enable-proxy -pc proxy.json',
+]) {
   test(`${line} runs a broker with a proxy`, async () => {
     assert.match(await banner(line), /broker +local in .*registers +with 127\.0\.0\.1:1\n.*gRPC/s);
   });

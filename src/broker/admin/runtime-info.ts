@@ -16,6 +16,7 @@ import {
   groupSnapshots,
   type TopicLag,
 } from '../snapshot/index.ts';
+import { logGrowth } from './log-growth.ts';
 
 type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'settings' | 'unread'>;
 
@@ -27,15 +28,18 @@ const POOLS = ['send', 'pull', 'litePull', 'query', 'ack'];
 
 type Lines = Record<string, string | undefined>;
 
-/** If the request has the field `gantryReport`, the answer is a BrokerReport instead of RocketMQ's table. */
+/**
+ * If the request has the field `gantryReport`, the answer is a BrokerReport instead of RocketMQ's table. With
+ * `gantryGrowth` it is a LogGrowth.
+ */
 export function getRuntimeInfo(context: Context, request: Request): void {
   const wantsReport = request.header.bool('gantryReport', false);
+  const wantsGrowth = request.header.bool('gantryGrowth', false);
   const group = request.header.get('consumerGroup');
   answerLater(request, async (responder) => {
     const broker = await brokerSnapshot(context);
-    const body = wantsReport
-      ? Buffer.from(JSON.stringify(await report(context, broker, group)))
-      : toJsonBytes({ table: runtimeTable(context, broker) });
+    const own = wantsGrowth ? await logGrowth(context) : wantsReport && (await report(context, broker, group));
+    const body = own ? Buffer.from(JSON.stringify(own)) : toJsonBytes({ table: runtimeTable(context, broker) });
     responder.respond(ResponseCode.SUCCESS, null, null, body);
   });
 }

@@ -103,6 +103,7 @@ export class NewFiles {
   /** Ends the making of files. Unwanted ones are still removed. */
   close(): void {
     this.#closed = true;
+    this.#deps.warm?.close();
   }
 
   #create(base: number): SegmentFile {

@@ -4,7 +4,7 @@
 // A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
 // the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
 
-import { type Logger, peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
+import { type Clock, type Logger, peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   MAGIC_BLANK,
@@ -33,6 +33,7 @@ import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { TimeSurvey } from '../time-order/index.ts';
 import { BatchReader } from './batch-reader.ts';
+import { ColdPages } from './cold-pages.ts';
 import { DamageNotes } from './damage-notes.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
 import { QueueScan } from './queue-scan.ts';
@@ -59,6 +60,7 @@ export interface QueryResult {
 
 export interface MessageReaderOptions {
   logger: Logger;
+  clock: Clock;
   log: CommitLog;
   kinds: QueueKinds;
   index: IndexService | undefined;
@@ -84,9 +86,11 @@ export class MessageReader {
   readonly #unitView = viewOf(this.#units);
   readonly #notes: DamageNotes;
   readonly #survey: TimeSurvey;
+  readonly #coldPages: ColdPages | undefined;
 
-  constructor({ logger, log, kinds, index, config, memoryBytes, survey }: MessageReaderOptions) {
+  constructor({ logger, clock, log, kinds, index, config, memoryBytes, survey }: MessageReaderOptions) {
     this.#survey = survey;
+    this.#coldPages = config.coldDataScanEnable ? new ColdPages({ log, clock, logger }) : undefined;
     this.#log = log;
     this.#kinds = kinds;
     this.#queues = kinds.queues;
@@ -123,7 +127,13 @@ export class MessageReader {
     result.queueId = queueId;
     if (!isPlain) return this.#batch.scan(queue, request, result, ready);
     const coldBelow = this.#config.coldDataFlowControlEnable ? this.#coldBelow : -1;
-    return this.#scan.run(queue, request, result, coldBelow, ready);
+    const isDone = this.#scan.run(queue, request, result, coldBelow, ready);
+    if (isDone && this.#coldPages !== undefined && this.#config.coldDataFlowControlEnable) {
+      result.coldBytes = 0;
+      for (let i = 0; i < result.count; i++)
+        if (this.isCold(result.positions[i]!)) result.coldBytes += result.sizes[i]!;
+    }
+    return isDone;
   }
 
   units(topic: string, queueId: number, offset: number, count: number, units: QueueUnits, ready: Ready): boolean {
@@ -147,7 +157,7 @@ export class MessageReader {
 
   /** See `MessageStore.isCold`. RocketMQ calls this checkInColdAreaByCommitOffset. */
   isCold(position: number): boolean {
-    return position < this.#coldBelow;
+    return this.#coldPages?.isCold(position) ?? position < this.#coldBelow;
   }
 
   get #coldBelow(): number {

@@ -63,5 +63,5 @@ export function segmentMemory(
 export function warmFiles(config: MessageStoreConfig, fs: FileSystem, logger: Logger): WarmFiles | undefined {
   if (!config.warmMapedFileEnable || config.writeWithoutMmap) return undefined;
   const syncPages = config.flushDiskType === 'SYNC_FLUSH' ? config.flushLeastPagesWhenWarmMapedFile : 0;
-  return new WarmFiles(fs, logger, config.mappedFileSizeCommitLog, syncPages);
+  return new WarmFiles(fs, logger, config.mappedFileSizeCommitLog, syncPages, config.gantrySegments !== 'mapped');
 }
