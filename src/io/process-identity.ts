@@ -4,6 +4,10 @@ import { readFileSync } from 'node:fs';
 
 /** Whether a process has this id. Ids are reused, so it may not be the process that the caller has in mind. */
 export function isAlive(pid: number): boolean {
+  // A zombie has ended, but keeps its id until its parent waits for it, which the first process of a container may never
+  // do. While it has more than one thread, another thread may still be writing.
+  const fields = statFields(pid);
+  if (fields?.[0] === 'Z' && Number(fields[17]) <= 1) return false;
   try {
     process.kill(pid, 0);
     return true;
