@@ -36,8 +36,11 @@ type Request = keyof typeof RequestCode;
 type Fields = ExtFields | null;
 
 export const TIMEOUT_MS = 10_000;
-/** Diagnosis must answer within 2 s, so it takes a server for hung that leaves a simple question open for this long. */
-export const PROMPT_MS = 1500;
+/**
+ * Diagnosis takes a server for hung that leaves a simple question open for this long. The rest of its 2 s is for the
+ * start of the command, and for the questions before and after.
+ */
+export const PROMPT_MS = 1200;
 const NOT_THERE: readonly number[] = [
   ResponseCode.TOPIC_NOT_EXIST,
   ResponseCode.QUERY_NOT_FOUND,
@@ -71,6 +74,16 @@ export class AdminRequests {
   /** Returns a copy that has another time limit. */
   within(timeoutMs: number): AdminRequests {
     return new AdminRequests(this.#invoke, timeoutMs);
+  }
+
+  /** Returns a copy that sends each request only once, and gives the same outcome to all who ask again. */
+  remembering(): AdminRequests {
+    const outcomes = new Map<string, Promise<RemotingResponse>>();
+    return new AdminRequests((...request) => {
+      const key = JSON.stringify(request);
+      if (!outcomes.has(key)) outcomes.set(key, this.#invoke(...request));
+      return outcomes.get(key)!;
+    }, this.#timeoutMs);
   }
 
   /** @throws BrokerError for an answer that is neither a success nor `allowed`. */

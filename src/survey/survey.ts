@@ -2,7 +2,7 @@
 // controllers that those brokers name, and last the replicas that only the controllers know. Only RocketMQ's own
 // requests are needed, so any of the servers may be a Java one.
 
-import { type Clock, errorText } from '../common/index.ts';
+import { type Clock, errorText, pause } from '../common/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { type AdminRequests, PROMPT_MS, type Reported } from './requests.ts';
@@ -88,8 +88,8 @@ export interface Survey {
 
 /** A server that does not answer a simple question in this time counts as absent. */
 export const ANSWER_MS = 3000;
-export const CATCH_UP_MS = 2000;
-const CATCH_UP_LOOKS = 8;
+export const CATCH_UP_MS = 1200;
+const CATCH_UP_LOOK_MS = 200;
 const LOOPBACK = /^(127\.[\d.]+|localhost|\[::1\]):/;
 
 /** @throws GantryError if none of the given name servers answers. */
@@ -100,9 +100,29 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
   let covers = options.covers ?? (() => true);
   const asked = new Map<string, Promise<MemberState>>();
   const ask = (place: BrokerPlace): Promise<MemberState> | MemberState => {
-    const state = members.get(place.address) ?? asked.get(place.address) ?? askMember(requests, place);
+    const state = members.get(place.address) ?? asked.get(place.address) ?? askMember(requests, place).then(lookAhead);
     asked.set(place.address, Promise.resolve(state));
     return state;
+  };
+  // Each server is asked as soon as any other has named it, and the steps below find the answers under way. So the waits
+  // for servers that hang overlap, and don't add up.
+  const once = quick.remembering();
+  const ends = new Map<string, Promise<LogRange>>();
+  const askEarly = (places: readonly BrokerPlace[]): void => places.filter(covers).forEach(ask);
+  const askNames = async (address: string, isGiven: boolean, failures?: unknown[]): Promise<NameServerState> => {
+    const state = await askNameServer(once, address, isGiven, failures);
+    askEarly(placesIn([state]));
+    return state;
+  };
+  const lookAhead = (member: MemberState): MemberState => {
+    for (const address of nameServersOf(member)) void askNames(address, false);
+    for (const address of controllersOf(member)) {
+      void askController(once, address).then(async ({ isLeader }) => {
+        if (isLeader) askEarly(replicaPlaces([{ sets: await setsAt(once, address, [member.brokerName]) }], [member]));
+      });
+    }
+    if (member.isMaster) ends.set(member.address, logOf(quick, clock, member));
+    return member;
   };
   const visit = async (places: readonly BrokerPlace[]): Promise<void> => {
     for (const state of await Promise.all(places.filter(covers).map(ask)))
@@ -115,24 +135,25 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
     // The others know this broker by the address that it advertises.
     members.set(first.report?.broker.address ?? first.address, first);
     covers = ({ brokerName }) => brokerName === first.brokerName;
+    lookAhead(first);
   } else {
-    // The brokers are asked as soon as one name server has named them, so a machine that hangs is waited for only once.
-    const askEarly = (state: NameServerState): void => placesIn([state]).filter(covers).forEach(ask);
-    nameServers.push(...(await askGivenNameServers(quick, start.nameServers, askEarly)));
+    const failures: unknown[] = [];
+    nameServers.push(...(await Promise.all(start.nameServers.map((address) => askNames(address, true, failures)))));
+    if (failures.length > 0 && failures.length === nameServers.length) throw failures[0];
     await visit(placesIn(nameServers));
   }
   const named = new Set([...members.values()].flatMap(nameServersOf));
   for (const { address } of nameServers) named.delete(address);
   const [more, controllers] = await Promise.all([
-    Promise.all([...named].map((address) => askNameServer(quick, address, false))),
-    askControllerGroups(quick, [...members.values()]),
+    Promise.all([...named].map((address) => askNames(address, false))),
+    askControllerGroups(once, [...members.values()]),
   ]);
   nameServers.push(...more);
   await visit([...placesIn(nameServers), ...replicaPlaces(controllers, [...members.values()])]);
 
   const groups = byKey(members.values(), ({ brokerName }) => brokerName);
   const [compared, lag] = await Promise.all([
-    Promise.all(groups.map((group) => compareLogs(quick, clock, group))),
+    Promise.all(groups.map((group) => compareLogs(quick, clock, group, ends))),
     lagOf(requests, groups, clock.now()),
   ]);
   return { nameServers, controllers, members: compared.flat(), ...lag };
@@ -141,19 +162,6 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
 /** The address by which name servers, controllers and clients know a broker. */
 export function advertised({ address, report }: MemberState): string {
   return report?.broker.address ?? address;
-}
-
-async function askGivenNameServers(
-  requests: AdminRequests,
-  addresses: readonly string[],
-  onAnswer: (state: NameServerState) => void,
-): Promise<NameServerState[]> {
-  const failures: unknown[] = [];
-  const asking = addresses.map((address) => askNameServer(requests, address, true, failures));
-  for (const state of asking) void state.then(onAnswer);
-  const states = await Promise.all(asking);
-  if (failures.length > 0 && failures.length === addresses.length) throw failures[0];
-  return states;
 }
 
 async function askNameServer(
@@ -213,6 +221,11 @@ function seenFromHere(address: string, server: string): string {
   return server.slice(0, server.lastIndexOf(':')) + address.slice(address.lastIndexOf(':'));
 }
 
+function controllersOf({ address, settings }: ControlledBroker): string[] {
+  if (settings.get('enableControllerMode') !== 'true') return [];
+  return listed(settings.get('controllerAddr')).map((one) => seenFromHere(one, address));
+}
+
 /**
  * Asks the controllers that these brokers name. Each group of controllers is asked about the broker names in `names`,
  * or by default about the brokers that named it.
@@ -222,8 +235,6 @@ export function askControllerGroups(
   members: readonly ControlledBroker[],
   names?: readonly string[],
 ): Promise<ControllerGroup[]> {
-  const controllersOf = ({ address, settings }: ControlledBroker): string[] =>
-    listed(settings.get('controllerAddr')).map((one) => seenFromHere(one, address));
   const controlled = members.filter(({ settings }) => settings.get('enableControllerMode') === 'true');
   return Promise.all(
     byKey(controlled, (member) => controllersOf(member).sort().join()).map((brokers) =>
@@ -248,14 +259,17 @@ export async function askControllers(
   const others = peers.filter((peer) => !addresses.includes(peer));
   members.push(...(await Promise.all(others.map((address) => askController(requests, address)))));
   for (const { address } of members.filter(({ isLeader }) => isLeader)) {
-    const answer = await requests
-      .ask(address, 'CONTROLLER_GET_SYNC_STATE_DATA', null, { body: JSON.stringify(brokerNames) })
-      .catch(() => undefined);
-    if (answer === undefined) continue;
-    const { replicasInfoTable = {} } = parseJson(answer.body) as { replicasInfoTable?: ControllerGroup['sets'] };
-    return { members, brokerNames, sets: replicasInfoTable };
+    const sets = await setsAt(requests, address, brokerNames);
+    if (sets !== undefined) return { members, brokerNames, sets };
   }
   return { members, brokerNames, sets: undefined };
+}
+
+function setsAt(requests: AdminRequests, leader: string, names: readonly string[]): Promise<ControllerGroup['sets']> {
+  return requests
+    .ask(leader, 'CONTROLLER_GET_SYNC_STATE_DATA', null, { body: JSON.stringify(names) })
+    .then(({ body }) => (parseJson(body) as { replicasInfoTable?: ControllerGroup['sets'] }).replicasInfoTable ?? {})
+    .catch(() => undefined);
 }
 
 async function askController(requests: AdminRequests, address: string): Promise<ControllerState> {
@@ -275,7 +289,10 @@ async function askController(requests: AdminRequests, address: string): Promise<
  * Returns all replicas that the controllers know, including those that are down. Their cluster names are taken from
  * `members`.
  */
-export function replicaPlaces(controllers: readonly ControllerGroup[], members: readonly BrokerPlace[]): BrokerPlace[] {
+export function replicaPlaces(
+  controllers: ReadonlyArray<Pick<ControllerGroup, 'sets'>>,
+  members: readonly BrokerPlace[],
+): BrokerPlace[] {
   return controllers.flatMap(({ sets = {} }) =>
     Object.entries(sets).flatMap(([brokerName, { inSyncReplicas = [], notInSyncReplicas = [] }]) => {
       const cluster = members.find((member) => member.brokerName === brokerName)?.cluster ?? '';
@@ -285,26 +302,45 @@ export function replicaPlaces(controllers: readonly ControllerGroup[], members: 
   );
 }
 
+/** The offsets are NaN if the broker has not answered. */
+interface LogRange {
+  readonly begin: number;
+  readonly end: number;
+  readonly firstMs: number;
+  readonly atMs: number;
+}
+
+async function logOf(requests: AdminRequests, clock: Clock, { address }: MemberState): Promise<LogRange> {
+  type Info = { table?: Record<string, string> };
+  const { table } = (await requests.json<Info>(address, 'GET_BROKER_RUNTIME_INFO').catch(() => undefined)) ?? {};
+  return {
+    begin: Number(table?.['commitLogMinOffset']),
+    end: Number(table?.['commitLogMaxOffset']),
+    firstMs: Number(table?.['earliestMessageTimeStamp']),
+    atMs: clock.monotonic(),
+  };
+}
+
 /**
  * Finds the slaves that are behind. A busy master is always ahead, so comparing the ends of two logs says little.
  * Instead, the master's end is noted once, and each slave gets `CATCH_UP_MS` to reach it. A member that stops answering
  * meanwhile is not reported as behind.
  */
-async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberState[]): Promise<MemberState[]> {
-  const logOf = async ({ address }: MemberState): Promise<{ begin: number; end: number; firstMs: number }> => {
-    type Info = { table: Record<string, string> };
-    const info = await requests.json<Info>(address, 'GET_BROKER_RUNTIME_INFO').catch(() => undefined);
-    const of = (name: string): number => Number(info?.table[name]);
-    return { begin: of('commitLogMinOffset'), end: of('commitLogMaxOffset'), firstMs: of('earliestMessageTimeStamp') };
-  };
+async function compareLogs(
+  requests: AdminRequests,
+  clock: Clock,
+  group: MemberState[],
+  ends: ReadonlyMap<string, Promise<LogRange>>,
+): Promise<MemberState[]> {
   const masters = group.filter(({ isMaster }) => isMaster);
   if (masters.length !== 1 || group.length === 1) return group;
-  const target = await logOf(masters[0]!);
+  const target = await ends.get(masters[0]!.address)!;
   const isBackedUp = masters[0]!.report?.broker.bucket?.state === 'uploading';
   const expiredToMs = clock.now() - Number(masters[0]!.settings.get('fileReservedTime')) * HOUR_MS;
   const follow = async (slave: MemberState): Promise<MemberState> => {
-    for (let look = 0; ; look++) {
-      const { begin, end, firstMs } = await logOf(slave);
+    for (;;) {
+      const askedMs = clock.monotonic();
+      const { begin, end, firstMs } = await logOf(requests, clock, slave);
       const missingBytes = target.end - end;
       // A log without files begins at -1.
       // With a bucket, the members remove their files at different times, and the backup has the older log.
@@ -312,8 +348,8 @@ async function compareLogs(requests: AdminRequests, clock: Clock, group: MemberS
       const hasExpired = firstMs > 0 && firstMs <= expiredToMs;
       const missingOldBytes = target.begin < 0 || isBackedUp || hasExpired ? 0 : begin - target.begin;
       if (!(missingBytes > 0)) return missingOldBytes > 0 ? { ...slave, missingOldBytes } : slave;
-      if (look === CATCH_UP_LOOKS) return { ...slave, missingBytes };
-      await new Promise<void>((resolve) => clock.after(CATCH_UP_MS / CATCH_UP_LOOKS, resolve));
+      if (askedMs - target.atMs >= CATCH_UP_MS) return { ...slave, missingBytes };
+      await pause(clock, CATCH_UP_LOOK_MS);
     }
   };
   return Promise.all(group.map((member) => (member.isMaster || member.error !== undefined ? member : follow(member))));

@@ -1,14 +1,17 @@
 // Diagnosis never waits for the part that it examines. The parts here never answer, so a test that waits never ends.
 
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
 import { brokerSnapshot, FilteredLag, groupSnapshots } from '../../src/broker/index.ts';
 import { ColdWorld } from '../../src/broker/replication/backup/cold-world.test.support.ts';
 import { GROUP, HOUR_MS, stored } from '../../src/broker/replication/role/group.test.support.ts';
 import { Patience } from '../../src/broker/snapshot/patience.ts';
+import { WaitingRetries } from '../../src/broker/snapshot/waiting-retries.ts';
 import { FakeClock, GantryError, silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
-import { RemotingClient } from '../../src/remoting/index.ts';
+import { RemotingClient, RequestCode } from '../../src/remoting/index.ts';
+import type { MessageStore } from '../../src/store/index.ts';
 import { AdminRequests, diagnoseCluster, surveyCluster } from '../../src/survey/index.ts';
 
 const LIMIT_MS = 2000;
@@ -98,6 +101,49 @@ for (const part of ['replica', 'name server'] as const) {
     await assert.rejects(requests.promptReport(hung), { code: 'REMOTING_TIMEOUT' });
   });
 }
+
+test('the waits for a name server, a controller and a replica that hang overlap', async () => {
+  const [namesrv, broker, leader] = ['127.0.0.1:1', '127.0.0.1:2', '127.0.0.1:3'];
+  const hung = { given: '127.0.0.1:4', named: '127.0.0.1:5', controller: '127.0.0.1:6', replica: '127.0.0.1:7' };
+  const settings = `enableControllerMode=true\ncontrollerAddr=${leader};${hung.controller}\nnamesrvAddr=${hung.named}`;
+  const bodies: Record<number, unknown> = {
+    [RequestCode.GET_BROKER_CLUSTER_INFO]: {
+      brokerAddrTable: { a: { cluster: 'c', brokerName: 'a', brokerAddrs: { 0: broker } } },
+    },
+    [RequestCode.CONTROLLER_GET_SYNC_STATE_DATA]: {
+      replicasInfoTable: { a: { notInSyncReplicas: [{ brokerId: 2, brokerAddress: hung.replica }] } },
+    },
+  };
+  const open: string[] = [];
+  const timeUp = new AbortController();
+  const requests = new AdminRequests(async (address, code) => {
+    if (Object.values(hung).includes(address)) {
+      open.push(address);
+      if (!timeUp.signal.aborted) await once(timeUp.signal, 'abort');
+      throw new GantryError('REMOTING_TIMEOUT', `${address} did not answer`);
+    }
+    const text = code === RequestCode.GET_BROKER_CONFIG ? settings : JSON.stringify(bodies[code] ?? { table: {} });
+    return { code: 0, remark: undefined, version: 0, ext: { isLeader: 'true' }, body: Buffer.from(text) };
+  });
+  const survey = surveyCluster({ requests, clock: systemClock, start: { nameServers: [namesrv, hung.given] } });
+  await until(() => open.length === 4);
+  timeUp.abort();
+  assert.equal((await survey).members.length, 2);
+  assert.deepEqual(open.sort(), Object.values(hung));
+});
+
+test('a disk that hangs makes the count of waiting retries incomplete', async (t) => {
+  const clock = new FakeClock();
+  const select = t.mock.fn(() => false);
+  const store = { watchLog() {}, maxOffsetInQueue: () => 1, select } as unknown as MessageStore;
+  const retries = new WaitingRetries(clock, store);
+  for (let snapshot = 0; snapshot < 2; snapshot++) {
+    const counts = retries.count({ of: () => 0 });
+    clock.advance(250);
+    assert.equal((await counts).isComplete, false);
+  }
+  assert.equal(select.mock.callCount(), 1);
+});
 
 test('a timed message in a bucket that hangs holds up none on the disk, and its recall still applies', async (t) => {
   const world = await ColdWorld.start(t);

@@ -4,9 +4,12 @@
 
 import { type Clock, within } from '../../common/index.ts';
 
-/** In each period, reads are waited for this long. A snapshot can meet two periods. */
+/**
+ * In each period, reads are waited for this long. A snapshot can meet two periods, for the disk and for the bucket. With
+ * the wait for retries (waiting-retries.ts), that makes at most 1.65 s.
+ */
 const PERIOD_MS = 2000;
-const WAIT_MS = 700;
+const WAIT_MS = 350;
 /** While this many reads have not ended, no other begins. */
 const MAX_READS = 64;
 

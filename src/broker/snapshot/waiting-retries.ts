@@ -1,15 +1,15 @@
 // Counts the messages that pulling consumers have sent back, and that wait in a delay level for their retry. It reads
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, within } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../protocol/index.ts';
 import type { MessageStore, TagFilter } from '../../store/index.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 
-/** One snapshot reads for at most this long. The next one continues. */
-const MAX_READ_MS = 500;
+/** One snapshot reads, or waits for a read, for at most this long. The next one continues. */
+const MAX_READ_MS = 250;
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 
@@ -49,7 +49,7 @@ export class WaitingRetries {
   readonly #clock: Clock;
   readonly #store: MessageStore;
   #levels: Level[] = [];
-  #counting: Promise<RetryCounts> | undefined;
+  #reading: Promise<boolean> | undefined;
 
   constructor(clock: Clock, store: MessageStore) {
     this.#clock = clock;
@@ -61,23 +61,15 @@ export class WaitingRetries {
   }
 
   /** @param progress gives the offset of the first message of a delay level that is not delivered */
-  count(progress: { of(level: number): number }): Promise<RetryCounts> {
-    this.#counting ??= this.#count(progress).finally(() => {
-      this.#counting = undefined;
+  async count(progress: { of(level: number): number }): Promise<RetryCounts> {
+    this.#reading ??= this.#readLevels(progress).finally(() => {
+      this.#reading = undefined;
     });
-    return this.#counting;
-  }
-
-  async #count(progress: { of(level: number): number }): Promise<RetryCounts> {
-    const endMs = this.#clock.monotonic() + MAX_READ_MS;
+    const isComplete = await within(this.#clock, MAX_READ_MS, this.#reading, false);
     const byQueue = new Map<string, number>();
-    let isComplete = true;
-    for (let id = 0; id < SCHEDULE_TOPIC_QUEUES || this.#store.hasQueue(SCHEDULE_TOPIC, id); id++) {
-      this.#levels[id] ??= { readTo: 0, offsets: new Map() };
-      const level = this.#levels[id]!;
-      level.readTo = Math.max(level.readTo, progress.of(id + 1));
-      // A level that can't be read must not make the whole snapshot fail.
-      if (!(await this.#read(level, id, endMs).catch(() => false))) isComplete = false;
+    for (const [id, level] of this.#levels.entries()) {
+      // A truncation during the reading leaves holes.
+      if (level === undefined) continue;
       const next = progress.of(id + 1);
       for (const [key, offsets] of level.offsets) {
         const delivered = offsets.findIndex((offset) => offset >= next);
@@ -87,6 +79,19 @@ export class WaitingRetries {
       }
     }
     return { byQueue, isComplete };
+  }
+
+  async #readLevels(progress: { of(level: number): number }): Promise<boolean> {
+    const endMs = this.#clock.monotonic() + MAX_READ_MS;
+    let isComplete = true;
+    for (let id = 0; id < SCHEDULE_TOPIC_QUEUES || this.#store.hasQueue(SCHEDULE_TOPIC, id); id++) {
+      this.#levels[id] ??= { readTo: 0, offsets: new Map() };
+      const level = this.#levels[id]!;
+      level.readTo = Math.max(level.readTo, progress.of(id + 1));
+      // A level that can't be read must not make the whole snapshot fail.
+      if (!(await this.#read(level, id, endMs).catch(() => false))) isComplete = false;
+    }
+    return isComplete;
   }
 
   /** Returns true if it has reached the end that the level had at the call. */
