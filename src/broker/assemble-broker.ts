@@ -161,6 +161,7 @@ export async function assembleBroker(
         nameServers: registration?.states() ?? [],
         exposure,
       }),
+      traffic: () => server.traffic(),
       haInfo: () => replication?.ha.runtimeInfo(),
       ledgerInfo: () => ledger?.replication,
     },

@@ -2,7 +2,7 @@
 // numbers; every ten seconds a sample is taken. RocketMQ has this in StoreStatsService and BrokerStats.
 
 import type { Clock, Histogram, Timer } from '../common/index.ts';
-import type { PutResult } from '../store/index.ts';
+import { PutMessageStatus, type PutResult } from '../store/index.ts';
 import type { BrokerEvents } from './broker-events.ts';
 import type { TrafficCount } from './traffic-stats.ts';
 
@@ -28,6 +28,14 @@ const PUT_TIMES: ReadonlyArray<readonly [string, number]> = [
   ['[10s~]', Number.POSITIVE_INFINITY],
 ];
 
+/** With these, the store refuses a message that it would take at another time. */
+const REFUSALS: readonly PutMessageStatus[] = [
+  PutMessageStatus.SERVICE_NOT_AVAILABLE,
+  PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH,
+  PutMessageStatus.OS_PAGE_CACHE_BUSY,
+  PutMessageStatus.CREATE_MAPPED_FILE_FAILED,
+];
+
 interface Sample {
   atMs: number;
   put: number;
@@ -49,6 +57,8 @@ export class BrokerStats {
    * This counts the sends that were refused because they had waited too long for the store. `putFailed` includes them.
    */
   putTooLate = 0;
+  /** Counts the valid sends that the store refused. `putFailed` includes them. */
+  putRefused = 0;
   /** Counts the repeated sends that were recognised and not stored again. */
   putDuplicates = 0;
   /** These count pulls with and without messages, and delivered messages. */
@@ -90,6 +100,12 @@ export class BrokerStats {
   readCold(group: string, bytes: number): void {
     this.coldBytes += bytes;
     this.coldGroup = group;
+  }
+
+  /** Counts a client's send that was not stored. */
+  failed(status: PutMessageStatus): void {
+    this.putFailed++;
+    if (REFUSALS.includes(status)) this.putRefused++;
   }
 
   start(): void {

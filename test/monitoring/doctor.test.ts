@@ -8,6 +8,7 @@ import { FakeClock, silentLogger, systemClock } from '../../src/common/index.ts'
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
 import { type ExtFields, RemotingClient, RemotingServer, RequestCode } from '../../src/remoting/index.ts';
+import { PutRequest, PutResult } from '../../src/store/index.ts';
 import { sendFields } from '../e2e/wire-peer.ts';
 import { Gantry } from './gantry.ts';
 
@@ -153,6 +154,35 @@ test('sends that are refused after a failed write', async (t) => {
   const fault = patient.disk.fail({ operation: 'write', path: /commitlog|probe/, times: Infinity });
   await patient.send(1);
   await patient.has('sends-refused', /takes no messages.*commitlog/).finally(() => fault.clear());
+});
+
+test("only sends of clients count as refused, and not the puts of the broker's own services", async (t) => {
+  const patient = await new Patient(t).start();
+  const { store } = patient.broker.internals;
+  await patient.send(1);
+  const role = store.config.brokerRole;
+  const asSlave = async (act: () => unknown): Promise<void> => {
+    Object.assign(store.config, { brokerRole: 'SLAVE' });
+    await act();
+    Object.assign(store.config, { brokerRole: role });
+  };
+  await asSlave(() => store.put(new PutRequest(), new PutResult()));
+  assert.equal(store.refusals.get('slave'), 1);
+  await patient.doctor('', 0);
+  await asSlave(() => patient.send(1));
+  await patient.has('sends-refused', /^1 send failed/);
+});
+
+test('top names the busiest topics and clients', async (t) => {
+  const patient = await new Patient(t).start();
+  await patient.pass(11);
+  await patient.send(20, '', 10 * KIB);
+  await patient.pull(0);
+  await patient.pass(10);
+  const address = `${HOST}:${patient.broker.port}`;
+  const screen = await new Gantry(address).run(`top -b ${address}`);
+  assert.match(screen, /^BUSIEST TOPIC +IN +OUT\nT +[\d.]+\/s +0\.1\/s$/m);
+  assert.match(screen, /^BUSIEST CLIENT +IN +OUT\n127.0.0.1:\d+, on \S+ +1\d\.\d KiB\/s +[\d.]+ (Ki)?B\/s$/m);
 });
 
 test('reads of messages that are too old for memory', async (t) => {

@@ -11,6 +11,7 @@ import {
   type BrokerReport,
   type BrokerSnapshot,
   brokerSnapshot,
+  busiest,
   type Durations,
   diagnose,
   groupSnapshots,
@@ -18,7 +19,7 @@ import {
 } from '../snapshot/index.ts';
 import { logGrowth } from './log-growth.ts';
 
-type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'settings' | 'unread'>;
+type Context = SnapshotSource & GroupSource & Pick<BrokerContext, 'producers' | 'settings' | 'unread'>;
 
 /** Tools show this as the broker's version. */
 const VERSION_DESCRIPTION = 'V5_5_0';
@@ -49,7 +50,7 @@ async function report(context: Context, broker: BrokerSnapshot, only: string | u
   const whole = await groupSnapshots(context, only);
   const groups =
     only === undefined ? whole.map((group) => ({ ...group, topics: group.topics.map(withWorstQueue) })) : whole;
-  return { broker, groups, findings: diagnose(broker, whole) };
+  return { broker, groups, findings: diagnose(broker, whole), busiest: busiest(context) };
 }
 
 function withWorstQueue(topic: TopicLag): TopicLag {

@@ -104,7 +104,7 @@ export class LongBatchSends {
     if (result.status === PutMessageStatus.PUT_OK) {
       stats.stored(topic.puts, result);
       stats.events?.stored(topic.name, 'normal', result);
-    } else stats.putFailed++;
+    } else stats.failed(result.status);
     if (responder === undefined) return;
     const answer = (status: PutMessageStatus, reason: string): void => {
       answerPut(this.#context, responder, status, reason, () => ({

@@ -1,4 +1,5 @@
 export { brokerSnapshot, type SnapshotSource } from './broker-snapshot.ts';
+export { busiest } from './busiest.ts';
 export { diagnose } from './diagnose.ts';
 export { FilteredLag } from './filtered-lag.ts';
 export { type GroupSource, groupSnapshots } from './group-snapshots.ts';

@@ -113,7 +113,7 @@ export interface Totals {
   readonly messagesOut: number;
   /** The growth of the CommitLog, including the broker's own records. */
   readonly logBytes: number;
-  /** The sends that the store refused or could not confirm. Invalid messages don't count. */
+  /** The sends of clients that the store refused, and the puts that it could not confirm. Invalid messages don't count. */
   readonly refused: number;
   readonly syncs: number;
   readonly syncMs: number;
@@ -278,4 +278,14 @@ export interface BrokerReport {
   readonly broker: BrokerSnapshot;
   readonly groups: readonly GroupSnapshot[];
   readonly findings: readonly Finding[];
+  /** An older Gantry doesn't say. */
+  readonly busiest?: Busiest;
+}
+
+/** The busiest comes first. */
+export interface Busiest {
+  /** The rates are messages, in the last minute. */
+  readonly topics: ReadonlyArray<{ topic: string; rateIn: number; rateOut: number }>;
+  /** The rates are bytes, in the last 10 to 20 s. A client has no id before its first heartbeat. */
+  readonly clients: ReadonlyArray<{ address: string; clientId: string | undefined; rateIn: number; rateOut: number }>;
 }

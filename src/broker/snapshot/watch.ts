@@ -2,6 +2,7 @@
 // how long a watermark has been lagging.
 
 import type { Clock, Timer } from '../../common/index.ts';
+import type { Traffic } from '../../remoting/index.ts';
 import type { HARuntimeInfo } from '../../replication/ha/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerStats } from '../broker-stats.ts';
@@ -13,6 +14,11 @@ const SAMPLE_MS = 1000;
 const MINUTE_SAMPLES = 60;
 const RATE_SAMPLES = 10;
 const MAX_STORE_TIMES = 50_000;
+/**
+ * For these causes a put fails after it was accepted. The store's other causes also count the puts of the broker's own
+ * services, which are refused for a moment in every handover, and are repeated.
+ */
+const UNCONFIRMED = ['timedOut', 'unsynced', 'abandoned', 'unreplicated'];
 
 /**
  * Measures how far a position lags behind its leader, in time. It notes the leader's value as a target, and returns the
@@ -35,6 +41,7 @@ class Pursuit {
 /** The broker owns its server, registration and replication, and reports their state through these functions. */
 export interface ServerState {
   network(): NetworkState;
+  traffic?(): ReadonlyMap<string, Traffic>;
   haInfo(): HARuntimeInfo | undefined;
   /** Returns undefined unless the broker is a member of a DLedger group. */
   ledgerInfo(): Pick<ReplicationState, 'replicas' | 'needed'> | undefined;
@@ -48,6 +55,9 @@ export class Watch {
   readonly #store: MessageStore;
   readonly #stats: BrokerStats;
   readonly #samples: Array<{ atMs: number; totals: Totals }> = [];
+  /** The last two samples of what each client has sent and got. They are `RATE_SAMPLES` apart. */
+  #clients: Array<{ atMs: number; traffic: ReadonlyMap<string, Traffic> | undefined }> = [];
+  #sampleCount = 0;
   readonly #pursuits = {
     flushed: new Pursuit(),
     confirmed: new Pursuit(),
@@ -91,6 +101,16 @@ export class Watch {
       rates: seconds > 0 ? growth(recent.totals, now.totals, seconds) : undefined,
       lastMinute: growth(oldest.totals, now.totals, 1),
     };
+  }
+
+  /** Returns the bytes per second that each connected client sends and gets. */
+  clientRates(): Array<{ address: string; rateIn: number; rateOut: number }> {
+    const [before] = this.#clients;
+    const seconds = Math.max(SAMPLE_MS, this.#clock.monotonic() - (before?.atMs ?? 0)) / 1000;
+    return [...(this.server?.traffic?.() ?? [])].map(([address, now]) => {
+      const rate = (of: keyof Traffic) => Math.max(0, now[of] - (before?.traffic?.get(address)?.[of] ?? 0)) / seconds;
+      return { address, rateIn: rate('bytesIn'), rateOut: rate('bytesOut') };
+    });
   }
 
   waits(): { waitMs: Record<Follower, number>; syncingMs: number } {
@@ -139,6 +159,8 @@ export class Watch {
     this.waits();
     this.#samples.push({ atMs: this.#clock.monotonic(), totals: this.#totals() });
     if (this.#samples.length > MINUTE_SAMPLES) this.#samples.shift();
+    if (this.#sampleCount++ % RATE_SAMPLES > 0) return;
+    this.#clients = [...this.#clients.slice(-1), { atMs: this.#clock.monotonic(), traffic: this.server?.traffic?.() }];
   }
 
   #totals(): Totals {
@@ -149,7 +171,10 @@ export class Watch {
       bytesIn: stats.putBytes,
       messagesOut: stats.getMessages,
       logBytes: Math.max(0, watermarks.wrote - recovery.end),
-      refused: [...refusals.values()].reduce((sum, count) => sum + count, stats.putTooLate),
+      refused: UNCONFIRMED.reduce(
+        (sum, cause) => sum + (refusals.get(cause) ?? 0),
+        stats.putRefused + stats.putTooLate,
+      ),
       syncs: times.flush.count,
       syncMs: times.flush.sumMs,
       coldBytes: stats.coldBytes,

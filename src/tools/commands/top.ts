@@ -1,6 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { BrokerSnapshot } from '../../broker/index.ts';
+import type { BrokerReport, BrokerSnapshot } from '../../broker/index.ts';
 import {
   bytesText,
   countOf,
@@ -15,7 +15,7 @@ import type { Reported } from '../cluster.ts';
 import { ExitCode, failureLine } from '../exit.ts';
 import { type Column, paint, print, printJson, safeText, table } from '../output/index.ts';
 import { untilSignal } from '../signals.ts';
-import { type Cluster, clusterCommand, figure, onCluster } from './cluster-command.ts';
+import { type Cluster, clusterCommand, figure, grouped, onCluster, sumOf } from './cluster-command.ts';
 import { type Ends, wholeNumber } from './frame.ts';
 import { lagColumns, lagRows } from './lag.ts';
 
@@ -29,6 +29,7 @@ const ENTER = '\x1b[?1049h\x1b[?25l\x1b[?7l';
 const LEAVE = '\x1b[?7h\x1b[?25h\x1b[?1049l';
 const CLEAR = '\x1b[H\x1b[J';
 const MAX_QUEUES = 50;
+const MAX_BUSIEST = 5;
 const MAX_FINDINGS = 3;
 const MAX_INTERVAL_S = 86_400;
 
@@ -38,7 +39,7 @@ const BROKER: Column<BrokerSnapshot> = {
 };
 
 export function addTop(program: Command, ends: Ends): void {
-  clusterCommand(program, 'top', 'Watch rates, watermarks and the queues that are furthest behind.', {
+  clusterCommand(program, 'top', 'Watch rates, watermarks, the busiest topics and clients, and lag.', {
     notes: 'q or Ctrl-C ends it. Into a pipe it prints once, unless --count says otherwise.',
     failsIf: 'a server did not answer the last time',
     examples: ['gantry top', 'gantry top --json --count 60 > minute.jsonl'],
@@ -105,7 +106,7 @@ function screenOf(all: readonly Reported[]): string {
   const lag = queues.length === 0 ? 'No group is behind.' : table(queues.slice(0, MAX_QUEUES), lagColumns(true));
   const more =
     queues.length > MAX_QUEUES ? `\n${countOf(queues.length - MAX_QUEUES, 'more queue')} with "gantry lag"` : '';
-  return [head, ratesTable(brokers), watermarksTable(brokers), `${lag}${more}`].join('\n\n');
+  return [head, ratesTable(brokers), watermarksTable(brokers), ...busiestTables(reports), `${lag}${more}`].join('\n\n');
 }
 
 function troublesOf({ address, report, error = 'not a Gantry broker' }: Reported): string[] {
@@ -126,6 +127,35 @@ function ratesTable(brokers: readonly BrokerSnapshot[]): string {
     figure('DISK', ({ disk }) => disk?.used, percentText),
     figure('CONNECTIONS', ({ network }) => network.connections),
   ]);
+}
+
+/** A topic's rates are summed over all brokers. A client is listed for each of its connections. */
+function busiestTables(reports: readonly BrokerReport[]): string[] {
+  const parts = reports.flatMap(({ busiest }) => busiest?.topics ?? []);
+  const topics = grouped(parts, ({ topic }) => topic).map((rows) => ({
+    name: rows[0].topic,
+    rateIn: sumOf(rows, ({ rateIn }) => rateIn),
+    rateOut: sumOf(rows, ({ rateOut }) => rateOut),
+  }));
+  const clients = reports.flatMap(({ broker, busiest }) =>
+    (busiest?.clients ?? []).map(({ address, clientId, ...rates }) => ({
+      name: `${clientId === undefined ? address : `${clientId} at ${address}`}, on ${BROKER.text(broker)}`,
+      ...rates,
+    })),
+  );
+  const tableOf = (title: string, rows: typeof topics, unit: typeof rateText): string[] => {
+    const first = rows.sort((a, b) => b.rateIn + b.rateOut - a.rateIn - a.rateOut).slice(0, MAX_BUSIEST);
+    const columns: Column<(typeof rows)[number]>[] = [
+      { title, text: ({ name }) => name },
+      figure('IN', ({ rateIn }) => rateIn, unit),
+      figure('OUT', ({ rateOut }) => rateOut, unit),
+    ];
+    return first.length === 0 ? [] : [table(first, columns)];
+  };
+  return [
+    ...tableOf('BUSIEST TOPIC', topics, rateText),
+    ...tableOf('BUSIEST CLIENT', clients, (n) => `${bytesText(n)}/s`),
+  ];
 }
 
 function watermarksTable(brokers: readonly BrokerSnapshot[]): string {
