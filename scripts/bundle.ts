@@ -17,6 +17,7 @@ const THREADS = [
   'store/scan/share-worker',
   'offline/verify/crc-worker',
   'tools/container/member-main',
+  'tools/health/watchdog-worker',
 ];
 
 const shared: BuildOptions = {

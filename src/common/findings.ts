@@ -63,6 +63,13 @@ export class StandingFindings {
     this.#logger.info(`Resolved: ${standing.finding.text}`, { finding: id });
   }
 
+  /** Raises these findings, and clears all others. */
+  replace(findings: readonly StandingFinding[]): void {
+    const kept = new Set(findings.map(({ id, subject = '' }) => `${id} ${subject}`));
+    for (const { id, subject = '' } of this.list()) if (!kept.has(`${id} ${subject}`)) this.clear(id, subject);
+    for (const finding of findings) this.raise(finding);
+  }
+
   /** Removes a finding without logging that it is over. It is for a part that stops while the trouble remains. */
   withdraw(id: string, subject = ''): void {
     this.#byId.get(id)?.delete(subject);
@@ -75,8 +82,8 @@ export class StandingFindings {
 
   #dropEnded(): void {
     const now = this.#clock.monotonic();
-    for (const subjects of this.#byId.values()) {
-      for (const [subject, { endsAtMs }] of subjects) if (endsAtMs <= now) subjects.delete(subject);
+    for (const [id, subjects] of this.#byId) {
+      for (const [subject, { endsAtMs }] of subjects) if (endsAtMs <= now) this.clear(id, subject);
     }
   }
 }

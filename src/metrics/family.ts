@@ -44,6 +44,14 @@ export function summed(points: readonly Point[]): Point[] {
   return [...sums.values()];
 }
 
+/** Joins families of the same name, since a page may have each name only once. */
+export function merged(families: readonly Family[]): Family[] {
+  const byName = new Map<string, Family>();
+  for (const family of families)
+    byName.set(family.name, { ...family, points: [...(byName.get(family.name)?.points ?? []), ...family.points] });
+  return [...byName.values()];
+}
+
 export class Buckets {
   /** Each bound is the greatest value of one bucket of a histogram. A last bucket takes all greater values. */
   readonly bounds: readonly number[];

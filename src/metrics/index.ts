@@ -1,4 +1,4 @@
 export { ControllerMetrics } from './controller-metrics.ts';
-export { Buckets, counter, type Family, gauge, type Labels, type MetricSource } from './family.ts';
+export { Buckets, counter, type Family, gauge, type Labels, type MetricSource, merged } from './family.ts';
 export { defaultMetricsConfig, type MetricsConfig } from './metrics-config.ts';
 export { Monitoring } from './monitoring.ts';

@@ -11,6 +11,7 @@ import { type Clock, errorText, GantryError, type Logger } from '../common/index
 import { addressText } from '../remoting/index.ts';
 import type { MetricSource } from './family.ts';
 import type { MetricsConfig } from './metrics-config.ts';
+import { ProcessMetrics } from './process-metrics.ts';
 
 const MAX_CONNECTIONS = 256;
 const IDLE_MS = 30_000;
@@ -26,7 +27,9 @@ export class Monitoring {
   readonly #servers: Server[] = [];
   #whyNotReady: () => string | undefined = () => 'starting';
   #whyBehind: () => string | undefined = () => undefined;
+  #whyHung: () => string | undefined = () => undefined;
   #source: MetricSource | undefined;
+  #process: ProcessMetrics | undefined;
   #page: (() => Promise<string>) | undefined;
   /** Scrapes that come at the same time share one collection. */
   #scrape: Promise<string> | undefined;
@@ -64,9 +67,14 @@ export class Monitoring {
     this.#source ??= (await import('./broker-source.ts')).brokerSource(broker, this.#config);
   }
 
-  /** The metrics of the broker that was given to `count`, unless metrics are off. */
+  /** The metrics of the broker that was given to `count`, and of this process, unless metrics are off. */
   get source(): MetricSource | undefined {
-    return this.#source;
+    return this.#source && this.#withProcess(this.#source);
+  }
+
+  #withProcess(source: MetricSource): MetricSource {
+    this.#process ??= new ProcessMetrics(this.#clock);
+    return this.#process.addTo(source);
   }
 
   /**
@@ -97,14 +105,22 @@ export class Monitoring {
   /**
    * Publishes the metrics of a server that is ready. If the metrics settings are wrong, the server runs without
    * metrics, as in RocketMQ.
+   *
+   * The event loop that serves clients also answers /healthz, so a server that hangs gives no answer. A supervisor's own
+   * loop says nothing about its brokers, so it passes `whyHung`.
    */
-  async watch(source: MetricSource, whyNotReady: () => string | undefined = () => undefined): Promise<void> {
+  async watch(
+    source: MetricSource,
+    whyNotReady: () => string | undefined = () => undefined,
+    whyHung: () => string | undefined = () => undefined,
+  ): Promise<void> {
+    this.#whyHung = whyHung;
     this.#whyNotReady = whyNotReady;
     const type = this.#config.metricsExporterType;
     if (type === 'DISABLE') return;
     try {
       const { SdkProducer } = await import('./sdk-data.ts');
-      const producer = new SdkProducer(source, this.#config, this.#clock, this.#logger);
+      const producer = new SdkProducer(this.#withProcess(source), this.#config, this.#clock, this.#logger);
       if (type === 'PROM') {
         const { prometheusPage } = await import('./prometheus-page.ts');
         this.#page = () => prometheusPage(producer, this.#clock);
@@ -126,6 +142,7 @@ export class Monitoring {
   }
 
   close(): void {
+    this.#process?.stop();
     for (const server of this.#servers) server.close().closeAllConnections();
   }
 
@@ -165,7 +182,8 @@ export class Monitoring {
     // With `?caughtUp`, readiness is stricter. A rolling restart needs that: the next replica may stop only when this
     // one has caught up.
     const why = this.#whyNotReady() ?? (query === 'caughtUp' ? this.#whyBehind() : undefined);
-    if (path === '/healthz') return [200, 'alive\n'];
+    const hung = this.#whyHung();
+    if (path === '/healthz') return hung === undefined ? [200, 'alive\n'] : [503, `${hung}\n`];
     if (path === '/readyz') return why === undefined ? [200, 'ready\n'] : [503, `${why}\n`];
     if (path !== '/metrics' || !withMetrics)
       return [404, `try ${withMetrics ? '/metrics, ' : ''}/healthz or /readyz\n`];

@@ -21,7 +21,7 @@ import type { Preamble } from './preamble.ts';
 import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
-import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
+import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback, Traffic } from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after this long. */
 const LINGER_MS = 5_000;
@@ -140,6 +140,10 @@ export class SocketChannel implements ServedChannel, RequestChannel {
 
   get language(): string {
     return LANGUAGE_NAMES[this.languageCode] ?? 'OTHER';
+  }
+
+  get traffic(): Traffic {
+    return { bytesIn: this.#socket.bytesRead, bytesOut: this.#socket.bytesWritten };
   }
 
   get unsentBytes(): number {

@@ -62,4 +62,5 @@ export type {
   RequestHandler,
   Responder,
   ResponseCallback,
+  Traffic,
 } from './types.ts';

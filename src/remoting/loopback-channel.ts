@@ -11,7 +11,7 @@ import type { HeaderView } from './header-view.ts';
 import { KeptBody } from './kept-body.ts';
 import { invokeOn, PendingCalls } from './pending-calls.ts';
 import { SlabPool } from './slab-pool.ts';
-import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback } from './types.ts';
+import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback, Traffic } from './types.ts';
 
 /** Describes the client at the other end. */
 export interface LoopbackPeer {
@@ -21,6 +21,8 @@ export interface LoopbackPeer {
   readonly localAddress: string;
   readonly languageCode: number;
   readonly version: number;
+  /** All connections of the peer add the bodies of requests and answers to this. */
+  readonly traffic?: Traffic;
   /** Handles a request from the server; undefined means no response. It must not call the server before it returns. */
   asked(code: number, ext: Record<string, string>, body: Uint8Array): Promise<RemotingResponse> | undefined;
   /** Called when the server drops the connection during a request, as it would drop a socket. */
@@ -62,6 +64,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   inFlight = 0;
   languageCode: number;
   version: number;
+  readonly traffic: Traffic;
   readonly #hub: ConnectionHub;
   readonly #handler: FrameHandler;
   readonly #peer: LoopbackPeer;
@@ -82,6 +85,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     this.#hub = hub;
     this.#handler = handler;
     this.#peer = peer;
+    this.traffic = peer.traffic ?? { bytesIn: 0, bytesOut: 0 };
     this.id = hub.nextId();
     this.languageCode = peer.languageCode;
     this.version = peer.version;
@@ -157,6 +161,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     // This schedules the end of the turn, which is when the broker writes what the request has appended to its log.
     this.#hub.wake();
     const bytes = bufferOf(body);
+    this.traffic.bytesIn += bytes.length;
     this.#handler(this, header, bytes, 0, bytes.length);
     header.release();
   }
@@ -174,6 +179,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
     if (question === undefined) return;
     this.#questions.delete(opaque);
     this.#answeredIn = this.#hub.turn;
+    this.traffic.bytesOut += body?.length ?? 0;
     question.listener.answered(code, remark ?? undefined, ext ?? NO_FIELDS, body ?? NOTHING);
   }
 

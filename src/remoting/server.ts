@@ -17,7 +17,7 @@ import { MemoryBudget } from './memory-budget.ts';
 import { Preamble } from './preamble.ts';
 import type { SocketTuner } from './socket-buffers.ts';
 import { Tls } from './tls.ts';
-import type { Channel, RequestGate, RequestGuard, RequestHandler } from './types.ts';
+import type { Channel, RequestGate, RequestGuard, RequestHandler, Traffic } from './types.ts';
 import { UnsupportedCodes } from './unsupported-codes.ts';
 
 /** The options of a RemotingServer. */
@@ -108,6 +108,11 @@ export class RemotingServer {
   /** The connections that are open. */
   get channels(): ReadonlySet<Channel> {
     return this.#channels;
+  }
+
+  /** Returns the totals of each connected client, by its address. */
+  traffic(): Map<string, Traffic> {
+    return new Map([...this.#loopbacks, ...this.#channels].map((one) => [one.remoteAddress, { ...one.traffic }]));
   }
 
   /** The number of requests that wait for their answer, on all connections. */

@@ -191,3 +191,9 @@ export interface Channel {
 
 /** Called exactly once, with an error or a response. */
 export type ResponseCallback = (error: GantryError | undefined, response: RemotingResponse | undefined) => void;
+
+/** The bytes that a server has got from a client, and has sent to it. */
+export interface Traffic {
+  bytesIn: number;
+  bytesOut: number;
+}

@@ -54,6 +54,8 @@ export interface StoreFigures {
   /** Counts the bytes of queues and index for each byte of the log. It visits every queue. */
   readonly derivedRatio: () => number;
   readonly syncing: boolean;
+  readonly isWriting?: boolean;
+  readonly slowWrite?: CommitLog['slowWrite'];
   readonly troubles: Readonly<Record<'queues' | 'index', string | undefined>>;
   readonly neededReplicas: number;
   readonly diskLimits: { readonly forced: number; readonly full: number };
@@ -169,6 +171,8 @@ export class Engine {
       logFiles: this.log.files.length,
       derivedRatio: () => derivedRatio(this.log, this.#deps.kinds, this.#deps.index),
       syncing: this.log.syncing,
+      isWriting: this.log.isWriting,
+      slowWrite: this.log.slowWrite,
       troubles: { queues: this.derived.trouble, index: this.#deps.index?.trouble },
       neededReplicas: this.replicas.needed,
       diskLimits: this.disk.limits(),

@@ -28,6 +28,7 @@ import { addMqadminNames, isMqadminName } from './commands/mqadmin-names.ts';
 import { addKv, addWrites } from './commands/name-server-tables.ts';
 import { addNamesrv } from './commands/namesrv.ts';
 import { addProduce } from './commands/produce.ts';
+import { addProfile } from './commands/profile.ts';
 import { addProxy } from './commands/proxy.ts';
 import { addReplay } from './commands/replay.ts';
 import { addReplicas } from './commands/replicas.ts';
@@ -52,7 +53,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Topics and groups:': [addTopics, addGroups, addLag, addReset],
   'Access:': [addUsers, addAcl],
   'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
-  'Health:': [addStatus, addFigures, addTop, addDoctor, addCapacity, addBench],
+  'Health:': [addStatus, addFigures, addTop, addDoctor, addProfile, addCapacity, addBench],
   'Files and settings:': [addStore, addBackup, addRestore, addMaintain, addMigrate, addConfig],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };

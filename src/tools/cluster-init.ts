@@ -157,6 +157,10 @@ WorkingDirectory=/var/lib/gantry
 ExecStart=/usr/bin/env gantry ${kind} -c ${CONF_FOLDER}/${file}${listens} --log-json
 ${kind === 'broker' ? handover : ''}Restart=on-failure
 RestartSec=2
+# A server whose event loop is blocked for this long is restarted. Its log has the stack, so no core dump is needed.
+WatchdogSec=60
+WatchdogSignal=SIGKILL
+NotifyAccess=all
 TimeoutStopSec=120
 LimitNOFILE=65536
 

@@ -151,6 +151,8 @@ export async function openBroker(
     () => broker.stop(),
     () => broker.stopState,
   );
+  const { logTroubles } = await import('./health/broker-log.ts');
+  running.push(logTroubles(broker.internals, systemClock, logger));
   running.push(() => monitoring.unwatch());
   if (counts === undefined) await monitoring.watchBroker(broker);
   const facts = {

@@ -3,9 +3,10 @@
 
 import { writeSync } from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
-import { reportBroken, withFailStop } from '../common/index.ts';
+import { reportBroken, systemClock, withFailStop } from '../common/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { ExitCode } from './exit.ts';
+import { notifySystemd, startWatchdog } from './health/index.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
 import { packageVersion } from './package-version.ts';
@@ -55,6 +56,9 @@ export async function run(
   process.on('exit', () => logger.flush());
   // Listen before the servers are opened, so that a signal during a long recovery is not lost.
   const signal = untilStop(logger);
+  const format = options.logLevel === 'error' ? 'none' : options.logJson ? 'json' : 'text';
+  const watchLoop = startWatchdog({ name: `gantry ${process.argv[2]}`, format }, systemClock, logger);
+  const tellReady = notifySystemd(systemClock, logger);
   const running = new Running();
   try {
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
@@ -70,6 +74,8 @@ export async function run(
     throw error;
   }
   tuneForServing();
+  watchLoop();
+  tellReady();
   logger.info(`stopping, because of ${await signal}`);
   await stopInOrder(running, logger);
   logger.info('stopped');

@@ -81,8 +81,10 @@ export async function startCluster(wish: ClusterWish): Promise<number> {
     const elected =
       plan && (await startReplicas(plan, { supervisor, namesrvAddr: names.namesrv, before, running, logger }));
     running.push(() => monitoring.unwatch());
-    await monitoring.watch(metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))), () =>
-      supervisor.members.some(({ isUp }) => isUp) ? undefined : 'no broker runs',
+    await monitoring.watch(
+      metricsOfMembers(supervisor, String(settings.value('brokerClusterName'))),
+      () => (supervisor.members.some(({ isUp }) => isUp) ? undefined : 'no broker serves'),
+      () => (supervisor.members.every(({ isHung }) => isHung) ? 'all brokers hang' : undefined),
     );
 
     // The name server of this process is used only if namesrvAddr names no other, as with a single broker.

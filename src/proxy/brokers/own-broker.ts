@@ -113,6 +113,7 @@ export class OwnLink {
       localAddress,
       languageCode: (LanguageCode as Readonly<Record<string, number>>)[language] ?? LanguageCode.OTHER,
       version: MQ_VERSION,
+      traffic: { bytesIn: 0, bytesOut: 0 },
       asked: (code, ext, body) => asked(code, ext, decodeMessages(body)[0]),
       dropped,
     };

@@ -79,6 +79,8 @@ export class CommitLog {
    * reading it.
    */
   appendMs = -1;
+  /** The last slow write that ran on the event loop: its wall time and duration. */
+  slowWrite: { readonly sinceMs: number; readonly ms: number } | undefined;
   /**
    * Whether a client's message is among the bytes to be written. Reads of old messages are throttled only for such
    * writes.
@@ -297,7 +299,9 @@ export class CommitLog {
   /** Called after a write that began at `started`. If it was slow, the next writes go through a thread. */
   noteSlow(started: number): void {
     const now = this.#clock.monotonic();
-    if (now - started > SLOW_WRITE_MS) this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;
+    if (now - started <= SLOW_WRITE_MS) return;
+    this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;
+    this.slowWrite = { sinceMs: Math.round(this.#clock.now() - (now - started)), ms: now - started };
   }
 
   /** Returns the end of the durable bytes. */
@@ -308,6 +312,11 @@ export class CommitLog {
   /** Returns the number of written bytes that are not known to be durable. */
   get unflushed(): number {
     return this.committed - this.#sync.flushed;
+  }
+
+  /** Tells whether a write is running in a thread. */
+  get isWriting(): boolean {
+    return this.#writing;
   }
 
   get syncing(): boolean {

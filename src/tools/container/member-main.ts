@@ -8,6 +8,7 @@
 import { errorText, type Logger, loadKoffi, reportBroken, systemClock, withFailStop } from '../../common/index.ts';
 import { defaultMetricsConfig, type MetricSource, Monitoring } from '../../metrics/index.ts';
 import { ExitCode, failureLine } from '../exit.ts';
+import { startWatchdog } from '../health/index.ts';
 import { listenHost, openBroker, planBroker, takeStore } from '../open-broker.ts';
 import type { LogLevel } from '../pino-logger.ts';
 import { Running, stopInOrder, tuneForServing } from '../running.ts';
@@ -110,6 +111,8 @@ async function serve(spec: MemberSpec, household: Household): Promise<number> {
     process.exit(ExitCode.FAILED);
   });
   process.on('uncaughtExceptionMonitor', (error) => reportBroken(logger, error));
+  const format = household.logLevel === 'error' ? 'none' : 'member';
+  const watchLoop = startWatchdog({ name: spec.name, format }, systemClock, logger);
   let source: MetricSource | undefined;
   const collect = async (): Promise<void> => {
     const { labels } = source ?? {};
@@ -118,7 +121,10 @@ async function serve(spec: MemberSpec, household: Household): Promise<number> {
   };
   const stop = new Promise<void>((resolve) => {
     process.on('SIGTERM', () => resolve());
-    process.on('message', ({ type }: ToMember) => (type === 'stop' ? resolve() : void collect()));
+    process.on('message', ({ type }: ToMember) => {
+      if (type === 'stop') resolve();
+      else void (type === 'ping' ? tell({ type: 'pong' }) : collect());
+    });
   });
   const running = new Running();
   try {
@@ -131,6 +137,7 @@ async function serve(spec: MemberSpec, household: Household): Promise<number> {
     throw error;
   }
   tuneForServing();
+  watchLoop();
   await stop;
   await stopInOrder(running, logger, () => void tell({ type: 'stopping', state: running.state }));
   return ExitCode.OK;

@@ -1,6 +1,6 @@
 // Joins the metrics of all members, so that one port serves them, or one exporter pushes them.
 
-import { Buckets, counter, type Family, gauge, type Labels, type MetricSource } from '../../metrics/index.ts';
+import { Buckets, counter, type Family, gauge, type Labels, type MetricSource, merged } from '../../metrics/index.ts';
 import type { Supervisor } from './supervisor.ts';
 
 export function metricsOfMembers(supervisor: Pick<Supervisor, 'members' | 'metricsOf'>, cluster: string): MetricSource {
@@ -10,7 +10,7 @@ export function metricsOfMembers(supervisor: Pick<Supervisor, 'members' | 'metri
     async collect() {
       const { members } = supervisor;
       const all = await Promise.all(members.map(({ spec }) => supervisor.metricsOf(spec.name)));
-      const joined = new Map<string, Family>();
+      const families: Family[] = [];
       for (const [i, metrics] of all.entries()) {
         if (metrics === undefined) continue;
         const member = members[i]!.spec.name;
@@ -18,14 +18,14 @@ export function metricsOfMembers(supervisor: Pick<Supervisor, 'members' | 'metri
         const own: Labels = metrics.labels['node_id'] === member ? metrics.labels : { ...metrics.labels, member };
         for (const family of metrics.families) {
           const points = family.points.map(([labels, value]) => [{ ...own, ...labels }, revived(value)] as const);
-          joined.set(family.name, { ...family, points: [...(joined.get(family.name)?.points ?? []), ...points] });
+          families.push({ ...family, points });
         }
       }
       return [
-        ...joined.values(),
+        ...merged(families),
         gauge(
           'gantry_member_up',
-          'Whether the process of a member serves',
+          'Whether a member has started, and its event loop answers',
           members.map(({ isUp, spec }) => [{ member: spec.name }, Number(isUp)]),
         ),
         counter(

@@ -1,8 +1,10 @@
 // Represents one run of a member's process, from its start to its end, for the supervisor. A restart makes a new one.
 
 import { type ChildProcess, fork } from 'node:child_process';
+import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { errorText } from '../../common/index.ts';
+import { threadStates } from '../health/index.ts';
 import type { StopState } from '../stop-watch.ts';
 import type { FromMember, Household, LogLine, MemberFacts, MemberMetrics, MemberSpec, ToMember } from './messages.ts';
 
@@ -15,7 +17,11 @@ export interface MemberLife {
   readonly stopState: StopState;
   /** Resolves with undefined if the member has no metrics, or ends first. */
   metrics(): Promise<MemberMetrics | undefined>;
+  /** Resolves when the member's event loop has answered. It stays open if the member hangs or ends. */
+  ping(): Promise<void>;
   stop(): void;
+  /** Ends the process at once. `ended` then gives this reason. */
+  kill(reason: string): void;
 }
 
 export type Launch = (spec: MemberSpec, household: Household, log: (line: LogLine) => void) => MemberLife;
@@ -43,6 +49,8 @@ export class MemberProcess implements MemberLife {
   /** Only one request for metrics is open at a time, so requests don't pile up while a member hangs. */
   #metrics: Promise<MemberMetrics | undefined> | undefined;
   #answerMetrics: (metrics: MemberMetrics | undefined) => void = () => {};
+  #ping: Promise<void> | undefined;
+  #answerPing: () => void = () => {};
 
   constructor(spec: MemberSpec, household: Household, log: (line: LogLine) => void) {
     // The name is an argument only so that `ps` shows it.
@@ -50,9 +58,11 @@ export class MemberProcess implements MemberLife {
       // A debugger's port can be opened by only one process.
       execArgv: process.execArgv.filter((option) => !option.startsWith('--inspect')),
       serialization: 'advanced',
-      stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
     this.#child = child;
+    // The channel needs the member's event loop, so its watchdog thread writes the stack of a stall to stdout.
+    if (child.stdout) createInterface(child.stdout).on('line', (text) => log({ level: 'warn', text }));
     child.stderr?.setEncoding('utf8').on('data', (text: string) => {
       this.#stderr = (this.#stderr + text).slice(-MAX_STDERR_CHARS);
     });
@@ -74,6 +84,7 @@ export class MemberProcess implements MemberLife {
         else if (message.type === 'log') log(message);
         else if (message.type === 'failed') this.#failure = message.reason;
         else if (message.type === 'metrics') this.#answerMetrics(message.metrics);
+        else if (message.type === 'pong') this.#answerPing();
         else this.stopState = message.state;
       });
     });
@@ -89,6 +100,23 @@ export class MemberProcess implements MemberLife {
       this.#send({ type: 'collect' });
     });
     return this.#metrics;
+  }
+
+  ping(): Promise<void> {
+    this.#ping ??= new Promise((resolve) => {
+      this.#answerPing = () => {
+        this.#ping = undefined;
+        resolve();
+      };
+      this.#send({ type: 'ping' });
+    });
+    return this.#ping;
+  }
+
+  kill(reason: string): void {
+    const [main] = threadStates(this.#child.pid!);
+    this.#failure = main === undefined ? reason : `${reason}; its main thread was ${main.state}`;
+    this.#child.kill('SIGKILL');
   }
 
   stop(): void {

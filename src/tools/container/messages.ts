@@ -43,6 +43,7 @@ export interface MemberMetrics {
 export type ToMember =
   | { readonly type: 'start'; readonly spec: MemberSpec; readonly household: Household }
   | { readonly type: 'collect' }
+  | { readonly type: 'ping' }
   | { readonly type: 'stop' };
 
 export interface LogLine {
@@ -53,6 +54,7 @@ export interface LogLine {
 
 export type FromMember =
   | { readonly type: 'listening' }
+  | { readonly type: 'pong' }
   | ({ readonly type: 'log' } & LogLine)
   | { readonly type: 'ready'; readonly facts: MemberFacts }
   | { readonly type: 'failed'; readonly reason: string }

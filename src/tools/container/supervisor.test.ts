@@ -20,6 +20,8 @@ class Life implements MemberLife {
     this.#ended = resolve;
   });
   wasStopped = false;
+  /** Pings are answered when this resolves. */
+  hang: Promise<void> = Promise.resolve();
 
   constructor(spec: MemberSpec, log: (line: LogLine) => void) {
     this.spec = spec;
@@ -40,6 +42,14 @@ class Life implements MemberLife {
 
   metrics(): Promise<undefined> {
     return new Promise(() => {});
+  }
+
+  ping(): Promise<void> {
+    return this.hang;
+  }
+
+  kill(reason: string): void {
+    void this.end(reason);
   }
 
   stop(): void {
@@ -99,12 +109,14 @@ test('a member that dies at every start costs one line, and is tried until it se
   const { clock, lives, logger } = await running();
   await lives[1]!.end('killed');
   for (let tries = 0; tries < 20; tries++) {
-    clock.advance(30_000);
+    await pass(clock, 30);
     assert.equal(lives.length, 3 + tries);
     lives.at(-1)!.log({ level: 'warn', text: 'recovering' });
     await lives.at(-1)!.end('the disk is full');
   }
-  clock.advance(29_999);
+  await pass(clock, 29);
+  clock.advance(999);
+  await turn();
   assert.equal(lives.length, 22);
   assert.deepEqual(logger.texts().slice(1), [
     'b: recovering',
@@ -125,8 +137,65 @@ test('a stop also ends the wait for a restart', async () => {
 });
 
 test('metrics do not wait for a member that hangs', async () => {
-  const { clock, supervisor } = await running();
-  const metrics = supervisor.metricsOf('a');
-  clock.advance(5_000);
-  assert.equal(await metrics, undefined);
+  const { clock, lives, supervisor } = await running();
+  lives[0]!.hang = new Promise(() => {});
+  const [hung, slow] = [supervisor.metricsOf('a'), supervisor.metricsOf('b')];
+  await turn();
+  clock.advance(1_200);
+  assert.equal(await hung, undefined);
+  assert.equal(await Promise.race([slow, turn('waits')]), 'waits');
+  clock.advance(3_800);
+  assert.equal(await slow, undefined);
+});
+
+async function pass(clock: FakeClock, seconds: number): Promise<void> {
+  for (let second = 0; second < seconds; second++) {
+    clock.advance(1000);
+    await turn();
+  }
+}
+
+test('a member that hangs is not up, and is killed and started again after a minute', async () => {
+  const { clock, lives, logger, supervisor } = await running();
+  const states = () => supervisor.members.map(({ isHung, isUp }) => (isUp ? 'up' : isHung ? 'hung' : 'down'));
+  lives[1]!.hang = new Promise(() => {});
+  await pass(clock, 6);
+  assert.deepEqual(states(), ['up', 'hung']);
+  await pass(clock, 55);
+  assert.deepEqual(states(), ['up', 'down']);
+  assert.match(
+    logger.texts('error')[1]!,
+    /^b has ended: it was killed, because its event loop has not answered for 60 s/,
+  );
+  await pass(clock, 1);
+  await lives[2]!.serve();
+  assert.deepEqual(states(), ['up', 'up']);
+});
+
+test('a member that answers again is up again, and a long recovery is no hang', async () => {
+  const { clock, lives, logger, supervisor } = await running();
+  let answer = (): void => {};
+  lives[0]!.hang = new Promise((resolve) => {
+    answer = resolve;
+  });
+  await lives[1]!.end('killed');
+  await pass(clock, 1);
+  lives[2]!.hang = new Promise(() => {});
+  await pass(clock, 50);
+  answer();
+  await pass(clock, 600);
+  assert.equal(lives.length, 3);
+  assert.equal(supervisor.members[0]!.isUp, true);
+  assert.equal(logger.texts().at(-1), 'This is over: a answers again');
+});
+
+test('a pause of the supervisor together with its members is no hang', async () => {
+  const { clock, lives, logger, supervisor } = await running();
+  for (const life of lives) life.hang = new Promise(() => {});
+  await pass(clock, 1);
+  // After a pause, an interval fires once, and finds that an hour has passed.
+  const [now, monotonic] = [clock.now() + 3_600_000, clock.monotonic() + 3_600_000];
+  Object.assign(clock, { now: () => now, monotonic: () => monotonic });
+  await pass(clock, 1);
+  assert.deepEqual([logger.texts(), supervisor.members.map(({ isUp }) => isUp)], [[], [true, true]]);
 });

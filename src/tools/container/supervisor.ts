@@ -1,10 +1,10 @@
-// Runs a list of members, which are child processes with one broker each. If one ends, it is started again, while the
-// others keep running.
+// Runs a list of members, which are child processes with one broker each. If one ends or hangs, it is started again,
+// while the others keep running.
 //
 // A member that fails its first start is not tried again: whoever asked for it gets the reason. One that has served
 // before is tried for ever, with growing pauses, because its trouble may pass, as a full disk does.
 
-import { type Clock, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger, type Timer, within } from '../../common/index.ts';
 import type { MemberLine } from '../banner.ts';
 import type { StopState } from '../stop-watch.ts';
 import { INTERRUPTED, type Launch, type MemberLife, MemberProcess } from './member-process.ts';
@@ -21,7 +21,9 @@ export interface MemberState {
   readonly spec: MemberSpec;
   /** What it reported at its last start. It is undefined until the first one is done. */
   readonly facts: MemberFacts | undefined;
+  /** Whether it has started, and its event loop answers. */
   readonly isUp: boolean;
+  readonly isHung: boolean;
   readonly restarts: number;
 }
 
@@ -29,6 +31,7 @@ interface Member extends MemberState {
   spec: MemberSpec;
   facts: MemberFacts | undefined;
   isUp: boolean;
+  isHung: boolean;
   restarts: number;
   life: MemberLife | undefined;
   pauseMs: number;
@@ -44,8 +47,14 @@ const MAX_PAUSE_MS = 30_000;
 /** After a member has served for this long, its next pause is the shortest again. */
 const STABLE_MS = 10_000;
 const MAX_HELD_LINES = 1_000;
-/** If a member has not answered within this time, the metrics are published without it. */
+/** The metrics are published without a member that leaves a ping open for the first time, or needs the second for them. */
+const PROMPT_MS = 1_200;
 const METRICS_MS = 5_000;
+const PING_MS = 1_000;
+/** A member counts as hung after this many pings without an answer. */
+const HUNG_PINGS = 5;
+/** It is killed after this many, which allows for a disk that stalls for a while. */
+const KILL_PINGS = 60;
 
 export class Supervisor {
   readonly #household: Household;
@@ -111,16 +120,13 @@ export class Supervisor {
   }
 
   /** Returns the metrics of a member, or undefined if it has none or does not answer. */
-  metricsOf(name: string): Promise<MemberMetrics | undefined> {
+  async metricsOf(name: string): Promise<MemberMetrics | undefined> {
     const { isUp, life } = this.#members.get(name) ?? {};
-    if (!isUp || life === undefined) return Promise.resolve(undefined);
-    return new Promise((resolve) => {
-      const timer = this.#deps.clock.after(METRICS_MS, () => resolve(undefined));
-      void life.metrics().then((metrics) => {
-        timer.cancel();
-        resolve(metrics);
-      });
-    });
+    if (!isUp || life === undefined) return undefined;
+    const { clock } = this.#deps;
+    const answer = within(clock, PROMPT_MS, life.ping(), 'late');
+    const metrics = within(clock, METRICS_MS, life.metrics(), undefined);
+    return (await answer) === 'late' ? undefined : metrics;
   }
 
   #add(spec: MemberSpec): Member {
@@ -128,6 +134,7 @@ export class Supervisor {
       spec,
       facts: undefined,
       isUp: false,
+      isHung: false,
       restarts: 0,
       life: undefined,
       pauseMs: MIN_PAUSE_MS,
@@ -159,8 +166,11 @@ export class Supervisor {
     member.spec = { ...member.spec, overrides: [...member.spec.overrides, ...facts.chosenPorts] };
     member.facts = facts;
     member.isUp = true;
+    const pings = this.#watch(member, life);
     void life.ended.then((reason) => {
+      pings.cancel();
       member.isUp = false;
+      member.isHung = false;
       member.life = undefined;
       if (member.isLeaving) return;
       if (clock.monotonic() - readyAt >= STABLE_MS) member.pauseMs = MIN_PAUSE_MS;
@@ -170,6 +180,31 @@ export class Supervisor {
       this.#restartLater(member);
     });
     return facts;
+  }
+
+  /**
+   * Pings a member that has started, so a long recovery is never taken for a hang. It counts pings, and not time: if
+   * this process was paused together with the member, as on a sleeping laptop, the whole pause counts as one.
+   */
+  #watch(member: Member, life: MemberLife): Timer {
+    const { clock, logger } = this.#deps;
+    const { name } = member.spec;
+    let open = 0;
+    const answered = (): void => {
+      if (open > KILL_PINGS || member.life !== life) return;
+      if (member.isHung) logger.info(`This is over: ${name} answers again`);
+      [open, member.isUp, member.isHung] = [0, true, false];
+    };
+    return clock.every(PING_MS, () => {
+      if (open === 0) void life.ping().then(answered);
+      const silence = `its event loop has not answered for ${(open * PING_MS) / 1000} s`;
+      if (open === HUNG_PINGS) {
+        [member.isUp, member.isHung] = [false, true];
+        logger.error(`${name} hangs: ${silence}; after ${(KILL_PINGS * PING_MS) / 1000} s it is killed`);
+      }
+      if (open === KILL_PINGS) life.kill(`it was killed, because ${silence}`);
+      open++;
+    });
   }
 
   #restartLater(member: Member): void {

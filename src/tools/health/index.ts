@@ -1,0 +1,3 @@
+export { threadStates } from './shared.ts';
+export { notifySystemd } from './systemd.ts';
+export { startWatchdog } from './watchdog.ts';
