@@ -1,7 +1,7 @@
 // Runs long work in small steps, with other work in between. For example, converting all topics or offsets to text in
 // one go would block the event loop for a tenth of a second or more.
 
-import type { Clock } from '../common/index.ts';
+import { type Clock, nextTurn } from '../common/index.ts';
 import { toJson } from '../remoting/index.ts';
 
 /** Other work runs after this many ms, or after this many characters. */
@@ -23,7 +23,7 @@ export async function bytesInTurns(clock: Clock, pieces: Iterable<string>): Prom
     if (text.length < TURN_CHARS && clock.monotonic() < until) continue;
     parts.push(Buffer.from(text));
     text = '';
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    await nextTurn(clock);
     until = clock.monotonic() + TURN_MS;
   }
   parts.push(Buffer.from(text));
@@ -54,7 +54,7 @@ export async function forEachInTurns<T>(clock: Clock, items: Iterable<T>, look: 
     look(item);
     if (--left > 0) continue;
     left = TURN_ITEMS;
-    await new Promise<void>((resolve) => clock.soon(resolve));
+    await nextTurn(clock);
   }
 }
 

@@ -1,6 +1,6 @@
 // Saves of a table that let other work run in between: one for a JSON file, and one for rows in RocksDB.
 
-import { type Clock, errorText, GantryError } from '../common/index.ts';
+import { type Clock, errorText, GantryError, nextTurn } from '../common/index.ts';
 import type { FileHandle, FileSystem } from '../io/index.ts';
 import type { TableRows } from '../tables/index.ts';
 
@@ -143,7 +143,7 @@ export class SlicedRowSave {
     let until = clock.monotonic() + SLICE_MS;
     for (let count = 1; this.#comparison.next().done !== true; count++) {
       if (count % LOOK_ENTRIES !== 0 || clock.monotonic() <= until) continue;
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn(clock);
       if (this.#cancelled) return;
       until = clock.monotonic() + SLICE_MS;
     }

@@ -16,6 +16,7 @@ import {
   errorText,
   type Logger,
   listText,
+  nextTurn,
   raiseFinding,
 } from '../common/index.ts';
 import { CATALOGS, checkSection } from './cold/index.ts';
@@ -137,7 +138,7 @@ export class BackupRepair {
   async #pieceFromDisk(key: string, { start, stored, last, lastCrc }: Piece): Promise<Uint8Array | undefined> {
     const { clock, logger, store } = this.#deps;
     if (start < store.watermarks.minimum || start + stored > store.watermarks.committed) return undefined;
-    const pause = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
+    const pause = (): Promise<void> => nextTurn(clock);
     const buffer = Buffer.allocUnsafe(objectBytes(stored));
     // Self-repair has tried its other sources by now, and a piece with one corrupt block is better than none.
     const takesDamage = (error: unknown): boolean => {

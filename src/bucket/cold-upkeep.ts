@@ -10,6 +10,7 @@ import {
   clearFinding,
   errorText,
   type Logger,
+  nextTurn,
   type Random,
   raiseFinding,
   reportBroken,
@@ -344,7 +345,7 @@ export class ColdUpkeep {
 
   /** Gives other work a turn, and ends this work if the broker has stopped or is no longer the writer. */
   readonly #pause = async (): Promise<void> => {
-    await new Promise<void>((resolve) => this.#deps.clock.soon(resolve));
+    await nextTurn(this.#deps.clock);
     this.#requireWriter();
   };
 

@@ -15,6 +15,7 @@ export {
   writeI64,
 } from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
+export { getOrCreate, groupBy, innerList, innerMap, innerSet } from './collections.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export { ErrorCode, errorText, GantryError } from './errors.ts';
 export { Fifo } from './fifo.ts';
@@ -46,7 +47,8 @@ export { nearestName } from './nearest.ts';
 export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
+export { firstReached, firstReachedAsync } from './search.ts';
 export { SeldomWarning } from './seldom.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';
 export { bytesText, countOf, countText, durationText, listText, percentText, rateText, timeText } from './units.ts';
-export { pause, waitFor, within } from './wait.ts';
+export { endsWithin, nextTurn, pause, promised, Waiter, waitFor, within } from './wait.ts';

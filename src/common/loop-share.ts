@@ -1,6 +1,7 @@
 // Shares the event loop between a long task and the rest of the broker.
 
 import type { Clock } from './clock.ts';
+import { nextTurn } from './wait.ts';
 
 /** The shortest time slice. In a broker that has time to spare, a send waits about this long for the task. */
 const MIN_SLICE_MS = 0.1;
@@ -15,7 +16,7 @@ export function loopShare(clock: Clock): () => Promise<void> | undefined {
   return () => {
     const pausedMs = clock.monotonic();
     if (pausedMs < endMs) return undefined;
-    return new Promise<void>((resolve) => clock.soon(resolve)).then(() => {
+    return nextTurn(clock).then(() => {
       const nowMs = clock.monotonic();
       endMs = nowMs + Math.max(MIN_SLICE_MS, nowMs - pausedMs);
     });
@@ -37,7 +38,7 @@ export function spareTime(clock: Clock, isUrgent: () => boolean): () => Promise<
     const endMs = clock.monotonic() + MAX_WAIT_MS;
     for (let isBusy = true; isBusy; ) {
       const pausedMs = clock.monotonic();
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn(clock);
       const nowMs = clock.monotonic();
       isBusy = nowMs - pausedMs >= IDLE_TURN_MS && nowMs < endMs;
     }

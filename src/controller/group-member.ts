@@ -1,6 +1,6 @@
 // Runs a RaftNode with a file and a network, and turns its output into promises.
 
-import { errorText, GantryError, type Logger, type Random, reportBroken } from '../common/index.ts';
+import { errorText, GantryError, type Logger, promised, type Random, reportBroken } from '../common/index.ts';
 import {
   type Entry,
   type Envelope,
@@ -162,8 +162,8 @@ export class GroupMember {
     const { file, logger } = this.#options;
     let isWritten = false;
     try {
-      await new Promise<void>((resolve, reject) => {
-        file.write(write, (error) => (error ? reject(error) : resolve()));
+      await promised((done) => {
+        file.write(write, done);
         isWritten = true;
         if (this.#unsaved !== undefined) logger.info('the controller can save its log again');
         this.#unsaved = undefined;

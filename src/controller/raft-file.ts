@@ -7,7 +7,7 @@ import {
   type FileSystem,
   makeDirectoryDurably,
   readWhole,
-  writeWhole,
+  replaceWhole,
 } from '../io/index.ts';
 import { afterWrite, type Saved, type Write } from '../raft/index.ts';
 import { isGapless } from './raft-wire.ts';
@@ -71,9 +71,7 @@ export class RaftFile {
   #replace(write: Write): FileHandle {
     const path = `${this.#folder}/${FILE_NAME}`;
     const line = lineOf(write);
-    writeWhole(this.#fs, `${path}.tmp`, line, true);
-    this.#fs.rename(`${path}.tmp`, path);
-    this.#fs.syncDirectory(this.#folder);
+    replaceWhole(this.#fs, path, line);
     this.#end = line.length;
     return this.#fs.open(path, 'write');
   }

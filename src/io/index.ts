@@ -1,3 +1,4 @@
+export { syncFile, syncFolder, writeAt } from './async-file.ts';
 export type { FileMapper, Mapping } from './file-mapper.ts';
 export type { Done, DoneBytes, FileHandle, FileStat, FileSystem, SyncLane } from './file-system.ts';
 export { withHomeFolder } from './home-path.ts';
@@ -10,4 +11,12 @@ export { nodeFileSystem } from './node-file-system.ts';
 export { copyPermissions, isOpenToOthers, makePrivateDirectory } from './permissions.ts';
 export { isAlive, parentOf, startMark } from './process-identity.ts';
 export { StateFile } from './state-file.ts';
-export { makeDirectoryDurably, readWhole, saveDurably, writeWhole } from './whole-file.ts';
+export {
+  makeDirectoryDurably,
+  readWhole,
+  replaceWhole,
+  saveDurably,
+  withFile,
+  withFileAsync,
+  writeWhole,
+} from './whole-file.ts';

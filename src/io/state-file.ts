@@ -3,7 +3,7 @@
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
 import type { FileSystem } from './file-system.ts';
-import { makeDirectoryDurably, readWhole, saveDurably, writeWhole } from './whole-file.ts';
+import { makeDirectoryDurably, readWhole, saveDurably, withFile, writeWhole } from './whole-file.ts';
 
 export class StateFile {
   readonly path: string;
@@ -45,14 +45,11 @@ export class StateFile {
   #saveOverBackup(content: Buffer): void {
     const [fs, fresh] = [this.#fs, `${this.path}.tmp`];
     fs.rename(this.backupPath, fresh);
-    const file = fs.open(fresh, 'write');
-    try {
+    withFile(fs, fresh, 'write', (file) => {
       file.writeSync(content, 0, content.length, 0);
       file.truncateSync(content.length);
       file.syncSync();
-    } finally {
-      file.close();
-    }
+    });
     fs.rename(this.path, this.backupPath);
     fs.rename(fresh, this.path);
     fs.syncDirectory(dirname(this.path));

@@ -2,34 +2,53 @@
 // replaces a file atomically and keeps the last good version as a backup.
 
 import { GantryError } from '../common/index.ts';
-import type { FileSystem } from './file-system.ts';
+import type { FileHandle, FileSystem, OpenMode } from './file-system.ts';
+
+/** Opens a file, and closes it when `use` has returned or thrown. */
+export function withFile<T>(fs: FileSystem, path: string, mode: OpenMode, use: (file: FileHandle) => T): T {
+  const file = fs.open(path, mode);
+  try {
+    return use(file);
+  } finally {
+    file.close();
+  }
+}
+
+/** Opens a file, and closes it when the promise of `use` has settled. */
+export async function withFileAsync<T>(
+  fs: FileSystem,
+  path: string,
+  mode: OpenMode,
+  use: (file: FileHandle) => Promise<T>,
+): Promise<T> {
+  const file = fs.open(path, mode);
+  try {
+    return await use(file);
+  } finally {
+    file.close();
+  }
+}
 
 /** Returns the whole content, or undefined if there is no such file. */
 export function readWhole(fs: FileSystem, path: string): Uint8Array | undefined {
   const stat = fs.stat(path);
   if (stat === undefined) return undefined;
   if (stat.isDirectory) throw new GantryError('IO', `${path} is a directory, a file is expected`);
-  const file = fs.open(path, 'read');
-  try {
+  return withFile(fs, path, 'read', (file) => {
     const bytes = new Uint8Array(file.size());
     const got = bytes.length === 0 ? 0 : file.readSync(bytes, 0, bytes.length, 0);
     return got === bytes.length ? bytes : bytes.subarray(0, got);
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Writes a file in place, without any promise about a power failure. */
 export function writeWhole(fs: FileSystem, path: string, content: Uint8Array | string, sync = false): void {
   const bytes = typeof content === 'string' ? Buffer.from(content, 'utf8') : content;
-  const file = fs.open(path, 'create');
-  try {
+  withFile(fs, path, 'create', (file) => {
     file.truncateSync(0);
     if (bytes.length > 0) file.writeSync(bytes, 0, bytes.length, 0);
     if (sync) file.syncSync();
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /** Durably creates a folder and its parents. On failure, the new ones are removed. */
@@ -68,4 +87,11 @@ export function saveDurably(fs: FileSystem, path: string, content: Uint8Array | 
   if (fs.stat(path) !== undefined) fs.rename(path, `${path}.bak`);
   fs.rename(fresh, path);
   fs.syncDirectory(folder);
+}
+
+/** Replaces a file atomically and durably. Unlike `saveDurably`, it keeps no backup. */
+export function replaceWhole(fs: FileSystem, path: string, content: Uint8Array | string): void {
+  writeWhole(fs, `${path}.tmp`, content, true);
+  fs.rename(`${path}.tmp`, path);
+  fs.syncDirectory(parentOf(path));
 }

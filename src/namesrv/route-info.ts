@@ -2,6 +2,7 @@
 // RouteInfoManager. It has no socket, clock or log: callers pass the time in, and get back which channels to close and
 // which brokers to tell.
 
+import { innerSet } from '../common/index.ts';
 import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
 import {
   addresses,
@@ -497,9 +498,7 @@ function hasAny(queues: Map<string, QueueData>, members: Set<string>): boolean {
 }
 
 function addTo(sets: Map<string, Set<string>>, key: string, value: string): void {
-  const set = sets.get(key);
-  if (set === undefined) sets.set(key, new Set([value]));
-  else set.add(value);
+  innerSet(sets, key).add(value);
 }
 
 function removeFrom(sets: Map<string, Set<string>>, key: string, value: string): void {

@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path';
 import { GantryError } from '../common/index.ts';
-import { copyPermissions, type FileHandle, type FileSystem, makeDirectoryDurably } from '../io/index.ts';
+import { copyPermissions, type FileHandle, type FileSystem, makeDirectoryDurably, withFile } from '../io/index.ts';
 import { readAt } from './verify/index.ts';
 
 const BLOCK_BYTES = 1024 * 1024;
@@ -15,13 +15,10 @@ interface Place {
 /** The file is created if it is missing. */
 export function changeFile(fs: FileSystem, path: string, change: (file: FileHandle) => void): void {
   const isNew = fs.stat(path) === undefined;
-  const file = fs.open(path, 'create');
-  try {
+  withFile(fs, path, 'create', (file) => {
     change(file);
     file.syncSync();
-  } finally {
-    file.close();
-  }
+  });
   if (isNew) fs.syncDirectory(dirname(path));
 }
 

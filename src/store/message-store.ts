@@ -4,6 +4,7 @@
 import {
   type GantryError,
   guardedClock,
+  promised,
   type QueueOffset,
   queueOffset,
   silentLogger,
@@ -573,9 +574,7 @@ export class MessageStore {
 
   /** Syncs the written part of the log now. @throws GantryError IO, DISK_FULL. */
   flushLog(): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#log.syncTo(this.#log.committed, (error) => (error === undefined ? resolve() : reject(error)));
-    });
+    return promised((done) => this.#log.syncTo(this.#log.committed, done));
   }
 
   /** Makes queues and index durable now, instead of at the next interval. */

@@ -2,7 +2,7 @@
 
 import { type Broker, messagesOf, selectLater } from '../broker/index.ts';
 import { ReceivedMessage } from '../client/index.ts';
-import { checkArgument, is, systemClock, type Warn } from '../common/index.ts';
+import { checkArgument, is, nextTurn, systemClock, type Warn } from '../common/index.ts';
 import { PropertyName } from '../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, popRetryTopicV2, retryTopic, SCHEDULE_TOPIC } from '../protocol/index.ts';
 
@@ -27,7 +27,7 @@ export async function dispatched({ internals: context }: Broker): Promise<void> 
   const { wrote } = store.watermarks;
   await new Promise<void>((resolve) => store.whenDurable(wrote, false, () => resolve()));
   for (let turn = 0; turn < MAX_TURNS && store.watermarks.dispatched < wrote; turn++) {
-    await new Promise<void>((resolve) => systemClock.soon(resolve));
+    await nextTurn(systemClock);
   }
 }
 

@@ -1,7 +1,7 @@
 // Moves the brokers' clock ahead in steps. It stops at each due timer, and waits until the brokers have handled it.
 
 import type { Broker } from '../broker/index.ts';
-import { systemClock } from '../common/index.ts';
+import { nextTurn, pause, systemClock } from '../common/index.ts';
 import type { MovableClock } from './test-clock.ts';
 
 /** One advance takes at most this many steps, however long it is. */
@@ -50,11 +50,11 @@ export async function travel(clock: MovableClock, ms: number, brokers: readonly 
 async function quiet(brokers: readonly Broker[], patience: { leftMs: number }): Promise<void> {
   let last = '';
   for (let turns = 0; turns < QUIET_TURNS; turns++) {
-    await new Promise<void>((resolve) => systemClock.soon(resolve));
+    await nextTurn(systemClock);
     // Wait for the replicas. If the clock moved on before they have a message, its write would time out, and the broker
     // would store the message again.
     for (; patience.leftMs > 0 && brokers.some(awaitsReplicas); patience.leftMs--) {
-      await new Promise<void>((resolve) => systemClock.after(1, resolve));
+      await pause(systemClock, 1);
     }
     if (!brokers.some(awaitsReplicas)) patience.leftMs = MAX_COPY_MS;
     const now = position(brokers);

@@ -2,7 +2,7 @@
 
 import { fchmodSync } from 'node:fs';
 import { errorText, GantryError } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, readWhole, withFile } from '../../io/index.ts';
 import { type Change, logFile, manifestFile, readLog, readManifest, readTable } from './files.ts';
 
 const DATA_FILE = /^(\d+\.(log|sst)|MANIFEST-\d+)$/;
@@ -100,16 +100,13 @@ export class RocksFolder {
   }
 
   #writeFile(folder: string, name: string, bytes: Buffer): void {
-    const file = this.#fs.open(`${folder}/next.tmp`, 'create');
-    try {
+    withFile(this.#fs, `${folder}/next.tmp`, 'create', (file) => {
       // The files hold passwords.
       if (file.fd >= 0) fchmodSync(file.fd, 0o600);
       file.truncateSync(0);
       file.writeSync(bytes, 0, bytes.length, 0);
       file.syncSync();
-    } finally {
-      file.close();
-    }
+    });
     this.#fs.rename(`${folder}/next.tmp`, `${folder}/${name}`);
     this.#fs.syncDirectory(folder);
   }

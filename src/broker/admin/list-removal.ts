@@ -1,7 +1,7 @@
 // Deletes lists of topics and of groups, with the requests that RocketMQ added in 5.5.1. All names are checked before
 // the first is deleted. The answer comes when the last deletion is on disk.
 
-import { errorText, GantryError, type JsonObject } from '../../common/index.ts';
+import { errorText, GantryError, type JsonObject, nextTurn, pause } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';
@@ -62,9 +62,9 @@ function removeAll(
     for (const [done, name] of names.entries()) {
       const dueMs = perSecond > 0 ? began + (1000 * done) / perSecond : 0;
       while (channel.isOpen && clock.monotonic() < dueMs) {
-        await new Promise<void>((resolve) => clock.after(Math.min(MAX_WAIT_MS, dueMs - clock.monotonic()), resolve));
+        await pause(clock, Math.min(MAX_WAIT_MS, dueMs - clock.monotonic()));
       }
-      if (done > 0) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (done > 0) await nextTurn(clock);
       try {
         // Unlike RocketMQ, we stop deleting when the connection closes. A stop of the broker closes it, so nothing is
         // deleted after a stop.

@@ -1,7 +1,7 @@
 // These admin requests report the sizes of queues and the progress of groups. RocketMQ has them in
 // AdminBrokerProcessor.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, nextTurn } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -159,7 +159,7 @@ function getBrokerConsumeStats(context: Context, request: Request): void {
         ofGroup.push({ consumeTps, offsetTable });
       }
       stats.push(Buffer.from(`${stats.length === 0 ? '' : ','}${toJson({ [group]: ofGroup })}`));
-      await new Promise<void>((resolve) => context.clock.soon(resolve));
+      await nextTurn(context.clock);
     }
     const head = `{"brokerAddr":${toJson(context.brokerAddress)},"consumeStatsList":[`;
     const end = `],"totalDiff":${totalDiff},"totalInflightDiff":${totalInflightDiff}}`;

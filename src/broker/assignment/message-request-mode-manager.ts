@@ -1,7 +1,7 @@
 // Records whether a group pulls or pops a topic, as an administrator has set it (config/messageRequestMode.json).
 // RocketMQ calls this MessageRequestModeManager.
 
-import type { JsonObject, PrettyDocument } from '../../common/index.ts';
+import { innerMap, type JsonObject, type PrettyDocument } from '../../common/index.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { KeyedManager } from '../entry-table.ts';
 import { readInt32, readObject, readTable, readText } from '../json-fields.ts';
@@ -89,12 +89,7 @@ export class MessageRequestModeManager extends KeyedManager {
   }
 
   #put(topic: string, group: string, setting: RequestModeSetting): void {
-    let groups = this.#modes.get(topic);
-    if (groups === undefined) {
-      groups = new Map();
-      this.#modes.set(topic, groups);
-    }
-    groups.set(group, setting);
+    innerMap(this.#modes, topic).set(group, setting);
   }
 }
 

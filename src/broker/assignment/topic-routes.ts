@@ -2,7 +2,7 @@
 // asks for its share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking.
 // RocketMQ calls this TopicRouteInfoManager.
 
-import { type Clock, errorText, type Logger, SeldomWarning, type Timer } from '../../common/index.ts';
+import { type Clock, errorText, getOrCreate, type Logger, SeldomWarning, type Timer } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
@@ -61,12 +61,7 @@ export class TopicRoutes {
   }
 
   #ask(topic: string): Promise<readonly MessageQueue[] | undefined> {
-    let answer = this.#asking.get(topic);
-    if (answer === undefined) {
-      answer = this.#fetch(topic).finally(() => this.#asking.delete(topic));
-      this.#asking.set(topic, answer);
-    }
-    return answer;
+    return getOrCreate(this.#asking, topic, () => this.#fetch(topic).finally(() => this.#asking.delete(topic)));
   }
 
   async #fetch(topic: string): Promise<readonly MessageQueue[] | undefined> {

@@ -4,7 +4,7 @@
 //
 // RocketMQ has this in ConsumerManager, DefaultConsumerIdsChangeListener and ClientHousekeepingService.
 
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import { type Clock, getOrCreate, type Logger, type Timer } from '../../common/index.ts';
 import type { SubscriptionData } from '../../filter/index.ts';
 import { normalTopicOf } from '../../message/index.ts';
 import { type Channel, RequestCode } from '../../remoting/index.ts';
@@ -108,11 +108,7 @@ export class ConsumerManager {
     subscriptions: readonly SubscriptionData[] | undefined,
     notify: boolean,
   ): boolean {
-    let info = this.#groups.get(group);
-    if (info === undefined) {
-      info = new ConsumerGroupInfo(group, behaviour, this.#logger);
-      this.#groups.set(group, info);
-    }
+    const info = getOrCreate(this.#groups, group, () => new ConsumerGroupInfo(group, behaviour, this.#logger));
     this.#channelGroups.add(client.channel, group);
     const newChannel = info.updateChannel(client, behaviour);
     const change = subscriptions === undefined ? 'nothing' : info.updateSubscriptions(client.channel, subscriptions);

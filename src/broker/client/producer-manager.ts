@@ -1,7 +1,7 @@
 // Keeps the connected producers, by group. Transaction checks, replies and tools find their connections here. The name
 // is RocketMQ's.
 
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import { type Clock, innerMap, type Logger, type Timer } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import { type ChannelGroupSettings, ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
@@ -77,11 +77,7 @@ export class ProducerManager {
 
   /** Records one group of a heartbeat. */
   register(group: string, client: ClientChannelInfo): void {
-    let channels = this.#groups.get(group);
-    if (channels === undefined) {
-      channels = new Map();
-      this.#groups.set(group, channels);
-    }
+    const channels = innerMap(this.#groups, group);
     const known = channels.get(client.channel);
     if (known !== undefined) {
       known.lastUpdateMs = client.lastUpdateMs;

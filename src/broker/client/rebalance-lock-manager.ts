@@ -1,7 +1,7 @@
 // Keeps the locks on queues, for groups that consume in order: only the client that holds a queue's lock may consume
 // it. Clients renew a lock every 20 s, and it expires after a minute. The name is RocketMQ's.
 
-import type { Clock, Logger } from '../../common/index.ts';
+import { type Clock, innerMap, type Logger } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 
 interface Lock {
@@ -41,11 +41,7 @@ export class RebalanceLockManager {
   tryLockBatch(group: string, queues: readonly MessageQueue[], clientId: string): MessageQueue[] {
     if (queues.length === 0) return [];
     if (this.#count > this.#sweepAt) this.#sweep();
-    let locks = this.#groups.get(group);
-    if (locks === undefined) {
-      locks = new Map();
-      this.#groups.set(group, locks);
-    }
+    const locks = innerMap(this.#groups, group);
     const held: MessageQueue[] = [];
     const now = this.#clock.monotonic();
     for (const queue of queues) {

@@ -3,7 +3,7 @@
 // that is wrong on the following side is copied again from the leading side. RocketMQ calls this
 // CombineConsumeQueueStore.doCheckCqWriteProgress.
 
-import { type Clock, countOf, errorText, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, countOf, errorText, type Logger, nextTurn, type Timer } from '../../common/index.ts';
 import { type MessageStore, queueName, SIDE_NAMES } from '../../store/index.ts';
 import { comparePair, type Pair } from './compare-pair.ts';
 
@@ -87,7 +87,7 @@ export class DoubleWriteCheck {
     const pairs = [...doubleWrite!.pairs()].filter((pair) => topic === undefined || pair.default.topic === topic);
     comparison.queues = pairs.length;
     for (const pair of pairs) {
-      await new Promise<void>((resolve) => this.#clock.soon(resolve));
+      await nextTurn(this.#clock);
       this.#stopping.signal.throwIfAborted();
       await this.#compare(pair, comparison);
       comparison.comparedQueues++;

@@ -6,6 +6,7 @@
 
 import {
   errorText,
+  innerMap,
   type JsonObject,
   type PrettyBean,
   type PrettyDocument,
@@ -191,11 +192,7 @@ export class ConsumerFilterManager extends ConfigManager {
       if (old !== undefined && this.#topics.get(topic)!.delete(group)) this.markChanged();
       return;
     }
-    let groups = this.#topics.get(topic);
-    if (groups === undefined) {
-      groups = new Map();
-      this.#topics.set(topic, groups);
-    }
+    const groups = innerMap(this.#topics, topic);
     const bornTime = clock.now();
     groups.set(group, {
       consumerGroup: group,

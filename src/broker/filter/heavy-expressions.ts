@@ -3,7 +3,7 @@
 // connection wait. A client with many expressions thus delays only itself. Unlike Gantry, RocketMQ compiles them in its
 // request threads.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, nextTurn } from '../../common/index.ts';
 import { isTagType, type Sql92Filter, type SubscriptionData } from '../../filter/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import type { ConsumerFilterManager } from './consumer-filter-manager.ts';
@@ -48,7 +48,7 @@ export async function prepareInTurns(clock: Clock, subscriptions: readonly Subsc
     const key = preparedKey(expressionType, subString);
     if (prepared.has(key)) continue;
     if (chars > 0 && chars + subString.length > LIGHT_CHARS) {
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn(clock);
       chars = 0;
     }
     chars += subString.length;

@@ -1,6 +1,7 @@
 // Computes how far groups lag behind in their lite topics. The number of messages comes from offsets. The age of the
 // oldest unread message comes from pops that left messages in a queue. RocketMQ calls this LiteConsumerLagCalculator.
 
+import { innerMap } from '../../common/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { isLiteQueue, liteParts } from './lite-names.ts';
 import type { LiteSettings } from './lite-settings.ts';
@@ -35,16 +36,12 @@ export class LiteLags {
    */
   note(group: string, parent: string, queue: string, time: number | undefined): void {
     const key = `${parent}@${group}`;
-    let times = this.#times.get(key);
     if (time === undefined) {
+      const times = this.#times.get(key);
       if (times?.delete(queue) === true && times.size === 0) this.#times.delete(key);
       return;
     }
-    if (times === undefined) {
-      times = new Map();
-      this.#times.set(key, times);
-    }
-    times.set(queue, time);
+    const times = innerMap(this.#times, key).set(queue, time);
     if (times.size <= this.#options.config.liteLagLatencyTopK) return;
     let newest = queue;
     for (const [name, at] of times) if (at > times.get(newest)!) newest = name;

@@ -4,7 +4,7 @@
 // Unlike RocketMQ's AbstractLiteLifecycleManager, this class loses no message that arrives between the check and the
 // deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
-import { type Clock, errorText, type Logger } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, nextTurn } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -125,7 +125,7 @@ export class LiteLifecycle {
     if (![...ttls.values()].some((minutes) => minutes > 0)) return expired;
     let looked = 0;
     for (const { topic: queue } of store.queues()) {
-      if (++looked % QUEUES_PER_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (++looked % QUEUES_PER_TURN === 0) await nextTurn(clock);
       if (this.#stopped) break;
       const parent = liteParts(queue)?.parent;
       const minutes = parent === undefined ? 0 : (ttls.get(parent) ?? 0);

@@ -1,6 +1,7 @@
 // Reads the attributes of topics and groups that concern lite topics. Unlike in RocketMQ's LiteMetadataUtil, a lookup
 // never creates the group.
 
+import { innerSet } from '../../common/index.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
@@ -73,9 +74,7 @@ export function boundGroups(groups: SubscriptionGroupManager): Map<string, Set<s
   for (const group of groups.all()) {
     const parent = bindTopicOf(group);
     if (parent === undefined) continue;
-    const names = bound.get(parent);
-    if (names === undefined) bound.set(parent, new Set([group.groupName]));
-    else names.add(group.groupName);
+    innerSet(bound, parent).add(group.groupName);
   }
   return bound;
 }

@@ -2,8 +2,7 @@
 // write queues. Clients send subscriptions to all brokers; each keeps those for its own lite topics, and those for
 // which it has messages. RocketMQ calls this LiteShardingImpl, and takes the hash from Guava.
 
-import type { Clock, Logger } from '../../common/index.ts';
-import { errorText, javaStringHash, SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, getOrCreate, javaStringHash, type Logger, SeldomWarning } from '../../common/index.ts';
 import { liteParts } from './lite-names.ts';
 
 /**
@@ -57,12 +56,7 @@ export class LiteSharding {
    */
   async know(parent: string): Promise<void> {
     if (this.isKnown(parent)) return;
-    let asked = this.#asked.get(parent);
-    if (asked === undefined) {
-      asked = this.#ask(parent).finally(() => this.#asked.delete(parent));
-      this.#asked.set(parent, asked);
-    }
-    await asked;
+    await getOrCreate(this.#asked, parent, () => this.#ask(parent).finally(() => this.#asked.delete(parent)));
   }
 
   async #ask(parent: string): Promise<void> {

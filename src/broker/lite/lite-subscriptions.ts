@@ -6,7 +6,7 @@
 // A wildcard group consumes all lite topics of its parent. Its clients are listed under the made-up queue name
 // <topic>@<group>. RocketMQ calls this class LiteSubscriptionRegistryImpl.
 
-import type { Clock, Logger } from '../../common/index.ts';
+import { type Clock, groupBy, innerMap, type Logger } from '../../common/index.ts';
 import { type Channel, RequestCode } from '../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
@@ -225,12 +225,7 @@ export class LiteSubscriptions {
 
   /** Returns the clients that subscribe to a queue, by group. */
   allSubscribers(queue: string): Map<string, ClientGroup[]> {
-    const byGroup = new Map<string, ClientGroup[]>();
-    for (const client of this.#queues.get(queue)?.values() ?? []) {
-      const clients = byGroup.get(client.group);
-      if (clients === undefined) byGroup.set(client.group, [client]);
-      else clients.push(client);
-    }
+    const byGroup = groupBy(this.#queues.get(queue)?.values() ?? [], ({ group }) => group);
     if (this.#wildcards.size === 0) return byGroup;
     const parent = liteParts(queue)?.parent ?? '';
     for (const group of this.#wildcards.get(parent) ?? []) {
@@ -265,21 +260,14 @@ export class LiteSubscriptions {
 
   #subscription(clientId: string, group: string, topic: string): LiteSubscription {
     const now = this.#options.clock.now();
-    let subscription = this.#clients.get(clientId);
-    if (subscription === undefined) {
-      subscription = { group, topic, queues: new Set(), updatedAt: now };
-      this.#clients.set(clientId, subscription);
-    }
+    const subscription = this.#clients.get(clientId) ?? { group, topic, queues: new Set(), updatedAt: now };
+    this.#clients.set(clientId, subscription);
     subscription.updatedAt = now;
     return subscription;
   }
 
   #link(client: ClientGroup, queue: string): void {
-    let clients = this.#queues.get(queue);
-    if (clients === undefined) {
-      clients = new Map();
-      this.#queues.set(queue, clients);
-    }
+    const clients = innerMap(this.#queues, queue);
     if (clients.has(client.clientId)) return;
     clients.set(client.clientId, client);
     this.#count++;

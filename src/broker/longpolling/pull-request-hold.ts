@@ -1,7 +1,7 @@
 // Holds pulls that found no message, in a line for each queue. A message wakes all pulls whose filter it matches.
 // RocketMQ calls this PullRequestHoldService.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, innerMap } from '../../common/index.ts';
 import type { MessageStore, TagFilter } from '../../store/index.ts';
 import { type Arrival, Arrivals, type ArrivalWaiter } from './arrivals.ts';
 import type { WaitingRequest } from './waiting-request.ts';
@@ -88,11 +88,7 @@ export class PullRequestHold implements ArrivalWaiter {
   }
 
   #lineOf({ topic, queueId }: Queue): PullLine {
-    let lines = this.#topics.get(topic);
-    if (lines === undefined) {
-      lines = new Map();
-      this.#topics.set(topic, lines);
-    }
+    const lines = innerMap(this.#topics, topic);
     if (!lines.has(queueId)) lines.set(queueId, new Line({ topic, queueId }));
     this.#arrivals.watch(topic, queueId);
     return lines.get(queueId)!;

@@ -11,7 +11,14 @@
 //
 // RocketMQ has this in ConsumerOffsetManager and LmqConsumerOffsetManager.
 
-import { type GantryError, type JsonObject, type PrettyDocument, PrettyTable, toJson } from '../../common/index.ts';
+import {
+  type GantryError,
+  innerMap,
+  type JsonObject,
+  type PrettyDocument,
+  PrettyTable,
+  toJson,
+} from '../../common/index.ts';
 import { isLightQueue, isRetryTopic } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { BROADCAST_SUFFIX, groupAt, tableFileName } from '../../tables/index.ts';
@@ -139,11 +146,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Does the same as `find`, but creates the entry if it is missing. */
   of(group: string, topic: string): GroupOffsets {
-    let topics = this.#byGroup.get(group);
-    if (topics === undefined) {
-      topics = new Map();
-      this.#byGroup.set(group, topics);
-    }
+    const topics = innerMap(this.#byGroup, group);
     let offsets = topics.get(topic);
     if (offsets === undefined) {
       offsets = new GroupOffsets(topic, group);

@@ -1,7 +1,7 @@
 // Suspends groups (consumeEnable=false) that lag too far behind the end of the log, if
 // `disableConsumeIfConsumerReadSlowly` is on. An administrator has to resume them. RocketMQ calls this protectBroker.
 
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import { type Clock, innerMap, type Logger, type Timer } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 
@@ -34,12 +34,7 @@ export class SlowConsumers {
 
   /** Records a pull. Called only while the setting is on. */
   note(group: string, topic: string, queueId: number, bytes: number): void {
-    let queues = this.#behind.get(group);
-    if (queues === undefined) {
-      queues = new Map();
-      this.#behind.set(group, queues);
-    }
-    queues.set(`${topic}@${queueId}`, bytes);
+    innerMap(this.#behind, group).set(`${topic}@${queueId}`, bytes);
   }
 
   #look(): void {

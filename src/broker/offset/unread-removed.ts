@@ -2,7 +2,7 @@
 // comes before the deletion. Messages that a client has received but not committed count as unread. RocketMQ doesn't
 // report them.
 
-import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type Clock, innerList, type Logger, SeldomWarning } from '../../common/index.ts';
 import type { Removal } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-manager.ts';
@@ -56,9 +56,7 @@ export class UnreadRemoved {
   *#unread(removal: Removal): Generator<undefined, Map<string, number>> {
     const byTopic = new Map<string, GroupOffsets[]>();
     for (const offsets of this.#offsets.entries()) {
-      const known = byTopic.get(offsets.topic);
-      if (known === undefined) byTopic.set(offsets.topic, [offsets]);
-      else known.push(offsets);
+      innerList(byTopic, offsets.topic).push(offsets);
       yield;
     }
     const unread = new Map<string, number>();

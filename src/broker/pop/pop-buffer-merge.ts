@@ -10,7 +10,7 @@
 // is looked at only when it gets an acknowledgement or its time is up. This is unlike RocketMQ's PopBufferMergeService,
 // which checks every entry every 5 ms.
 
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import { type Clock, innerList, type Logger, type Timer } from '../../common/index.ts';
 import {
   type AckMsg,
   indexOfAck,
@@ -145,9 +145,7 @@ export class PopBufferMerge {
 
   #leaveAt(timeMs: number, entry: Entry): void {
     const tick = Math.floor(timeMs / TICK_MS);
-    const entries = this.#ticks.get(tick);
-    if (entries === undefined) this.#ticks.set(tick, [entry]);
-    else entries.push(entry);
+    innerList(this.#ticks, tick).push(entry);
     this.#timer ??= this.#deps.clock.every(TICK_MS, () => this.#tick());
   }
 

@@ -1,7 +1,7 @@
 // Holds the pop state of all queues, by topic, group and queue. RocketMQ keeps this in the tables of
 // PopBufferMergeService, PopInflightMessageCounter and QueueLockManager.
 
-import { assert, type Clock, type Logger, type Timer } from '../../common/index.ts';
+import { assert, type Clock, innerList, innerMap, type Logger, type Timer } from '../../common/index.ts';
 import type { PopCheckPoint } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
@@ -83,16 +83,8 @@ export class PopQueues {
   }
 
   of(topic: string, group: string, queueId: number): PopQueue {
-    let groups = this.#topics.get(topic);
-    if (groups === undefined) {
-      groups = new Map();
-      this.#topics.set(topic, groups);
-    }
-    let queues = groups.get(group);
-    if (queues === undefined) {
-      queues = [];
-      groups.set(group, queues);
-    }
+    const groups = innerMap(this.#topics, topic);
+    const queues = innerList(groups, group);
     let queue = queues[queueId];
     if (queue === undefined) {
       queue = new PopQueue(topic, group, queueId, this.#positions);

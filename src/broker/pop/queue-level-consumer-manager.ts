@@ -5,7 +5,7 @@
 // RocketMQ's class of the same name keeps the state of a deleted topic until the next save, so in RocketMQ a new topic
 // with the same name can start blocked.
 
-import { type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
+import { getOrCreate, type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
 import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../message/index.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
 import { readObject, toInteger } from '../json-fields.ts';
@@ -230,12 +230,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
 
   #of(topic: string, group: string): GroupOrder {
     const key = keyOf(topic, group);
-    let orders = this.#table.get(key);
-    if (orders === undefined) {
-      orders = { topic, group, queues: new Map() };
-      this.#table.set(key, orders);
-    }
-    return orders;
+    return getOrCreate(this.#table, key, () => ({ topic, group, queues: new Map() }));
   }
 
   #find(topic: string, group: string, queueId: number): QueueOrder | undefined {

@@ -4,7 +4,7 @@
 // The first request on a new connection always contains all topics, because a name server forgets a broker when the
 // connection ends or after its own restart.
 
-import { type Clock, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, endsWithin, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
 import { ZONE_NAME } from '../../protocol/index.ts';
 import {
   type Channel,
@@ -131,7 +131,7 @@ export class NameServerPeer {
     this.#retry?.cancel();
     const { clock, logger, identity } = this.#options;
     // A registration in progress must finish first, so that it can't arrive after the unregistration.
-    await within(clock, UNDER_WAY_MS, this.#running ?? Promise.resolve());
+    await endsWithin(clock, UNDER_WAY_MS, this.#running ?? Promise.resolve());
     const channel = this.#channel;
     if (channel === undefined) return;
     const { clusterName, brokerName, brokerAddr, brokerId } = identity;
@@ -360,18 +360,6 @@ export class NameServerPeer {
     this.#retry?.cancel();
     this.#retry = this.#options.clock.after(pauseMs, () => this.#work());
   }
-}
-
-/** Waits until `work` has ended, but at most `limitMs`. */
-export function within(clock: Clock, limitMs: number, work: Promise<unknown>): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = clock.after(limitMs, resolve);
-    const done = (): void => {
-      timer.cancel();
-      resolve();
-    };
-    work.then(done, done);
-  });
 }
 
 function sameVersion(a: unknown, b: unknown): boolean {

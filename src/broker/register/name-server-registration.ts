@@ -6,9 +6,9 @@
 // no route. Gantry registers again immediately when a connection ends. It retries every second while the name server is
 // down, and after 1, 2, 4 and then every 5 s while the name server refuses.
 
-import { type Clock, errorText, type Logger, splitEntries, type Timer } from '../../common/index.ts';
+import { type Clock, endsWithin, errorText, type Logger, splitEntries, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';
-import { type BrokerIdentity, NameServerPeer, type PeerOptions, within } from './name-server-peer.ts';
+import { type BrokerIdentity, NameServerPeer, type PeerOptions } from './name-server-peer.ts';
 import { type MappingTable, RegistrationBodies, type TopicTable } from './registration-body.ts';
 
 export type { BrokerIdentity } from './name-server-peer.ts';
@@ -187,7 +187,7 @@ export class NameServerRegistration {
     if (!this.#started || this.#stopped) return;
     const list = [...names];
     const work = Promise.all(this.#peers.map((peer) => peer.registerTopics(list)));
-    await within(this.#deps.clock, TOPIC_WAIT_MS, work);
+    await endsWithin(this.#deps.clock, TOPIC_WAIT_MS, work);
   }
 
   /**
@@ -206,7 +206,7 @@ export class NameServerRegistration {
     const registered = Promise.all(
       fresh.map((peer) => (this.#started && !this.#stopped ? peer.registerWhole(false) : undefined)),
     );
-    if (fresh.length > 0 && removed.length > 0) await within(this.#deps.clock, TOPIC_WAIT_MS, registered);
+    if (fresh.length > 0 && removed.length > 0) await endsWithin(this.#deps.clock, TOPIC_WAIT_MS, registered);
     for (const peer of removed) peer.drop();
     await registered;
   }

@@ -3,7 +3,7 @@
 // change.
 
 import { deflateSync } from 'node:zlib';
-import { type Clock, crc32, crc32On } from '../../common/index.ts';
+import { type Clock, crc32, crc32On, nextTurn } from '../../common/index.ts';
 import { toJson, toJsonBytes } from '../../remoting/index.ts';
 import { infoFields, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isReadable, isWriteable, type TopicConfig } from '../topic/topic-config.ts';
@@ -149,7 +149,7 @@ export class RegistrationBodies {
       parts.push(
         Buffer.concat(topics.slice(i, i + SLICE_TOPICS).map((topic) => block(shortText(this.#limited(topic))))),
       );
-      await new Promise<void>((resolve) => this.#clock.soon(resolve));
+      await nextTurn(this.#clock);
     }
     const infos = mappings.map((detail) => block(toJson(infoFields(detail))));
     const bytes = deflateSync(Buffer.concat([...parts, block('[]'), int32(infos.length), ...infos]), { level: 1 });
@@ -171,7 +171,7 @@ export class RegistrationBodies {
     for (let i = 0; i < topics.length; i += SLICE_TOPICS) {
       const entries = topics.slice(i, i + SLICE_TOPICS).map((topic) => this.#entry(topic));
       add(`${i === 0 ? '' : ','}${entries.join(',')}`);
-      await new Promise<void>((resolve) => this.#clock.soon(resolve));
+      await nextTurn(this.#clock);
     }
     add(behind(mappings));
     return { bytes: Buffer.concat(parts), crc: crc & 0x7fffffff, compressed: false, dataVersion };

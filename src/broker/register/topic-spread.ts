@@ -9,7 +9,7 @@
 // The send doesn't wait for the topic to spread, and succeeds even if spreading fails. In RocketMQ, by contrast, such a
 // topic stays on one broker until an administrator creates it on others.
 
-import { errorText, SeldomWarning } from '../../common/index.ts';
+import { errorText, getOrCreate, SeldomWarning } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
 import { readInteger, readList, readObject, readText } from '../json-fields.ts';
@@ -70,11 +70,11 @@ export class TopicSpread {
   }
 
   #peer(name: string, address: string): SpreadPeer {
-    let peer = this.#peers.get(name);
-    if (peer === undefined) {
-      peer = new SpreadPeer(name, this.#options.select, this.#deps, this.#warnings);
-      this.#peers.set(name, peer);
-    }
+    const peer = getOrCreate(
+      this.#peers,
+      name,
+      () => new SpreadPeer(name, this.#options.select, this.#deps, this.#warnings),
+    );
     peer.address = address;
     return peer;
   }

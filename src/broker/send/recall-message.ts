@@ -7,6 +7,7 @@
 // names no waiting message is accepted too; the remark says so. Access control checks only the topic that the handle
 // names. So, unlike in RocketMQ, a handle can't recall a message of another topic.
 
+import { endsWithin } from '../../common/index.ts';
 import {
   decodeMessages,
   decodeRecallHandle,
@@ -143,13 +144,7 @@ async function fateOf(
   const { messageIndexEnable, indexFileWriteEnable, indexFileReadEnable } = store.config;
   const hasFiles = messageIndexEnable && indexFileWriteEnable && indexFileReadEnable;
   // The send may have been answered before its message was indexed, so this waits for dispatch to catch up.
-  await new Promise<void>((resolve) => {
-    const timer = clock.after(MAX_INDEX_WAIT_MS, resolve);
-    void store.whenDispatched(store.watermarks.wrote).then(() => {
-      timer.cancel();
-      resolve();
-    });
-  });
+  await endsWithin(clock, MAX_INDEX_WAIT_MS, store.whenDispatched(store.watermarks.wrote));
   if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'there';
   const { records } = await store.queryMessage(
     TIMER_TOPIC,

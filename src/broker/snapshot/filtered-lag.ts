@@ -2,7 +2,7 @@
 // searched as a pull would search them, and their share of matches is assumed for the rest. RocketMQ calls this
 // estimateMessageCount.
 
-import { GantryError, totalLag } from '../../common/index.ts';
+import { GantryError, nextTurn, totalLag } from '../../common/index.ts';
 import { GetResult, type TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { KeptFilters } from '../filter/kept-filters.ts';
@@ -92,7 +92,7 @@ export class FilteredLag {
     let matches = 0;
     do {
       if (clock.monotonic() > this.#turnEnd) {
-        await new Promise<void>((resolve) => clock.soon(resolve));
+        await nextTurn(clock);
         this.#turnEnd = clock.monotonic() + TURN_MS;
       }
       await repeated((ready) => store.select(request, result, ready));

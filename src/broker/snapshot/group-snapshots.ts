@@ -6,7 +6,7 @@
 //
 // A pop moves the consumer offset immediately, so for pops the messages in flight are counted separately.
 
-import { NOT_READ_MS, totalLag } from '../../common/index.ts';
+import { NOT_READ_MS, nextTurn, totalLag } from '../../common/index.ts';
 import {
   dlqTopic,
   isLightQueue,
@@ -60,7 +60,7 @@ export async function groupSnapshots(context: GroupSource, only?: string): Promi
   const retries = await context.watch.retries.count(context.schedule.offsets);
   const snapshots: GroupSnapshot[] = [];
   for (let at = 0; at < configs.length; at += GROUPS_PER_TURN) {
-    if (at > 0) await new Promise<void>((resolve) => clock.soon(resolve));
+    if (at > 0) await nextTurn(clock);
     const some = configs.slice(at, at + GROUPS_PER_TURN);
     snapshots.push(
       ...(await Promise.all(
@@ -198,7 +198,7 @@ function* unreadableQueues({ offsets, store, topics }: GroupSource, group: strin
 async function wakePops({ clock, pop }: GroupSource, group: string, topic: string, queues: number): Promise<void> {
   const popped = Array.from({ length: queues }, (_, id) => id).filter((id) => pop.queues.find(topic, group, id));
   for (const queueId of popped) pop.wakeIfAny(topic, group, queueId);
-  if (popped.length > 0) await new Promise<void>((resolve) => clock.soon(resolve));
+  if (popped.length > 0) await nextTurn(clock);
 }
 
 /** The lag of all of a group's lite topics is reported under their parent topic. */

@@ -2,6 +2,7 @@
 // forwards a pull of such a part to the broker that has the part. Offsets are translated in both directions. The other
 // broker never lets such a pull wait. RocketMQ calls this PullMessageProcessor#rewriteRequestForStaticTopic.
 
+import { pause } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater } from '../requests/handler-registry.ts';
@@ -46,12 +47,8 @@ export function forwardPull(context: Context, request: Request, mapped: MappedPu
     // The client has read all of this part, and the offset at which the next part starts is not set yet.
     // Without this pause, a waiting client would ask again
     // immediately.
-    if (code === ResponseCode.PULL_NOT_FOUND && waits) await pause(context);
+    if (code === ResponseCode.PULL_NOT_FOUND && waits) await pause(context.clock, context.config.shortPollingTimeMills);
     const answer = { ...ext, ...place, offsetDelta: mapped.offsetDelta };
     responder.respond(code, response.remark ?? null, answer, response.body.length === 0 ? null : response.body);
   });
-}
-
-function pause({ clock, config }: Context): Promise<void> {
-  return new Promise((resolve) => clock.after(config.shortPollingTimeMills, resolve));
 }

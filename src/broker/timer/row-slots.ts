@@ -1,6 +1,7 @@
 // Knows which slots have rows in RocksDB, and how many. So the timer can sleep until the next such slot without asking
 // the database.
 
+import { firstReached } from '../../common/index.ts';
 export interface RowSlot {
   count: number;
   /**
@@ -48,11 +49,5 @@ export class RowSlots {
 
 /** Returns the index of the first of the rising numbers that is at least `value`. */
 export function firstFrom(numbers: readonly number[], value: number): number {
-  let low = 0;
-  for (let high = numbers.length; low < high; ) {
-    const middle = (low + high) >>> 1;
-    if (numbers[middle]! < value) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return firstReached(0, numbers.length, (i) => numbers[i]! >= value);
 }

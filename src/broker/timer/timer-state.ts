@@ -1,6 +1,6 @@
 // What the parts of the running timer share: broker parts, the timer's files and its progress.
 
-import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type Clock, type Logger, nextTurn, SeldomWarning } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -185,7 +185,7 @@ export class TimerState {
 
   /** Lets other work of the event loop run. */
   turn(): Promise<void> {
-    return new Promise((resolve) => this.clock.soon(resolve));
+    return nextTurn(this.clock);
   }
 
   pause(ms: number): Promise<void> {

@@ -10,10 +10,12 @@
 
 import {
   type GantryError,
+  innerList,
   type JsonObject,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
+  promised,
   toJson,
 } from '../../common/index.ts';
 import { ANY_NAME, nameFault } from '../../io/index.ts';
@@ -119,18 +121,14 @@ export class TopicConfigManager extends KeyedManager {
       this.deps.clock.soon(() => done(undefined));
       return;
     }
-    const waiting = this.#waiting.get(topic);
-    if (waiting === undefined) this.#waiting.set(topic, [done]);
-    else waiting.push(done);
+    innerList(this.#waiting, topic).push(done);
     this.#saveSoon();
   }
 
   /** Resolves once the topic is on disk. @throws GantryError IO or DISK_FULL. */
   durable(topic: string): Promise<void> {
     if (!this.#unsaved.has(topic)) return Promise.resolve();
-    return new Promise((resolve, reject) => {
-      this.afterSave(topic, (failure) => (failure === undefined ? resolve() : reject(failure)));
-    });
+    return promised((done) => this.afterSave(topic, done));
   }
 
   isOrderTopic(topic: string): boolean {

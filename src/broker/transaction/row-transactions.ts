@@ -2,7 +2,7 @@
 // Each end is a record of its own. A check raises the count in the row, and stores no copy of the message. RocketMQ
 // calls this TransactionalMessageRocksDBService.
 
-import { errorText, SeldomWarning } from '../../common/index.ts';
+import { errorText, nextTurn, SeldomWarning } from '../../common/index.ts';
 import { PropertyName, type StoredMessage, UniqueIds } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { PutMessageStatus, PutResult, type TransRows } from '../../store/index.ts';
@@ -135,7 +135,7 @@ export class RowTransactions {
     const { isEarly } = this.#check;
     const offsets = [...this.#rows.open.keys()].filter((offset) => !isEarly || offset > this.#seenUpTo);
     for (const [i, offset] of offsets.entries()) {
-      if (i % HALVES_PER_TURN === 0) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (i % HALVES_PER_TURN === 0) await nextTurn(clock);
       if (stopped()) return;
       try {
         const half = await messageAt(store, offset);

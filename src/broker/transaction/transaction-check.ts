@@ -19,7 +19,7 @@
 // The saved positions move even if a round does not reach the end of the queue. They are committed when everything
 // before them is on disk. RocketMQ calls this TransactionalMessageServiceImpl#check.
 
-import { assert, errorText } from '../../common/index.ts';
+import { assert, errorText, nextTurn } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
@@ -188,7 +188,7 @@ export class TransactionCheck {
         // Nothing could be read at all; the next round tries again.
         if (queue.scanned === from) return;
       }
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn(clock);
     }
   }
 

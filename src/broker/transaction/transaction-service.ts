@@ -6,7 +6,7 @@
 // round sets it again only if work is left. RocketMQ calls this TransactionalMessageServiceImpl and
 // TransactionalMessageCheckService.
 
-import { errorText, type Timer } from '../../common/index.ts';
+import { errorText, nextTurn, type Timer } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
   ROCKSDB_TRANS_HALF_TOPIC,
@@ -285,7 +285,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     await new Promise<void>((resolve) => store.whenDurable(store.watermarks.wrote, false, () => resolve()));
     for (const [queueId, end] of this.ops.ends) {
       for (let turn = 0; turn < MAX_TURNS && store.maxOffsetInQueue(TRANS_OP_HALF_TOPIC, queueId) < end; turn++) {
-        await new Promise<void>((resolve) => this.#configDeps.clock.soon(resolve));
+        await nextTurn(this.#configDeps.clock);
       }
     }
   }

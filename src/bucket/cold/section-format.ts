@@ -3,7 +3,7 @@
 //
 //   [ length ][ head, JSON ][ slots ][ directory ][ keys ][ units ][ records ]
 
-import { viewOf } from '../../common/index.ts';
+import { firstReached, viewOf } from '../../common/index.ts';
 
 export const SECTION_VERSION = 1;
 export const SLOTS = 1024;
@@ -121,13 +121,7 @@ export class Units {
 
   /** Returns the first unit for which `passes` is true, or `length`. `passes` must be true for all later units too. */
   firstWith(passes: (i: number) => boolean): number {
-    let [low, high] = [0, this.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (passes(middle)) high = middle;
-      else low = middle + 1;
-    }
-    return low;
+    return firstReached(0, this.length, passes);
   }
 
   /** Returns the units whose records begin in [from, to), counted like `at`. */

@@ -1,7 +1,7 @@
 // Reads the parts of one section from the bucket, and finds sections in a chain. Every byte that is returned has passed
 // a checksum.
 
-import { GantryError } from '../../common/index.ts';
+import { firstReached, GantryError } from '../../common/index.ts';
 import { BucketDamage, firstBlock, scanBlocks } from '../format/index.ts';
 import type { Bucket, TakeBytes } from '../target/index.ts';
 import type { ByteCache } from './byte-cache.ts';
@@ -56,21 +56,14 @@ export class Directory {
 
   runOf({ id }: ColdQueue): QueueRun {
     const bytes = this.#bytes;
-    for (let [low, high] = [0, bytes.length / DIRECTORY_ENTRY_BYTES]; low < high; ) {
-      const middle = (low + high) >>> 1;
-      const at = middle * DIRECTORY_ENTRY_BYTES;
-      const found = bytes.readUInt32BE(at);
-      if (found === id) {
-        return {
-          first: bytes.readUInt32BE(at + 4),
-          count: bytes.readUInt32BE(at + 8),
-          end: bytes.readUIntBE(at + 12, WIDE),
-        };
-      }
-      if (found < id) low = middle + 1;
-      else high = middle;
-    }
-    return NO_RUN;
+    const isReached = (i: number): boolean => bytes.readUInt32BE(i * DIRECTORY_ENTRY_BYTES) >= id;
+    const at = firstReached(0, bytes.length / DIRECTORY_ENTRY_BYTES, isReached) * DIRECTORY_ENTRY_BYTES;
+    if (at >= bytes.length || bytes.readUInt32BE(at) !== id) return NO_RUN;
+    return {
+      first: bytes.readUInt32BE(at + 4),
+      count: bytes.readUInt32BE(at + 8),
+      end: bytes.readUIntBE(at + 12, WIDE),
+    };
   }
 }
 

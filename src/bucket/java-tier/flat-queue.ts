@@ -1,7 +1,7 @@
 // Reads one queue of a Java broker's tier. The queue has two streams of bytes: its units, and its records back to back.
 // RocketMQ calls the second one the queue's flat log.
 
-import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import { firstReachedAsync, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
   PHYSICAL_OFFSET_AT,
@@ -125,15 +125,12 @@ export class FlatQueue {
 
   /** Returns the offset of the first message stored at `time` or later, or undefined if all are older. */
   async firstSince(time: number): Promise<number | undefined> {
-    let [low, high] = [this.first, this.end];
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      const [record] = (await this.read(middle, 1, 1)).records;
+    const offset = await firstReachedAsync(this.first, this.end, async (n) => {
+      const [record] = (await this.read(n, 1, 1)).records;
       // A damaged message is treated as new enough, so that the result errs towards too many messages and skips none.
-      if (record !== undefined && storeTimeOf(record.bytes) < time) low = middle + 1;
-      else high = middle;
-    }
-    return low < this.end ? low : undefined;
+      return record === undefined || storeTimeOf(record.bytes) >= time;
+    });
+    return offset < this.end ? offset : undefined;
   }
 
   #segmentOf(position: number, size: number): Segment | undefined {

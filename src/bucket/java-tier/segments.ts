@@ -1,6 +1,6 @@
 // Reads the files of a tier. A file is open only during a read, since a tier may have hundreds of thousands.
 
-import { GantryError } from '../../common/index.ts';
+import { firstReached, GantryError, promised } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { Segment } from './tier-list.ts';
 
@@ -8,22 +8,14 @@ import type { Segment } from './tier-list.ts';
 export async function readFile(fs: FileSystem, path: string, position: number, length: number): Promise<Uint8Array> {
   const bytes = new Uint8Array(length);
   const file = fs.open(path, 'read');
-  const got = await new Promise<number>((resolve, reject) => {
-    file.read(bytes, 0, length, position, (error, count) => (error ? reject(error) : resolve(count)));
-  }).finally(() => file.close());
+  const got = await promised<number>((done) => file.read(bytes, 0, length, position, done)).finally(() => file.close());
   if (got < length) throw new GantryError('IO', `${path} ends before byte ${position + length}`);
   return bytes;
 }
 
 /** Returns the segment of a stream that holds a position. */
 export function segmentOf(segments: readonly Segment[], position: number): Segment | undefined {
-  let [low, high] = [0, segments.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (segments[middle]!.base <= position) low = middle + 1;
-    else high = middle;
-  }
-  const segment = segments[low - 1];
+  const segment = segments[firstReached(0, segments.length, (i) => segments[i]!.base > position) - 1];
   return segment !== undefined && position < endOf(segment) ? segment : undefined;
 }
 

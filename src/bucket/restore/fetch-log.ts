@@ -2,9 +2,8 @@
 
 import { dirname } from 'node:path';
 import { countOf, GantryError, type Logger } from '../../common/index.ts';
-import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { type FileHandle, type FileSystem, syncFile, syncFolder, withFile, writeAt } from '../../io/index.ts';
 import { BLOCK_BYTES, BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
-import { later } from '../target/directory-files.ts';
 import type { RestorePlan } from './plan.ts';
 import type { WorkDirectory } from './work-directory.ts';
 
@@ -105,12 +104,12 @@ export class LogFetch {
     }
     if (this.#failure !== undefined || (this.isOver && this.#written < this.#plan.end)) return false;
     const position = offset % this.#fileSize;
-    const file = this.#deps.fs.open(this.#work.pathOfLogFile(offset - position), 'read');
-    try {
-      return file.readSync(into, 0, into.length, position) === into.length;
-    } finally {
-      file.close();
-    }
+    return withFile(
+      this.#deps.fs,
+      this.#work.pathOfLogFile(offset - position),
+      'read',
+      (file) => file.readSync(into, 0, into.length, position) === into.length,
+    );
   };
 
   readonly #fail = (error: unknown): void => {
@@ -141,7 +140,7 @@ export class LogFetch {
   async #write(start: number, bytes: Uint8Array): Promise<void> {
     if (this.#damage !== undefined && start > this.#damage.start) return;
     const file = this.#fileAt(start);
-    await later((done) => file.write(bytes, 0, bytes.length, start % this.#fileSize, done));
+    await writeAt(file, bytes, start % this.#fileSize);
   }
 
   #fileAt(offset: number): FileHandle {
@@ -176,9 +175,9 @@ export class LogFetch {
   async #save(): Promise<void> {
     const fetched = this.#written;
     const files = [...this.#files].filter(([base]) => base <= fetched);
-    for (const [, file] of files) await later((done) => file.sync(done));
+    for (const [, file] of files) await syncFile(file);
     for (const folder of new Set(files.map(([, file]) => dirname(file.path)))) {
-      await later((done) => this.#deps.fs.syncDirectoryLater(folder, done));
+      await syncFolder(this.#deps.fs, folder);
     }
     for (const [base, file] of files) {
       if (base + this.#fileSize > fetched) continue;

@@ -1,6 +1,6 @@
 // A restore takes hours, and should outlast a short outage of the bucket.
 
-import { type Clock, durationText, errorText, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type Clock, durationText, errorText, type Logger, pause, SeldomWarning } from '../../common/index.ts';
 import { type Bucket, BucketError, faultOf } from '../target/index.ts';
 
 const FIRST_PAUSE_MS = 250;
@@ -24,7 +24,7 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
       } catch (error) {
         if (faultOf(error) !== 'away' || !hasAnswered || clock.monotonic() >= giveUpAt) throw error;
         seldom.warn('away', `${errorText(error)}; this is tried again for ${durationText(patienceMs)}`);
-        await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
+        await pause(clock, pauseMs);
       }
     }
   };

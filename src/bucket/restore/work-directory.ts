@@ -8,7 +8,14 @@
 // states no Java broker can have run in the directory.
 
 import { GantryError, isRecord } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
+import {
+  type FileSystem,
+  makeDirectoryDurably,
+  readWhole,
+  replaceWhole,
+  withFile,
+  writeWhole,
+} from '../../io/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
 import {
   allFolders,
@@ -126,14 +133,11 @@ export class WorkDirectory {
     }
     protectNewStore(fs, this.#settings, allFolders(this.#folders));
     if (fetched % this.#fileSize === 0) return;
-    const last = fs.open(this.pathOfLogFile(this.#baseOf(fetched)), 'write');
-    try {
+    withFile(fs, this.pathOfLogFile(this.#baseOf(fetched)), 'write', (last) => {
       last.truncateSync(fetched % this.#fileSize);
       last.truncateSync(this.#fileSize);
       last.syncSync();
-    } finally {
-      last.close();
-    }
+    });
   }
 
   /** Saves the state. Whatever `change` describes must already be durable. */
@@ -165,10 +169,7 @@ export class WorkDirectory {
   }
 
   #save(state: RestoreState): void {
-    const path = `${this.#root}/${RESTORE_STATE}`;
-    writeWhole(this.#fs, `${path}.tmp`, JSON.stringify({ version: 1, ...state }), true);
-    this.#fs.rename(`${path}.tmp`, path);
-    this.#fs.syncDirectory(`${this.#root}/gantry`);
+    replaceWhole(this.#fs, `${this.#root}/${RESTORE_STATE}`, JSON.stringify({ version: 1, ...state }));
     this.#state = state;
   }
 }

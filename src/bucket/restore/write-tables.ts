@@ -3,7 +3,7 @@
 import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { type Clock, isRecord } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, writeWhole } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
 import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
 import { markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
 import { storeFileOf } from '../../tables/index.ts';
@@ -43,12 +43,9 @@ export async function writeTables(deps: WriteDependencies, root: string, plan: R
 function writeFile(fs: FileSystem, path: string, bytes: Uint8Array, isSecret: boolean): void {
   makeDirectoryDurably(fs, dirname(path));
   if (isSecret) {
-    const file = fs.open(path, 'create');
-    try {
+    withFile(fs, path, 'create', (file) => {
       if (file.fd >= 0) fchmodSync(file.fd, 0o600);
-    } finally {
-      file.close();
-    }
+    });
   }
   writeWhole(fs, path, bytes, true);
   fs.syncDirectory(dirname(path));

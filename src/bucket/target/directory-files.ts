@@ -3,7 +3,15 @@
 // blocking calls.
 
 import { link, mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
-import { type Done, type FileSystem, nodeFileSystem } from '../../io/index.ts';
+import {
+  type FileSystem,
+  nodeFileSystem,
+  syncFile,
+  syncFolder,
+  withFile,
+  withFileAsync,
+  writeAt,
+} from '../../io/index.ts';
 import type { ByteRange, ScanOptions, TakeBytes } from './bucket.ts';
 import { alignedBytes, scanDirectly, writeDirectly } from './direct-io.ts';
 
@@ -117,7 +125,7 @@ const MACHINE_FILES: DirectoryFiles = {
   },
   remove: (path) => rm(path, { force: true }),
   makeDirectory: async (path) => void (await mkdir(path, { recursive: true })),
-  syncDirectory: (path) => later((done) => nodeFileSystem.syncDirectoryLater(path, done)),
+  syncDirectory: (path) => syncFolder(nodeFileSystem, path),
 };
 
 /** Implements the operations for an in-memory or wrapped FileSystem. */
@@ -127,13 +135,10 @@ function filesOn(fs: FileSystem): DirectoryFiles {
     list: async (folder) => fs.list(folder),
     async read(path, start, length) {
       if (fs.stat(path) === undefined) return undefined;
-      const file = fs.open(path, 'read');
-      try {
+      withFile(fs, path, 'read', (file) => {
         const bytes = Buffer.alloc(Math.max(0, Math.min(file.size() - start, length)));
         return bytes.subarray(0, bytes.length === 0 ? 0 : file.readSync(bytes, 0, bytes.length, start));
-      } finally {
-        file.close();
-      }
+      });
     },
     async scan(path, { start, length }, take) {
       const bytes = await this.read(path, start, length);
@@ -141,13 +146,10 @@ function filesOn(fs: FileSystem): DirectoryFiles {
       return bytes !== undefined;
     },
     async write(path, parts) {
-      const file = fs.open(path, 'create');
-      try {
-        for (const part of parts) await later((done) => file.write(part, 0, part.length, file.size(), done));
-        await later((done) => file.sync(done));
-      } finally {
-        file.close();
-      }
+      await withFileAsync(fs, path, 'create', async (file) => {
+        for (const part of parts) await writeAt(file, part, file.size());
+        await syncFile(file);
+      });
     },
     rename: async (from, to) => fs.rename(from, to),
     async nameIfAbsent(from, to) {
@@ -157,11 +159,6 @@ function filesOn(fs: FileSystem): DirectoryFiles {
     },
     remove: async (path) => fs.remove(path),
     makeDirectory: async (path) => fs.makeDirectory(path),
-    syncDirectory: (path) => later((done) => fs.syncDirectoryLater(path, done)),
+    syncDirectory: (path) => syncFolder(fs, path),
   };
-}
-
-/** Turns an operation of FileSystem that calls back into a promise. */
-export function later(start: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => start((error) => (error === undefined ? resolve() : reject(error))));
 }

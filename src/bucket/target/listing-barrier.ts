@@ -5,7 +5,7 @@
 //
 // That costs requests, so it begins only when a listing has lacked one of this client's objects.
 
-import { type Clock, durationText, type Logger } from '../../common/index.ts';
+import { type Clock, durationText, type Logger, pause } from '../../common/index.ts';
 import {
   type Bucket,
   BucketError,
@@ -79,7 +79,7 @@ export class ListingBarrier {
       if (clock.monotonic() >= giveUpAtMs) {
         throw new BucketError('away', `${this.#server.url} has not listed ${key} for ${durationText(MAX_DELAY_MS)}`);
       }
-      await new Promise<void>((resolve) => clock.after(pauseMs, resolve));
+      await pause(clock, pauseMs);
     }
   }
 

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto';
 import aws4 from 'aws4';
-import { type Clock, errorText, type Logger, loopShare, type Random } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, loopShare, type Random, Waiter } from '../../common/index.ts';
 import {
   type BucketCounts,
   BucketError,
@@ -58,8 +58,8 @@ export class S3Client {
   readonly #deps: S3Dependencies;
   readonly #credentials: CredentialsSource;
   readonly #connections: HttpConnections;
-  /** Each of these ends a pause between two attempts. */
-  readonly #pauses = new Set<() => void>();
+  /** The pauses between two attempts, which `close` ends. */
+  readonly #pauses: Waiter;
   /** These three are learnt from the server's answers. */
   #pagesByMarker = false;
   #needsChecksum = false;
@@ -71,6 +71,7 @@ export class S3Client {
     this.#address = address;
     this.#counts = counts;
     this.#deps = deps;
+    this.#pauses = new Waiter(deps.clock);
     this.#credentials = new CredentialsSource(access, address.region, deps);
     this.#connections = new HttpConnections(address.server, deps);
   }
@@ -202,7 +203,7 @@ export class S3Client {
 
   close(): void {
     this.#isClosed = true;
-    for (const end of this.#pauses) end();
+    this.#pauses.wakeAll();
     this.#credentials.close();
     this.#connections.close();
   }
@@ -223,7 +224,8 @@ export class S3Client {
       const { error, mayRepeat } = outcome;
       if (error.fault !== 'missing') this.#counts.failures++;
       if (!mayRepeat || attempt === PAUSES_MS.length || this.#isClosed) throw error;
-      if (error.fault === 'away') await this.#pause(PAUSES_MS[attempt]! * (0.5 + this.#deps.random.fraction() / 2));
+      if (error.fault === 'away')
+        await this.#pauses.sleep(PAUSES_MS[attempt]! * (0.5 + this.#deps.random.fraction() / 2));
     }
   }
 
@@ -279,18 +281,6 @@ export class S3Client {
     const { method } = KINDS[call.kind];
     const signed = aws4.sign({ service: 's3', region, host, method, path, headers }, credentials);
     return { path: signed.path!, headers: signed.headers as Record<string, string> };
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        this.#pauses.delete(end);
-        resolve();
-      };
-      const timer = this.#deps.clock.after(ms, end);
-      this.#pauses.add(end);
-    });
   }
 }
 

@@ -1,7 +1,7 @@
 // Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
 // the pieces that were uploaded since.
 
-import { crc32, crc32On, type GantryError, loopShare, raiseFinding } from '../../common/index.ts';
+import { crc32, crc32On, type GantryError, loopShare, nextTurn, raiseFinding } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
   addSums,
@@ -232,7 +232,7 @@ export class LogDraft {
   }
 
   readonly #pause = async (): Promise<void> => {
-    await new Promise<void>((resolve) => this.#deps.clock.soon(resolve));
+    await nextTurn(this.#deps.clock);
     this.#check();
   };
 

@@ -6,7 +6,7 @@
 // sure to see it. Full pieces are uploaded between the rounds too. A round in which nothing has changed only checks for
 // a successor.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, pause } from '../../common/index.ts';
 import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
 import { answer, type Claims, readClaims } from './claims.ts';
 import { CompactedCopier } from './compacted-copier.ts';
@@ -83,7 +83,7 @@ export class Writer {
     const { log } = this;
     await this.#tables.copy();
     for (let look = 0; look < CONFIRM_LOOKS && store.watermarks.confirmed < this.#tables.logEnd; look++) {
-      await new Promise<void>((resolve) => clock.after(CONFIRM_LOOK_MS, resolve));
+      await pause(clock, CONFIRM_LOOK_MS);
     }
     this.#check();
     await log.uploadTo(this.#tables.logEnd, goesOn);

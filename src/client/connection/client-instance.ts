@@ -7,11 +7,13 @@
 
 import {
   type Clock,
+  endsWithin,
   errorText,
   GantryError,
   type Logger,
   type Random,
   type Timer,
+  Waiter,
   type Warn,
 } from '../../common/index.ts';
 import { NameServerList, type NameServerSource } from '../../discovery/index.ts';
@@ -37,7 +39,6 @@ import { NameServers } from './name-servers.ts';
 import { PendingReplies } from './pending-replies.ts';
 import { RepeatedLog } from './repeated-log.ts';
 import { RouteTable } from './route-table.ts';
-import { endsWithin, Waiter } from './waiter.ts';
 
 const REBALANCE_INTERVAL_MS = 20_000;
 const REBALANCE_RETRY_MS = 1000;

@@ -9,11 +9,10 @@
 //
 // An idle client asks nothing, and neither does a client of a healthy broker without replicas.
 
-import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, errorText, type Logger, type Timer, Waiter } from '../../common/index.ts';
 import type { Connections } from './connections.ts';
 import type { NameServers } from './name-servers.ts';
 import type { RouteTable } from './route-table.ts';
-import { Waiter } from './waiter.ts';
 
 const TICK_MS = 500;
 /**

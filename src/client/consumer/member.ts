@@ -1,11 +1,10 @@
 // Does what all kinds of consumers have in common: they start, close and keep subscriptions.
 
-import { GantryError, shown } from '../../common/index.ts';
+import { GantryError, shown, Waiter } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { GroupConsumer } from '../connection/group-consumer.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
-import { Waiter } from '../connection/waiter.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';

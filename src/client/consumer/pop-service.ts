@@ -2,12 +2,11 @@
 // failed message comes again later. In RocketMQ, see DefaultMQPushConsumerImpl#popMessage and
 // ConsumeMessagePopConcurrentlyService.
 
-import { errorText } from '../../common/index.ts';
+import { errorText, type Waiter } from '../../common/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { Underway } from '../connection/underway.ts';
-import type { Waiter } from '../connection/waiter.ts';
 import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';

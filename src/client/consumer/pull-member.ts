@@ -7,11 +7,10 @@
 //
 // Returned messages count as consumed at the next `take`.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, Waiter } from '../../common/index.ts';
 import { type AbortSignalLike, onAbort } from '../connection/abort.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
-import { Waiter } from '../connection/waiter.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';

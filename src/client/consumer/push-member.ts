@@ -4,12 +4,11 @@
 //
 // With `clientRebalance=false` a broker shares the queues out, and PopService pops from some of them.
 
-import { type Clock, errorText, type Timer } from '../../common/index.ts';
+import { type Clock, endsWithin, errorText, type Timer } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, retryTopic } from '../../protocol/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
-import { endsWithin } from '../connection/waiter.ts';
 import { errorWithStack } from '../error-stack.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { originalTopic } from '../fetch/pull-loop.ts';

@@ -1,13 +1,12 @@
 // Pulls from a queue as long as the consumer has it. The broker holds a pull until a message comes. RocketMQ calls this
 // DefaultMQPushConsumerImpl#pullMessage.
 
-import { errorText, GantryError, is, type Rules, reportBroken } from '../../common/index.ts';
+import { errorText, GantryError, is, type Rules, reportBroken, type Waiter } from '../../common/index.ts';
 import { normalTopicOf, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import { isQueueGone, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import type { Waiter } from '../connection/waiter.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';

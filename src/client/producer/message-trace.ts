@@ -7,7 +7,7 @@
 //   SubAfter       requestId msgId costMs success keys resultCode time group
 //   EndTransaction time region group topic msgId tags keys broker messageType transactionId state fromCheck
 
-import { errorText, is, type Rules, type Timer } from '../../common/index.ts';
+import { errorText, innerList, is, type Rules, type Timer } from '../../common/index.ts';
 import { PropertyName, parseProperties } from '../../message/index.ts';
 import { TRACE_TOPIC } from '../../protocol/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
@@ -199,9 +199,7 @@ export class MessageTrace {
     this.#timer = undefined;
     const byTopic = new Map<string, Note[]>();
     for (const note of this.#notes) {
-      const some = byTopic.get(note.topic);
-      if (some === undefined) byTopic.set(note.topic, [note]);
-      else some.push(note);
+      innerList(byTopic, note.topic).push(note);
     }
     this.#notes = [];
     for (const notes of byTopic.values()) {

@@ -1,6 +1,7 @@
 // Locks queues at their brokers for an ordered consumer. A lock expires after 60 s.
 // RocketMQ does this in RebalanceImpl.
 
+import { innerList } from '../../common/index.ts';
 import { parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -64,9 +65,7 @@ export function byBroker<T extends { readonly queue: MessageQueue }>(
   const groups = new Map<string, T[]>();
   for (const item of items) {
     const name = brokerOf(item.queue) ?? item.queue.brokerName;
-    const list = groups.get(name);
-    if (list === undefined) groups.set(name, [item]);
-    else list.push(item);
+    innerList(groups, name).push(item);
   }
   return groups;
 }

@@ -3,6 +3,7 @@
 // longs beyond 2^53. Plain text goes through JSON.parse; the parser in this file is used only for text that JSON.parse
 // refuses or cannot represent.
 
+import { innerMap } from '../collections.ts';
 import { GantryError } from '../errors.ts';
 import { setOwn } from '../own-property.ts';
 import { resolveReferences } from './references.ts';
@@ -42,12 +43,7 @@ export class JsonPlaces {
   readonly #places = new Map<object, Map<string, number>>();
 
   note(object: object, field: string, at: number): void {
-    let fields = this.#places.get(object);
-    if (fields === undefined) {
-      fields = new Map();
-      this.#places.set(object, fields);
-    }
-    fields.set(field, at);
+    innerMap(this.#places, object).set(field, at);
   }
 
   placeOf(object: object, field: string): number | undefined {

@@ -1,3 +1,4 @@
+import { firstReached } from '../../common/index.ts';
 import type { BatchChange, KeyRange } from '../../database/index.ts';
 
 export type Row = readonly [key: Buffer, value: Buffer];
@@ -24,12 +25,6 @@ export class SortedRows {
   }
 
   #countBelow(key: Uint8Array): number {
-    let low = 0;
-    for (let high = this.#rows.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      if (Buffer.compare(this.#rows[middle]![0], key) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return firstReached(0, this.#rows.length, (i) => Buffer.compare(this.#rows[i]![0], key) >= 0);
   }
 }

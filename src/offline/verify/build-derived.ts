@@ -1,6 +1,6 @@
 // Builds queues and index from the log into a new folder, with the broker's own dispatcher.
 
-import { type Clock, CollectingLogger, GantryError, silentLogger } from '../../common/index.ts';
+import { type Clock, CollectingLogger, GantryError, nextTurn, silentLogger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
@@ -240,7 +240,7 @@ async function dispatchAll(
       count = dispatchSlice(cursor, dispatcher);
       while (kinds.sweep());
       await kinds.queues.backlog?.();
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn(clock);
     }
     for (const damage of (await thread?.result())?.damage ?? []) onDamage(damage);
     return records;

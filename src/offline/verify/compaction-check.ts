@@ -2,7 +2,7 @@
 // no keyed message may be missing after the compacted part. `verifyCompaction` checks the files themselves.
 
 import { viewOf } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { type FileSystem, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';
 import {
   basesIn,
@@ -110,13 +110,10 @@ export class CompactionCheck {
     if (at < this.#copiesAt || at + size > this.#copiesAt + this.#copiesCount) {
       if (at < 0 || this.#fs.stat(path) === undefined) return -1;
       if (size > this.#copies.length) this.#copies = new Uint8Array(size);
-      const file = this.#fs.open(path, 'read');
-      try {
+      withFile(this.#fs, path, 'read', (file) => {
         this.#copiesCount = file.readSync(this.#copies, 0, this.#copies.length, at);
         this.#copiesAt = at;
-      } finally {
-        file.close();
-      }
+      });
     }
     return at + size > this.#copiesAt + this.#copiesCount ? -1 : at - this.#copiesAt;
   }
@@ -139,14 +136,11 @@ export class CompactionCheck {
   /** Reads the unit at `#index`. Returns false if there is none. */
   #read(): boolean {
     if (this.#index < this.#unitsAt || this.#index >= this.#unitsAt + this.#unitsCount) {
-      const file = this.#fs.open(this.#pathOf(this.#queueFolder, this.#file), 'read');
-      try {
+      withFile(this.#fs, this.#pathOf(this.#queueFolder, this.#file), 'read', (file) => {
         const got = file.readSync(this.#units, 0, this.#units.length, this.#index * COMPACTION_UNIT_BYTES);
         this.#unitsAt = this.#index;
         this.#unitsCount = Math.floor(got / COMPACTION_UNIT_BYTES);
-      } finally {
-        file.close();
-      }
+      });
       if (this.#unitsCount === 0) return false;
     }
     return this.#unit.read(this.#unitsView, (this.#index - this.#unitsAt) * COMPACTION_UNIT_BYTES);

@@ -1,5 +1,6 @@
 // Describes the faults that a check finds.
 
+import { firstReached } from '../../common/index.ts';
 /** The check of one queue, or of the timer, names at most this many faults. */
 export const MAX_FAULTS = 100;
 
@@ -23,13 +24,8 @@ export class DamagedRuns {
   }
 
   has(offset: number): boolean {
-    let [low, high] = [0, this.#runs.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#runs[middle]!.end <= offset) low = middle + 1;
-      else high = middle;
-    }
-    return low < this.#runs.length && this.#runs[low]!.start <= offset;
+    const run = this.#runs[firstReached(0, this.#runs.length, (i) => this.#runs[i]!.end > offset)];
+    return run !== undefined && run.start <= offset;
   }
 }
 

@@ -1,7 +1,7 @@
 // Reads a folder of equally long files that are named after the position of their first byte.
 
 import { viewOf } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { type FileSystem, withFile } from '../../io/index.ts';
 import { segmentName } from '../../store/index.ts';
 
 /** A name with a larger offset can't be real, and JavaScript has no exact number for it. */
@@ -78,14 +78,11 @@ export class FileBytes {
     const file = this.files.findLast(({ base }) => base === position - inFile);
     if (inFile + length > this.fileBytes || file === undefined) return false;
     if (length > this.block.length) this.widen(length);
-    const handle = this.#fs.open(file.path, 'read');
-    try {
+    withFile(this.#fs, file.path, 'read', (handle) => {
       const wanted = Math.min(this.block.length, this.fileBytes - inFile);
       this.#blockBytes = handle.readSync(this.block, 0, wanted, inFile);
       this.#blockAt = position;
-    } finally {
-      handle.close();
-    }
+    });
     return this.#blockBytes >= length;
   }
 
@@ -115,10 +112,7 @@ export function commonSize(sizes: readonly number[]): number | undefined {
 
 /** Fills `target` from a file, with zeros past the file's end. */
 export function readAt<T extends Uint8Array>(fs: FileSystem, path: string, position: number, target: T): T {
-  const file = fs.open(path, 'read');
-  try {
-    return target.fill(0, position < 0 ? 0 : file.readSync(target, 0, target.length, position));
-  } finally {
-    file.close();
-  }
+  return withFile(fs, path, 'read', (file) =>
+    target.fill(0, position < 0 ? 0 : file.readSync(target, 0, target.length, position)),
+  );
 }

@@ -1,6 +1,6 @@
 // Reads the files of plain, light and batch queues without opening the store.
 
-import { peekI64 } from '../../common/index.ts';
+import { firstReached, peekI64 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
   BATCH_UNIT_BYTES,
@@ -124,17 +124,6 @@ export class QueueFiles {
       return unit === undefined || isReached(unit);
     });
   }
-}
-
-/** Finds the first number in [from, to) for which `isReached` holds, by binary search. */
-export function firstReached(from: number, to: number, isReached: (n: number) => boolean): number {
-  let [low, high] = [from, to];
-  while (low < high) {
-    const middle = low + Math.floor((high - low) / 2);
-    if (isReached(middle)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
 
 interface Listing {

@@ -1,7 +1,7 @@
 // Reads the queues in a RocksDB without opening the store. Their units look like those of files, so every tool reads
 // both.
 
-import { errorText, peekI64, viewOf } from '../../common/index.ts';
+import { errorText, firstReached, peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { type Database, openDatabase } from '../../rocksdb/index.ts';
 import {
@@ -18,7 +18,7 @@ import {
   unitRange,
   unitSize,
 } from '../../store/index.ts';
-import { firstReached, QueueFiles, type UnitBytes } from './queue-files.ts';
+import { QueueFiles, type UnitBytes } from './queue-files.ts';
 
 const BLOCK_UNITS = 32;
 /** Rows have no files. Checks that measure distances in files use RocketMQ's default file length. */

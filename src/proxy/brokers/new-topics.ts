@@ -2,7 +2,7 @@
 // on which a send could create it, and the client is answered only when the route lists them all. Otherwise the client
 // would keep a route with some of the queues until its next poll.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, pause } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
@@ -58,7 +58,7 @@ export class NewTopics {
       await this.#cluster.loadRoute(name);
       const listed = client.routes.get(name)?.queueDatas ?? [];
       if (made.every((one) => listed.some(({ brokerName }) => brokerName === one))) break;
-      await new Promise<void>((resolve) => this.#clock.after(LOOK_MS, resolve));
+      await pause(this.#clock, LOOK_MS);
     }
     return made.length > 0;
   }

@@ -1,7 +1,7 @@
 // Finds, writes and follows the topic that proxies share. Every proxy reads all of it, and keeps its place in memory
 // only. RocketMQ calls this AbstractSystemMessageSyncer.
 
-import { type Clock, errorText, GantryError, type SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, GantryError, pause, type SeldomWarning } from '../../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
@@ -62,7 +62,7 @@ export class SyncerTopic {
         await this.#create(config.heartbeatSyncerTopicClusterName);
         // A broker registers a new topic moments after it has answered.
         for (let look = 0; look < MAX_LOOKS && !this.#isClosed && !(await cluster.loadRoute(this.#name)); look++) {
-          await new Promise<void>((resolve) => clock.after(LOOK_MS, resolve));
+          await pause(clock, LOOK_MS);
         }
       }
       await Promise.all(this.#queues().map((queue) => this.#follow(queue)));

@@ -5,7 +5,15 @@
 // messages of a client that was killed come back within that time. In RocketMQ, a single renewal can last up to an
 // hour.
 
-import { type Clock, durationText, errorText, type Logger, SeldomWarning, type Timer } from '../../common/index.ts';
+import {
+  type Clock,
+  durationText,
+  errorText,
+  innerMap,
+  type Logger,
+  SeldomWarning,
+  type Timer,
+} from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
@@ -61,11 +69,7 @@ export class AutoRenewal {
 
   /** Begins to renew a message that has failed `failures` times before. */
   add(session: ClientSession, held: Held, failures: number): void {
-    let messages = this.#clients.get(session);
-    if (messages === undefined) {
-      messages = new Map();
-      this.#clients.set(session, messages);
-    }
+    const messages = innerMap(this.#clients, session);
     const entry = { held, failures, since: this.#clock.monotonic(), tries: 0 };
     messages.set(keyOf(held), entry);
   }

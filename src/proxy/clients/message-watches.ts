@@ -3,7 +3,7 @@
 // the receive pops where one is answered. Receives with the same wish share these notifications, so their number
 // doesn't grow with the number of receives.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, pause } from '../../common/index.ts';
 import type { SubscriptionData } from '../../filter/index.ts';
 import { ANY_QUEUE } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
@@ -87,7 +87,7 @@ export class MessageWatches {
       if (await this.#hasMessages(first()!.link, brokerName, wish)) {
         await new Promise<void>((done) => (waiters.size === 0 ? done() : first()!.end({ brokerName, done })));
       } else if (waiters.size > 0 && clock.monotonic() < began + REPEAT_MS) {
-        await new Promise<void>((resolve) => clock.after(REPEAT_MS, resolve));
+        await pause(clock, REPEAT_MS);
       }
     }
     this.#waiters.delete(key);

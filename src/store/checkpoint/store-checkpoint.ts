@@ -7,7 +7,7 @@
 //   40 logicsPhysicalOffset | 48 zeros                                              each i64, big-endian
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
+import { type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
 import type { DurableMark } from './durable-mark.ts';
 
 /** The length of the file in bytes. */
@@ -75,12 +75,7 @@ export class StoreCheckpoint {
     const page = new Uint8Array(CHECKPOINT_BYTES);
     const stat = fs.stat(path);
     if (stat !== undefined) {
-      const file = fs.open(path, 'read');
-      try {
-        file.readSync(page, 0, CHECKPOINT_BYTES, 0);
-      } finally {
-        file.close();
-      }
+      withFile(fs, path, 'read', (file) => file.readSync(page, 0, CHECKPOINT_BYTES, 0));
     }
     return new StoreCheckpoint(fs, path, page, stat === undefined, loadMark);
   }

@@ -8,7 +8,16 @@
 // background task copies the others. RocketMQ calls this CompactionLog, and feeds it from
 // CommitLogDispatcherCompaction.
 
-import { type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  nextTurn,
+  SeldomWarning,
+  viewOf,
+  within,
+} from '../../common/index.ts';
 import { RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { GetRequest, GetResult } from '../read/get.ts';
 import { QueueUnits } from '../read/queue-units.ts';
@@ -19,7 +28,6 @@ import type { CompactionPositions } from './compaction-positions.ts';
 import { CompactionReads } from './compaction-reads.ts';
 import type { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
-import { nextTurn } from './waits.ts';
 
 /** The number of ConsumeQueue units read at a time. */
 const STEP_UNITS = 128;
@@ -198,12 +206,7 @@ export class CompactionLog {
    * flushes.
    */
   async #takeSoon(): Promise<void> {
-    let timer: { cancel(): void } | undefined;
-    const over = new Promise<void>((resolve) => {
-      timer = this.host.clock.after(FLUSH_WAIT_MS, resolve);
-    });
-    await Promise.race([this.takeLater(), over]);
-    timer?.cancel();
+    await within(this.host.clock, FLUSH_WAIT_MS, this.takeLater(), undefined);
   }
 
   async #takeRest(): Promise<void> {

@@ -8,6 +8,7 @@
 // A record without a body deletes its key, and is removed with the older records. RocketMQ does this in
 // CompactionLog#compactAndReplace and #shouldRetainMsg.
 
+import { nextTurn } from '../../common/index.ts';
 import { COMPACTING_FOLDER } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { mendRecord, mendUnits } from './mending.ts';
@@ -16,7 +17,6 @@ import { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 import { walkRecords } from './record-walk.ts';
 import { dropPlan, moveUp, type ReplacementPlan, removeOld, savePlan } from './replacement.ts';
-import { nextTurn } from './waits.ts';
 
 /** The interval between progress lines in the log. */
 const LOG_EVERY_MS = 10_000;

@@ -6,8 +6,16 @@
 //   every compactionScheduleInternal to twice that (random for each log)
 //                   compact, at most compactionThreadNum logs in parallel
 
-import { errorText, GantryError, type Logger, type Random, SeldomWarning } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import {
+  errorText,
+  GantryError,
+  innerMap,
+  type Logger,
+  nextTurn,
+  type Random,
+  SeldomWarning,
+} from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, syncFolder } from '../../io/index.ts';
 import type { GetRequest, GetResult } from '../read/get.ts';
 import { GetMessageStatus } from '../read/get.ts';
 import { emptyResult } from '../read/result-records.ts';
@@ -24,7 +32,6 @@ import { type FilePair, PairList } from './pair-list.ts';
 import { dropPlan, isBeingReplaced, loadPlan, moveUp, removeOld } from './replacement.ts';
 import { seedCompactionLog } from './seed-log.ts';
 import { clearLog, cut, verifyLog } from './verify-log.ts';
-import { nextTurn, syncFolder } from './waits.ts';
 
 const TICK_MS = 1000;
 /** How long a shutdown waits for messages to be copied. */
@@ -298,12 +305,7 @@ export class CompactionStore implements RetentionFloor {
   }
 
   #queuesOf(topic: string): Map<number, Entry> {
-    let queues = this.#topics.get(topic);
-    if (queues === undefined) {
-      queues = new Map();
-      this.#topics.set(topic, queues);
-    }
-    return queues;
+    return innerMap(this.#topics, topic);
   }
 
   /** A log that is still being opened has no entry yet. It is checked and repaired as a whole by `#open`. */

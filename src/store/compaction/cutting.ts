@@ -1,7 +1,7 @@
 // Cuts the end of a compaction log after the CommitLog was truncated. What follows the truncation is overwritten, so
 // that it can't be read after a restart.
 
-import { GantryError, viewOf } from '../../common/index.ts';
+import { firstReached, GantryError, viewOf } from '../../common/index.ts';
 import { type ReadCache, type SegmentFile, zeroBytes } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
@@ -95,14 +95,7 @@ export function readUnit(pair: FilePair, index: number, unit: CompactionUnit): b
 /** Returns the number of a pair's units with a lower queue offset. */
 export function unitsBelow(pair: FilePair, queueOffset: number): number {
   const unit = new CompactionUnit();
-  let low = 0;
-  let high = pair.units;
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (readUnit(pair, middle, unit) && unit.queueOffset < queueOffset) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return firstReached(0, pair.units, (n) => !readUnit(pair, n, unit) || unit.queueOffset >= queueOffset);
 }
 
 /**

@@ -10,8 +10,8 @@
 //
 // RocketMQ does this in CompactionLog.TopicPartitionLog#init, and refuses to start in all cases but the first two.
 
-import { GantryError, type Logger, viewOf } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { firstReached, GantryError, type Logger, viewOf } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { type SegmentFile, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -295,12 +295,7 @@ function isBlank(file: SegmentFile, exists: boolean): boolean {
 }
 
 function makeFile(fs: FileSystem, file: SegmentFile): void {
-  const handle = fs.open(file.path, 'create');
-  try {
-    handle.truncateSync(file.size);
-  } finally {
-    handle.close();
-  }
+  withFile(fs, file.path, 'create', (handle) => handle.truncateSync(file.size));
 }
 
 /** Reads all units of a pair to find their number and the first and last queue offset. */
@@ -325,21 +320,15 @@ function readBounds(pair: FilePair): void {
 /** Works like `readBounds`, but by binary search. This is only safe after a clean stop. */
 function findBounds(pair: FilePair): void {
   const unit = new CompactionUnit();
-  let low = 0;
-  let high = pair.queue.size / UNIT_BYTES;
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (readUnit(pair, middle, unit)) low = middle + 1;
-    else high = middle;
-  }
-  if (low === 0 || !readUnit(pair, 0, unit)) return readBounds(pair);
+  const units = firstReached(0, pair.queue.size / UNIT_BYTES, (n) => !readUnit(pair, n, unit));
+  if (units === 0 || !readUnit(pair, 0, unit)) return readBounds(pair);
   const { queueOffset } = unit;
-  readUnit(pair, low - 1, unit);
+  readUnit(pair, units - 1, unit);
   const end = unit.position + unit.size - pair.base;
   if (end < 0 || end > pair.log.size || unit.queueOffset < queueOffset) return readBounds(pair);
   pair.firstOffset = queueOffset;
   pair.lastOffset = unit.queueOffset;
-  pair.units = pair.unitsWritten = low;
+  pair.units = pair.unitsWritten = units;
   pair.logEnd = pair.logWritten = end;
 }
 

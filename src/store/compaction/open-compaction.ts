@@ -1,7 +1,7 @@
 // Creates the compaction logs of a store, and gives them access to the queues, the CommitLog and its reader.
 
 import { availableParallelism } from 'node:os';
-import { GantryError } from '../../common/index.ts';
+import { GantryError, promised } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
@@ -10,7 +10,6 @@ import { COMPACTION_FOLDER } from './compaction-format.ts';
 import type { CompactionSource } from './compaction-log.ts';
 import { CompactionPositions } from './compaction-positions.ts';
 import { CompactionStore, type CompactionStoreOptions } from './compaction-store.ts';
-import { done } from './waits.ts';
 
 type PassedOn = Pick<CompactionStoreOptions, 'fs' | 'clock' | 'logger' | 'random' | 'config' | 'reads'>;
 
@@ -79,7 +78,7 @@ function sourceOf(log: CommitLog, kinds: QueueKinds, reader: MessageReader, dele
       return log.minimum;
     },
     mayBeOfDeleted: (topic) => deleted.endOf(topic) > 0 && deleted.endOf(topic) >= log.minimum,
-    syncLog: (offset) => done((end) => log.syncTo(Math.min(offset, log.committed), end)),
+    syncLog: (offset) => promised((end) => log.syncTo(Math.min(offset, log.committed), end)),
     continueAt(topic, queueId, offset) {
       if (!canBeFolder(topic)) return;
       const queue = kinds.queues.findOrCreate(topic, queueId);

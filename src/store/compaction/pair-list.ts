@@ -6,12 +6,12 @@
 // Invariant: pairs are ordered by first position and by queue offset; all but the last are full or closed.
 
 import { viewOf } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, syncFolder, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, MAGIC_BLANK } from '../../message/index.ts';
 import { SegmentFile, segmentName } from '../segment/index.ts';
 import { type CompactionSizes, END_UNIT, UNIT_BYTES, writeUnit } from './compaction-format.ts';
 import { copyWithPosition } from './record-copy.ts';
-import { syncFolder, syncSegment } from './waits.ts';
+import { syncSegment } from './waits.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
 
@@ -154,13 +154,10 @@ export class PairList {
       [logFolder, sizes.log],
       [queueFolder, sizes.queue],
     ] as const) {
-      const file = fs.open(`${folder}/${segmentName(base)}`, 'create');
-      try {
+      withFile(fs, `${folder}/${segmentName(base)}`, 'create', (file) => {
         file.truncateSync(0);
         file.truncateSync(size);
-      } finally {
-        file.close();
-      }
+      });
     }
     const pair = new FilePair(fs, logFolder, queueFolder, base, sizes);
     this.pairs.push(pair);

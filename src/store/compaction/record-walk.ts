@@ -1,12 +1,10 @@
 // Reads all records of a pair of files in the background, in order. It is used to compact, verify and repair.
 
-import { type Clock, viewOf } from '../../common/index.ts';
-import type { DoneBytes } from '../../io/index.ts';
+import { type Clock, nextTurn, promised, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { ReadLane, SegmentFile } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair } from './pair-list.ts';
-import { nextTurn } from './waits.ts';
 
 /** The number of bytes of records processed before the event loop continues. */
 const CHUNK_BYTES = 64 * 1024;
@@ -103,8 +101,5 @@ function read(
   length: number,
   position: number,
 ): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const done: DoneBytes = (error, got) => (error === undefined ? resolve(got) : reject(error));
-    reads.read(file, target, length, position, done);
-  });
+  return promised((done) => reads.read(file, target, length, position, done));
 }

@@ -7,10 +7,11 @@
 // RocketMQ's CompactionLog#replaceFiles has no plan file, so it can't start after a crash in its own replacement
 // either.
 
-import { type FileSystem, readWhole } from '../../io/index.ts';
+import { promised } from '../../common/index.ts';
+import { type FileSystem, readWhole, syncFolder } from '../../io/index.ts';
 import { segmentName } from '../segment/index.ts';
 import { COMPACTING_FOLDER, DELETE_SUFFIX } from './compaction-format.ts';
-import { done, saveLater, syncFolder } from './waits.ts';
+import { saveLater } from './waits.ts';
 
 /** One replacement. Files are identified by their first position in the log. */
 export interface ReplacementPlan {
@@ -79,7 +80,7 @@ export function isBeingReplaced(fs: FileSystem, folder: string): boolean {
 /** Deletes the `.delete` files and the `compacting` folder. @throws GantryError IO. */
 export async function removeOld(fs: FileSystem, folder: string): Promise<void> {
   for (const name of fs.list(folder)) {
-    if (name.endsWith(DELETE_SUFFIX)) await done((end) => fs.removeLater(`${folder}/${name}`, end));
+    if (name.endsWith(DELETE_SUFFIX)) await promised((end) => fs.removeLater(`${folder}/${name}`, end));
   }
   fs.removeTree(`${folder}/${COMPACTING_FOLDER}`);
   await syncFolder(fs, folder);

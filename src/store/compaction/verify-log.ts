@@ -1,7 +1,7 @@
 // Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and
 // re-copies records that a power failure left half written.
 
-import { viewOf } from '../../common/index.ts';
+import { firstReached, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { CompactionUnit, UNSYNCED_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
@@ -167,14 +167,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
 /** Returns the number of a pair's units whose records are before a position of the log. */
 function unitsBefore(pair: FilePair, position: number): number {
   const unit = new CompactionUnit();
-  let low = 0;
-  let high = pair.units;
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (readUnit(pair, middle, unit) && unit.position < position) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return firstReached(0, pair.units, (n) => !readUnit(pair, n, unit) || unit.position >= position);
 }
 
 /** Restores the damaged records of a pair from the CommitLog, as far as possible. */

@@ -5,7 +5,17 @@
 // Rows in RocksDB hold the store time, which units in files lack, so it must be read from the log. To read the log only
 // once, the copy moves a window over it. For each window, every queue copies the units whose records are inside it.
 
-import { type Clock, errorText, GantryError, type Logger, peekI64, SeldomWarning, viewOf } from '../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  nextTurn,
+  pause,
+  peekI64,
+  SeldomWarning,
+  viewOf,
+} from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
@@ -134,7 +144,7 @@ export class BackFill {
     this.#isRunning = true;
     const seldom = new SeldomWarning(clock, logger);
     const times = this.#needsTimes ? new StoreTimes(log) : undefined;
-    const rest = (): Promise<void> => new Promise((resolve) => clock.after(RETRY_MS, resolve));
+    const rest = (): Promise<void> => pause(clock, RETRY_MS);
     while (this.#deps !== undefined && !this.#isComplete) {
       try {
         await this.#copyAll(clock, logger, times);
@@ -174,7 +184,7 @@ export class BackFill {
 
   async #letWrite(clock: Clock): Promise<void> {
     await this.#following.backlog?.();
-    do await new Promise<void>((resolve) => clock.soon(resolve));
+    do await nextTurn(clock);
     while (this.#deps !== undefined && this.#following.sweep());
   }
 

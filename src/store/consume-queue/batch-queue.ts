@@ -9,7 +9,7 @@
 // `base` is the queue offset of the record's first message. Bases, store times and physical offsets only grow from unit
 // to unit, so a binary search finds the unit of a queue offset: the last one whose base is not higher.
 
-import { type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import { innerList, type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';
 import { existing, walkable } from './by-queue-id.ts';
 import { UnitPut } from './consume-queue.ts';
@@ -109,11 +109,7 @@ export class BatchQueueStore {
   }
 
   findOrCreate(topic: string, queueId: number): BatchQueue {
-    let queues = this.#topics.get(topic);
-    if (queues === undefined) {
-      queues = [];
-      this.#topics.set(topic, queues);
-    }
+    const queues = innerList(this.#topics, topic);
     queues[queueId] ??= new BatchQueue(this.#streams.findOrCreate(topic, queueId));
     return queues[queueId];
   }

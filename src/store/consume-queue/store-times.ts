@@ -1,6 +1,6 @@
 // Looks up the store times of records, for a reader that goes through the log from its start to its end.
 
-import { peekI64, viewOf } from '../../common/index.ts';
+import { peekI64, promised, viewOf } from '../../common/index.ts';
 import { SysFlag } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { segmentAt } from '../segment/index.ts';
@@ -48,11 +48,7 @@ export class StoreTimes {
     const length = Math.min(WINDOW_BYTES, file.end - offset);
     if (this.#window.byteLength < length) this.#window = new DataView(new ArrayBuffer(length));
     this.#end = 0;
-    await new Promise<void>((resolve, reject) => {
-      this.#log.reads.readUnpaced(offset, length, new Uint8Array(this.#window.buffer), (error) =>
-        error ? reject(error) : resolve(),
-      );
-    });
+    await promised((done) => this.#log.reads.readUnpaced(offset, length, new Uint8Array(this.#window.buffer), done));
     this.#start = offset;
     this.#end = offset + length;
   }

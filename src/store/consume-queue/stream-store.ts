@@ -13,7 +13,7 @@
 //
 // Invariants: written <= end; tailStart <= written; the files have no gaps and hold [start, written).
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { type Clock, GantryError, innerList, type Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
 import { existing } from './by-queue-id.ts';
@@ -127,11 +127,7 @@ export class StreamStore {
   }
 
   findOrCreate(topic: string, queueId: number): Stream {
-    let streams = this.#topics.get(topic);
-    if (streams === undefined) {
-      streams = [];
-      this.#topics.set(topic, streams);
-    }
+    const streams = innerList(this.#topics, topic);
     streams[queueId] ??= new Stream(topic, queueId, `${this.#options.root}/${topic}/${queueId}`);
     return streams[queueId];
   }

@@ -1,7 +1,7 @@
 // Saves the bytes that are about to be cut off the log, in a file named after their offset.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import { type Done, type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { type Clock, GantryError, type Logger, promised } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, syncFile } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
@@ -78,11 +78,11 @@ export async function copyAside(
     for (let at = offset; at < log.committed; ) {
       if (at < log.minimum) throw new GantryError('REMOVED', `the log at ${at} has expired while it was copied`);
       const length = Math.min(step.length, log.committed - at, log.fileSize - (at % log.fileSize));
-      await finished((done) => log.reads.readUnpaced(at, length, step, done));
-      await finished((done) => out.write(step, 0, length, at - offset, done));
+      await promised((done) => log.reads.readUnpaced(at, length, step, done));
+      await promised((done) => out.write(step, 0, length, at - offset, done));
       at += length;
     }
-    await finished((done) => out.sync(done));
+    await syncFile(out);
   } catch (error) {
     fs.remove(path);
     throw error;
@@ -91,11 +91,6 @@ export async function copyAside(
   }
   fs.syncDirectory(folder);
   return path;
-}
-
-/** Turns work that ends with a callback into a promise. */
-export function finished(work: (done: Done) => void): Promise<void> {
-  return new Promise((resolve, reject) => work((error) => (error === undefined ? resolve() : reject(error))));
 }
 
 function asidePath(folder: string, offset: number, clock: Clock): string {

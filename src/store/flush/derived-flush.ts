@@ -6,7 +6,16 @@
 // to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
 // are synced. An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
 
-import { assert, type Clock, everyLive, GantryError, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
+import {
+  assert,
+  type Clock,
+  everyLive,
+  GantryError,
+  guarded,
+  type Logger,
+  promised,
+  SeldomWarning,
+} from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -306,7 +315,7 @@ export class DerivedFlush {
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
     checkpoint.logicsPhysicalOffset = end;
-    await new Promise<void>((resolve, reject) => checkpoint.takeBack((error) => (error ? reject(error) : resolve())));
+    await promised((done) => checkpoint.takeBack(done));
   }
 
   /** Saves the queues' bounds after a truncation. Without them, a later loss of queue files would go unnoticed. */
@@ -359,7 +368,7 @@ export class DerivedFlush {
   /** Makes the checkpoint durable as it is now, after any running write. @throws GantryError IO, DISK_FULL. */
   async writeCheckpoint(): Promise<void> {
     const { checkpoint } = this.#deps;
-    await new Promise<void>((resolve, reject) => checkpoint.flushAsync((error) => (error ? reject(error) : resolve())));
+    await promised((done) => checkpoint.flushAsync(done));
   }
 
   #publish(time: number, offset: number): void {

@@ -2,7 +2,7 @@
 // looks like an empty folder, and only this note tells the two apart (docs/formats/gantry-folder.md). Nothing is marked
 // in the folders themselves, because RocketMQ refuses to start if they hold other files.
 
-import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import { type FileSystem, readWhole, replaceWhole } from '../../io/index.ts';
 import type { FolderList } from './folder-list.ts';
 
 export interface FolderNote extends FolderList {
@@ -37,10 +37,7 @@ export function readFolderNote(fs: FileSystem, root: string): FolderNote | undef
 
 /** Replaces the note atomically and durably. @throws GantryError IO, DISK_FULL. */
 export function writeFolderNote(fs: FileSystem, root: string, note: FolderNote): void {
-  const path = folderNotePath(root);
-  writeWhole(fs, `${path}.tmp`, JSON.stringify({ version: 1, ...note }), true);
-  fs.rename(`${path}.tmp`, path);
-  fs.syncDirectory(`${root}/gantry`);
+  replaceWhole(fs, folderNotePath(root), JSON.stringify({ version: 1, ...note }));
 }
 
 /** Removes the note durably, which needs no space. @throws GantryError IO. */

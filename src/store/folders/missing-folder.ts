@@ -8,7 +8,7 @@
 // remaining files are searched for signs of a missing one.
 
 import { systemClock, viewOf } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { type FileSystem, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import { DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
 import { segmentName, segmentNames } from '../segment/index.ts';
@@ -118,12 +118,7 @@ function isCurrent(fs: FileSystem, root: string, note: FolderNote, checkpoint: S
 /** Tells whether a file is closed by a filler. A broker writes that only when it goes on in the next file. */
 function endsWithFiller(fs: FileSystem, path: string, fileSize: number): boolean {
   const tail = Buffer.alloc(Math.min(fileSize, MAX_FILLER_BYTES));
-  const file = fs.open(path, 'read');
-  try {
-    file.readSync(tail, 0, tail.length, fileSize - tail.length);
-  } finally {
-    file.close();
-  }
+  withFile(fs, path, 'read', (file) => file.readSync(tail, 0, tail.length, fileSize - tail.length));
   // Only zeros follow the eight-byte head of a filler, so the last byte that is not zero must be in that head.
   const last = tail.findLastIndex((byte) => byte !== 0);
   const filler = Buffer.alloc(BLANK_BYTES);

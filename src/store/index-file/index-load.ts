@@ -6,7 +6,7 @@
 // keys.
 
 import { type Clock, GantryError, type Logger, silentLogger } from '../../common/index.ts';
-import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
+import { type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
 import { IndexFile } from './index-file.ts';
 import type { IndexHeader, IndexLayout } from './index-format.ts';
 import {
@@ -94,7 +94,7 @@ function readHeaders(options: IndexOptions): { files: IndexFile[]; faults: Array
   const files: IndexFile[] = [];
   const faults: Array<string | undefined> = [];
   for (const name of fileNames(options)) {
-    const [header, fault] = withFile(fs, `${path}/${name}`, (file) => {
+    const [header, fault] = withFile(fs, `${path}/${name}`, 'read', (file) => {
       const header = readHeader(file);
       checkSize(file, options, header);
       return [header, headerFault(file, layout, header)] as const;
@@ -121,7 +121,7 @@ export function firstDoubtful(
     units: file.header.unitCount,
     minOffset: files[at - 1]?.header.endPhyOffset ?? 0,
     maxOffset: maxOffset(options),
-    isReal: withFile(options.fs, file.path, ({ fd }) => fd >= 0),
+    isReal: withFile(options.fs, file.path, 'read', ({ fd }) => fd >= 0),
   };
 }
 
@@ -202,7 +202,9 @@ function dropRotten(options: IndexOptions, files: IndexFile[]): void {
 /** Replaces implausible header fields of a damaged file with values from its units. The file is not changed. */
 function guessHeader(options: IndexOptions, file: IndexFile): void {
   file.damaged = true;
-  const scan = withFile(options.fs, file.path, (handle) => scanUnits(handle, file.layout, 0, maxOffset(options)));
+  const scan = withFile(options.fs, file.path, 'read', (handle) =>
+    scanUnits(handle, file.layout, 0, maxOffset(options)),
+  );
   adoptScan(file.header, scan, options.storeTimeOf);
 }
 
@@ -221,7 +223,7 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
     const scan =
       ahead?.path === file.path && ahead.minOffset === lastOffset
         ? ahead.scan
-        : withFile(fs, file.path, (handle) => scanUnits(handle, layout, lastOffset, maxOffset(options)));
+        : withFile(fs, file.path, 'read', (handle) => scanUnits(handle, layout, lastOffset, maxOffset(options)));
     const full = scan.units === layout.units - 1;
     if (!adoptScan(file.header, scan, storeTimeOf)) {
       scan.units = 0;
@@ -278,7 +280,7 @@ function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, 
     while (files.at(-1)?.header.unitCount === 0) removeNewestFirst(fs, path, files.splice(-1));
     const last = files.at(-1);
     if (last === undefined || isFull(last)) return;
-    last.slots ??= withFile(fs, last.path, (file) => loadSlots(file, layout, last.header.indexCount));
+    last.slots ??= withFile(fs, last.path, 'read', (file) => loadSlots(file, layout, last.header.indexCount));
     return cutFile(fs, last.path, layout, last.header);
   }
   let message = -1;
@@ -292,9 +294,11 @@ function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, 
         sealed = files.length - 1;
         options.onUnsealed?.(files[sealed - 1]?.header.endTimestamp ?? 0, rethrow);
       }
-      const slots = last.slots ?? withFile(fs, last.path, (file) => loadSlots(file, layout, header.indexCount));
+      const slots = last.slots ?? withFile(fs, last.path, 'read', (file) => loadSlots(file, layout, header.indexCount));
       const from = message;
-      withFile(fs, last.path, (file) => popUnits(file, layout, slots, header, (offset) => offset >= from, storeTimeOf));
+      withFile(fs, last.path, 'read', (file) =>
+        popUnits(file, layout, slots, header, (offset) => offset >= from, storeTimeOf),
+      );
       if (header.unitCount > 0) {
         last.slots = slots;
         cutFile(fs, last.path, layout, header);
@@ -348,13 +352,4 @@ function isTime(value: number): boolean {
 
 function maxOffset(options: IndexOptions): number {
   return options.maxPhysicalOffset ?? Number.MAX_SAFE_INTEGER;
-}
-
-function withFile<T>(fs: FileSystem, path: string, use: (file: FileHandle) => T): T {
-  const file = fs.open(path, 'read');
-  try {
-    return use(file);
-  } finally {
-    file.close();
-  }
 }

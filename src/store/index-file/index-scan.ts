@@ -4,7 +4,7 @@
 // decrease. The scan rebuilds the slot table as it goes.
 
 import { peekI64, viewOf } from '../../common/index.ts';
-import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
 import { HEADER_BYTES, IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 
 /** The number of units fetched by one read, about 1 MiB. */
@@ -242,15 +242,12 @@ function unitTime(
  * @throws GantryError IO, DISK_FULL.
  */
 export function cutFile(fs: FileSystem, path: string, layout: IndexLayout, header: IndexHeader): void {
-  const file = fs.open(path, 'write');
-  try {
+  withFile(fs, path, 'write', (file) => {
     file.truncateSync(layout.unitPosition(header.indexCount));
     file.truncateSync(layout.fileBytes);
     file.writeSync(header.encode(), 0, HEADER_BYTES, 0);
     file.syncSync();
-  } finally {
-    file.close();
-  }
+  });
 }
 
 /**
@@ -278,8 +275,7 @@ export function mendFile(
   header: IndexHeader,
   slots: Int32Array,
 ): void {
-  const file = fs.open(path, 'write');
-  try {
+  withFile(fs, path, 'write', (file) => {
     const stale = new Set<number>();
     compareSlots(file, layout, slots, (slot) => stale.add(Math.floor(slot / SLOT_BLOCK)));
     const bytes = new Uint8Array(Math.min(SLOT_BLOCK, layout.slots) * SLOT_BYTES);
@@ -292,7 +288,5 @@ export function mendFile(
     }
     file.writeSync(header.encode(), 0, HEADER_BYTES, 0);
     file.syncSync();
-  } finally {
-    file.close();
-  }
+  });
 }

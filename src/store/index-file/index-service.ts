@@ -4,8 +4,8 @@
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
 // sealed in the background: its slots and header are written, and it is synced.
 
-import { type Clock, errorText, GantryError, type Logger } from '../../common/index.ts';
-import type { Done, FileSystem } from '../../io/index.ts';
+import { type Clock, errorText, GantryError, type Logger, promised } from '../../common/index.ts';
+import { type Done, type FileSystem, withFile } from '../../io/index.ts';
 import type { DerivedStore } from './derived-store.ts';
 import { IndexFile, type IndexUnit, walkChain } from './index-file.ts';
 import { IndexHeader, type IndexLayout, indexFileName } from './index-format.ts';
@@ -364,15 +364,12 @@ export class IndexService implements DerivedStore {
     const known = file.slots;
     file.slots = undefined;
     try {
-      const handle = this.#fs.open(file.path, 'read');
-      try {
+      return withFile(this.#fs, file.path, 'read', (handle) => {
         const slots = known ?? loadSlots(handle, this.#layout, file.header.indexCount);
         const writer = this.#newWriter(file, slots, true);
         if (known !== undefined) compareSlots(handle, this.#layout, slots, (slot) => writer.slotChanged(slot));
         return writer;
-      } finally {
-        handle.close();
-      }
+      });
     } catch (error) {
       if (!(error instanceof GantryError)) throw error;
       file.writer = undefined;
@@ -439,9 +436,7 @@ export class IndexService implements DerivedStore {
     const writer = this.#writer;
     const file = this.#files.at(-1);
     if (writer === undefined || file === undefined) return;
-    await new Promise<void>((resolve, reject) =>
-      writer.flush((error) => (error === undefined ? resolve() : reject(error))),
-    );
+    await promised((done) => writer.flush(done));
     await new Promise<void>((resolve) => writer.abandon(resolve));
     this.#writer = file.writer = undefined;
     if (file.header.unitCount === 0) this.#files.pop();
@@ -459,20 +454,15 @@ export class IndexService implements DerivedStore {
     const kept = this.#files.slice(0, first).filter(isFull);
     const sound = kept.every((file) => file.writer === undefined);
     const end = sound ? (kept.at(-1)?.header.endTimestamp ?? 0) : 0;
-    await new Promise<void>((resolve, reject) =>
-      this.#onUnsealed!(end, (error) => (error === undefined ? resolve() : reject(error))),
-    );
+    await promised((done) => this.#onUnsealed!(end, done));
   }
 
   #cut(file: IndexFile, physicalOffset: number): void {
     const { header } = file;
-    const handle = this.#fs.open(file.path, 'read');
-    try {
+    withFile(this.#fs, file.path, 'read', (handle) => {
       file.slots ??= loadSlots(handle, this.#layout, header.indexCount);
       popUnits(handle, this.#layout, file.slots, header, (offset) => offset >= physicalOffset, this.#storeTimeOf);
-    } finally {
-      handle.close();
-    }
+    });
     cutFile(this.#fs, file.path, this.#layout, header);
   }
 

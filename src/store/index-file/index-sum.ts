@@ -2,7 +2,7 @@
 // would otherwise silently hide messages from look-ups.
 
 import { crc32 } from 'node:zlib';
-import type { FileSystem } from '../../io/index.ts';
+import { type FileSystem, withFile } from '../../io/index.ts';
 import type { IndexLayout } from './index-format.ts';
 
 const STEP_BYTES = 1024 * 1024;
@@ -14,8 +14,7 @@ const COVERED_UNITS = 1_600_000;
  * @throws GantryError IO.
  */
 export function indexSum(fs: FileSystem, path: string, layout: IndexLayout, units: number): number {
-  const file = fs.open(path, 'read');
-  try {
+  return withFile(fs, path, 'read', (file) => {
     const step = new Uint8Array(Math.min(STEP_BYTES, layout.fileBytes));
     let sum = 0;
     const add = (from: number, to: number): void => {
@@ -29,7 +28,5 @@ export function indexSum(fs: FileSystem, path: string, layout: IndexLayout, unit
     add(0, layout.unitPosition(0));
     add(layout.unitPosition(Math.max(1, units + 1 - COVERED_UNITS)), layout.unitPosition(units + 1));
     return sum;
-  } finally {
-    file.close();
-  }
+  });
 }

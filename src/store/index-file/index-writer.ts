@@ -6,7 +6,7 @@
 // (`fault`) and rebuilt from the log.
 
 import { assert, type Clock, type GantryError, type Logger, type Timer, viewOf } from '../../common/index.ts';
-import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
+import { type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
 import {
   HEADER_BYTES,
   type IndexHeader,
@@ -415,8 +415,7 @@ export class IndexWriter {
     try {
       if (!this.#exists) this.#makeFolder();
       // Creates the file if needed. The queued creation step makes its name durable before any sync.
-      const file = this.#fs.open(this.path, 'create');
-      try {
+      withFile(this.#fs, this.path, 'create', (file) => {
         if (file.size() < this.#layout.fileBytes) file.truncateSync(this.#layout.fileBytes);
         for (const buffer of this.#pending) {
           if (buffer.inFlight) continue;
@@ -425,9 +424,7 @@ export class IndexWriter {
           buffer.written = true;
           buffer.bytes = NOTHING;
         }
-      } finally {
-        file.close();
-      }
+      });
     } catch {
       // The queued steps will run into the same error, report it and try again.
     }

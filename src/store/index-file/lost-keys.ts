@@ -5,7 +5,7 @@
 // finds damaged units, but not a damaged slot or link, which hides intact units from a look-up. So one sample key is
 // also looked up through its slot. If the sample is not found, all keys are looked up.
 
-import { peekI64, viewOf } from '../../common/index.ts';
+import { firstReachedAsync, innerList, peekI64, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { type IndexFile, type IndexUnit, walkChain } from './index-file.ts';
 import { UNIT_BYTES } from './index-format.ts';
@@ -41,9 +41,7 @@ export class LostKeys {
   add(key: ExpectedKey): boolean {
     if (this.#count >= MAX_LOST_KEYS) return false;
     this.#count++;
-    const units = this.#byHash.get(key.hash);
-    if (units === undefined) this.#byHash.set(key.hash, [key]);
-    else units.push(key);
+    innerList(this.#byHash, key.hash).push(key);
     return true;
   }
 }
@@ -80,15 +78,12 @@ async function withoutUnit(handle: FileHandle, file: IndexFile, keys: readonly E
     });
   };
   const end = file.header.indexCount;
-  let first = 1;
-  for (let high = end; first < high; ) {
-    const middle = (first + high) >>> 1;
-    const view = await read(middle, 1);
+  const first = await firstReachedAsync(1, end, async (unit) => {
+    const view = await read(unit, 1);
     // The newest units may be in memory only, and are zeros in the file.
     const isWritten = view.getInt32(0) !== 0 || peekI64(view, 4) !== 0;
-    if (isWritten && peekI64(view, 4) < keys[0]!.physicalOffset) first = middle + 1;
-    else high = middle;
-  }
+    return !isWritten || peekI64(view, 4) >= keys[0]!.physicalOffset;
+  });
   // More units are read than there are keys, because units for tags are mixed in with them, even for records without
   // keys.
   const count = Math.min(end - first, 2 * keys.length + 16_384);

@@ -2,7 +2,7 @@
 // derived from the log. The newest units wait in memory and are written in large pieces.
 
 import { GantryError, peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { type FileHandle, type FileSystem, syncFile, withFile } from '../../io/index.ts';
 import { ENTRY_MAGIC, type EntryHead } from '../../message/index.ts';
 import { segmentName } from '../segment/segment-directory.ts';
 
@@ -96,7 +96,7 @@ export class EntryIndex {
     this.#removeUnusedFiles();
     const files = [...this.#unsynced];
     this.#unsynced.clear();
-    for (const file of files) await synced(file);
+    for (const file of files) await syncFile(file);
   }
 
   close(): void {
@@ -148,13 +148,10 @@ export class EntryIndex {
     const isNew = this.#fs.stat(path) === undefined;
     const draft = isNew ? `${this.#folder}.next` : path;
     if (isNew) this.#fs.remove(draft);
-    const file = this.#fs.open(draft, 'create');
-    try {
+    withFile(this.#fs, draft, 'create', (file) => {
       file.truncateSync(FILE_BYTES);
       file.syncSync();
-    } finally {
-      file.close();
-    }
+    });
     if (isNew) this.#fs.rename(draft, path);
     this.#fs.syncDirectory(this.#folder);
   }
@@ -170,10 +167,6 @@ export class EntryIndex {
       this.#fs.remove(`${this.#folder}/${name}`);
     }
   }
-}
-
-export function synced(file: FileHandle): Promise<void> {
-  return new Promise((resolve, reject) => file.sync((error) => (error === undefined ? resolve() : reject(error))));
 }
 
 function baseOf(index: number): number {

@@ -2,13 +2,13 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
-import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import { type FileSystem, readWhole, syncFile, syncFolder, writeWhole } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, type EntryHead, readEntryHead, Verify } from '../../message/index.ts';
 import { bytesAt } from '../scan/resync.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
-import { type EntryIndex, synced } from './entry-index.ts';
+import type { EntryIndex } from './entry-index.ts';
 import { ledgerFolderOf } from './ledger-folders.ts';
 
 /** Java's checkpoint can be a little ahead of its synced index, so a recovery begins this many entries earlier. */
@@ -91,11 +91,9 @@ export class LedgerCheckpoint {
     this.#text = '';
     writeWhole(fs, `${path}.tmp`, text);
     const file = fs.open(`${path}.tmp`, 'write');
-    await synced(file).finally(() => file.close());
+    await syncFile(file).finally(() => file.close());
     fs.rename(`${path}.tmp`, path);
-    await new Promise<void>((resolve, reject) =>
-      fs.syncDirectoryLater(this.#folder, (error) => (error ? reject(error) : resolve())),
-    );
+    await syncFolder(fs, this.#folder);
     this.#text = text;
   }
 

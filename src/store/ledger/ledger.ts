@@ -1,7 +1,7 @@
 // Shows the log as numbered entries (`MessageStore.ledger`), for a member of a DLedger group. Entries are sent exactly
 // as they are stored in the log, without fillers. Any method may throw a GantryError if the disk fails.
 
-import { errorText, GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
+import { errorText, GantryError, promised, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably } from '../../io/index.ts';
 import {
   BLANK_BYTES,
@@ -180,9 +180,7 @@ export class Ledger {
     const { pos, size } = this.#index.get(index);
     const bytes = Buffer.allocUnsafe(Math.min(Math.max(size, maxBytes), this.#log.committed - pos));
     let copied = -1;
-    const fromDisk = new Promise<number>((resolve, reject) => {
-      copied = this.#reader.read(pos, bytes, (error, length) => (error ? reject(error) : resolve(length)));
-    });
+    const fromDisk = promised<number>((done) => (copied = this.#reader.read(pos, bytes, done)));
     return copied >= 0
       ? wholeEntries(bytes, copied, index)
       : fromDisk.then((length) => wholeEntries(bytes, length, index));

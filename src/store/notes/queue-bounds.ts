@@ -14,7 +14,7 @@
 // recovery.
 
 import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
-import { type Done, type FileHandle, type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import { type Done, type FileHandle, type FileSystem, readWhole, replaceWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
 import type { IndexProgress } from '../index-file/index.ts';
@@ -226,16 +226,8 @@ function unsealed(bytes: Uint8Array): string {
  */
 export function saveQueueBounds(fs: FileSystem, root: string, source: BoundsSource): void {
   const { deletions } = source.deleted;
-  replaceFile(fs, root, sealed([...pieces(source)]));
+  replaceWhole(fs, pathOf(root), sealed([...pieces(source)]));
   source.deleted.boundsSaved(deletions);
-}
-
-/** Unlike `saveDurably`, this keeps no backup, so that there is no moment without the file. */
-function replaceFile(fs: FileSystem, root: string, bytes: Uint8Array): void {
-  const path = pathOf(root);
-  writeWhole(fs, `${path}.tmp`, bytes, true);
-  fs.rename(`${path}.tmp`, path);
-  fs.syncDirectory(`${root}/gantry`);
 }
 
 /** Does the same as `saveQueueBounds`, but in slices. All waiting for the disk happens in threads. */
@@ -391,5 +383,5 @@ export function dropIndexBound(fs: FileSystem, root: string): void {
   const bytes = readWhole(fs, pathOf(root));
   if (bytes === undefined) return;
   const { index: _, ...rest } = JSON.parse(unsealed(bytes)) as Saved;
-  replaceFile(fs, root, sealed([JSON.stringify(rest)]));
+  replaceWhole(fs, pathOf(root), sealed([JSON.stringify(rest)]));
 }

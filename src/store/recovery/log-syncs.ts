@@ -1,7 +1,7 @@
 // After a crash, the bytes that a start finds in the log may be in the system's memory only. They count as durable once
 // synced.
 
-import { finished } from '../cut/keep-aside.ts';
+import { syncFile } from '../../io/index.ts';
 import type { LogFolders } from '../folders/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 
@@ -20,7 +20,7 @@ export class LogSyncs {
   /** Adds the files from index `from` on to those that are synced. */
   also(from: number): void {
     for (const file of this.#files.slice(from, this.#from)) {
-      this.#last = this.#last.then(() => (this.#stopped ? undefined : finished((done) => file.handle().sync(done))));
+      this.#last = this.#last.then(() => (this.#stopped ? undefined : syncFile(file.handle())));
     }
     // `ended` reports the failure. Until somebody calls it, the rejection must not count as unhandled.
     this.#last.catch(() => {});

@@ -5,7 +5,7 @@
 //   noteProgress   during a long recovery: notes the leading side as whole, so that the next start keeps it
 //   finish         after recovery: notes the state of both sides, before the log accepts a message
 
-import { errorText, GantryError, silentLogger } from '../../common/index.ts';
+import { errorText, GantryError, promised, silentLogger } from '../../common/index.ts';
 import {
   CombinedQueues,
   ConsumeQueueStore,
@@ -280,7 +280,7 @@ export class QueueLoader {
     if (this.#metDamage) throw new GantryError('STORE_DAMAGED', `${this.#rocksDb?.path} lacks units`);
     const state = this.#state(fill?.isLevel ?? true);
     if (JSON.stringify(state) !== JSON.stringify(this.#saved)) {
-      await new Promise<void>((resolve, reject) => queues.flush((error) => (error ? reject(error) : resolve())));
+      await promised((done) => queues.flush(done));
       saveQueueSides(fs, root, state);
     }
     await queues.syncCuts?.();

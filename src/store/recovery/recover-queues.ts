@@ -1,7 +1,7 @@
 // Finds out at the start where each plain ConsumeQueue really ends and begins, from its own units, its saved bounds and
 // the log. RocketMQ calls this ConsumeQueue#recover, #truncateDirtyLogicFiles and #correctMinOffset.
 
-import type { Logger } from '../../common/index.ts';
+import { firstReached, type Logger } from '../../common/index.ts';
 import {
   type AnyQueue,
   type ConsumeQueue,
@@ -243,19 +243,14 @@ export function recoverQueueStart(
     }
     return -1;
   };
-  let low = queue.firstKept;
+  const low = queue.firstKept;
   let high = queue.maxOffset;
   const placeIsKnown = queue.minPhysicalOffset >= logMinimum || (isAsSaved && logMinimum === 0);
   if (placeIsKnown && high > queue.minOffset && queue.minOffset >= low) return;
   if (high > low && readableFrom(low) >= 0) high = low;
   // A binary search works, because physical offsets grow with the queue offset. A filler is treated like the unit after
   // it.
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (readableFrom(middle) >= 0) high = middle;
-    else low = middle + 1;
-  }
-  const first = readableFrom(low);
+  const first = readableFrom(firstReached(low, high, (offset) => readableFrom(offset) >= 0));
   queue.minOffset = first < 0 ? queue.maxOffset : first;
   queue.minPhysicalOffset = -1;
 }

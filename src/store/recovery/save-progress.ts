@@ -3,7 +3,7 @@
 //
 //   sync the log ─► cut old units ─► write and sync queues and index ─► save the bounds ─► write the checkpoint (I5)
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, promised } from '../../common/index.ts';
 import type { Durable } from '../checkpoint/index.ts';
 import { cutToLog } from '../cut/cut-queues.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
@@ -69,7 +69,7 @@ export class ProgressSaver {
     // trust these.
     for (const queue of kinds.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
     await kinds.queues.syncCuts?.();
-    await new Promise<void>((resolve, reject) => kinds.flush((error) => (error ? reject(error) : resolve())));
+    await promised((done) => kinds.flush(done));
     // A failed index does not matter here, since its own progress is saved with the bounds.
     if (index !== undefined) await new Promise<void>((resolve) => index.flush(() => resolve()));
   }

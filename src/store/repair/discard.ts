@@ -5,7 +5,7 @@
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if
 // its body passes its CRC and its head agrees with its queue.
 
-import { countOf, crc32, GantryError, type Logger, listText, viewOf } from '../../common/index.ts';
+import { countOf, crc32, firstReachedAsync, GantryError, type Logger, listText, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   ENTRY_HEAD_BYTES,
@@ -164,13 +164,10 @@ export class DamageDiscard {
         await queues.readUnitsOnce(queue, queueOffset, 1, bytes.fill(0));
         return { position: unitOffset(viewOf(bytes), 0), size: unitSize(viewOf(bytes), 0) };
       };
-      let low = queue.minOffset;
-      for (let high = queue.maxOffset; low < high; ) {
-        const middle = Math.floor((low + high) / 2);
-        const { position, size } = await read(middle);
-        if (position + size > start) high = middle;
-        else low = middle + 1;
-      }
+      const low = await firstReachedAsync(queue.minOffset, queue.maxOffset, async (queueOffset) => {
+        const { position, size } = await read(queueOffset);
+        return position + size > start;
+      });
       for (let queueOffset = low; queueOffset < queue.maxOffset; queueOffset++) {
         const { position, size } = await read(queueOffset);
         if (position >= end) break;

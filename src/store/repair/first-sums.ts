@@ -1,9 +1,8 @@
 // Makes the checksums of a log that has none, but whose bytes are known to be right: one that is being restored.
 // Otherwise the first background pass would make them, and would accept any damage to a head that had happened by then.
 
-import type { FileSystem } from '../../io/index.ts';
+import { type FileSystem, syncFile } from '../../io/index.ts';
 import { BLANK_BYTES, RecordView, type Verify } from '../../message/index.ts';
-import { finished } from '../cut/keep-aside.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';
 import { BLOCK_BYTES, Rest, SumTable, sumsFolder } from './sum-table.ts';
 
@@ -70,7 +69,7 @@ async function syncFolder(fs: FileSystem, folder: string): Promise<void> {
   if (fs.stat(folder) === undefined) return;
   for (const name of fs.list(folder)) {
     const file = fs.open(`${folder}/${name}`, 'write');
-    await finished((done) => file.sync(done)).finally(() => file.close());
+    await syncFile(file).finally(() => file.close());
   }
   fs.syncDirectory(folder);
 }

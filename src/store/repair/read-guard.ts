@@ -1,6 +1,15 @@
 // Stands between the disk and those who read the log, so that they wait for a repair instead of getting damaged bytes.
 
-import { type Clock, errorText, GantryError, guarded, type Logger, reportBroken, viewOf } from '../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  guarded,
+  type Logger,
+  promised,
+  reportBroken,
+  viewOf,
+} from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -96,9 +105,7 @@ export class RepairingGuard implements ReadGuard {
         throw new GantryError('REMOVED', `the log has lost its bytes at ${offset} while they were read`);
       };
       look();
-      await new Promise<void>((resolve, reject) => {
-        log.reads.readStored(from, bytes, isPaced, (error) => (error ? reject(error) : resolve()));
-      });
+      await promised((done) => log.reads.readStored(from, bytes, isPaced, done));
       look();
     };
     const end = offset + target.length;

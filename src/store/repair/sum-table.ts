@@ -8,7 +8,7 @@
 // sync when they grow. Only a removal is synced, since the sum of bytes that were truncated must never be used again.
 
 import { crc32, crc32On, longCrc32, viewOf, writeI64 } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
 import { segmentName, segmentNames } from '../segment/index.ts';
 
 export const BLOCK_BYTES: number = 64 * 1024;
@@ -173,13 +173,10 @@ export class SumTable {
     if (later.length > 0) this.#fs.syncDirectory(this.#folder);
     const length = this.#placeOf(block) + (stays ? ENTRY_BYTES : 0);
     if ((this.#fs.stat(this.#pathOf(base))?.size ?? 0) <= length) return;
-    const file = this.#fs.open(this.#pathOf(base), 'write');
-    try {
+    withFile(this.#fs, this.#pathOf(base), 'write', (file) => {
       file.truncateSync(length);
       file.syncSync();
-    } finally {
-      file.close();
-    }
+    });
   }
 
   /** Removes the sums of files that have left the log. */
@@ -207,13 +204,10 @@ export class SumTable {
       for (const [n, field] of fields.entries()) view.setUint32(i * ENTRY_BYTES + 4 * n, field);
     }
     makeDirectoryDurably(this.#fs, this.#folder);
-    const file = this.#fs.open(this.#pathOf(this.#baseOf(first)), 'create');
-    try {
+    withFile(this.#fs, this.#pathOf(this.#baseOf(first)), 'create', (file) => {
       file.writeSync(bytes, 0, bytes.length, this.#placeOf(first));
       if (isDurable) file.syncSync();
-    } finally {
-      file.close();
-    }
+    });
     for (const [block] of entries) {
       this.#unsaved.delete(block);
       this.#pages.delete(this.#pageOf(block));
@@ -227,12 +221,7 @@ export class SumTable {
     const bytes = new Uint8Array(PAGE_BYTES);
     const path = this.#pathOf(this.#baseOf(block));
     if (this.#fs.stat(path) !== undefined) {
-      const file = this.#fs.open(path, 'read');
-      try {
-        file.readSync(bytes, 0, PAGE_BYTES, this.#placeOf(first));
-      } finally {
-        file.close();
-      }
+      withFile(this.#fs, path, 'read', (file) => file.readSync(bytes, 0, PAGE_BYTES, this.#placeOf(first)));
     }
     if (this.#pages.size >= MAX_PAGES) this.#pages.delete(this.#pages.keys().next().value!);
     page = viewOf(bytes);

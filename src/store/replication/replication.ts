@@ -7,7 +7,7 @@
 //
 // The last two never go beyond the first.
 
-import { GantryError, viewOf } from '../../common/index.ts';
+import { GantryError, pause, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
 import { type ConsumeQueue, CQ_UNIT_BYTES, FILLER_SIZE, isUnit, unitOffset, unitSize } from '../consume-queue/index.ts';
@@ -243,7 +243,7 @@ export class Replication {
     const deadline = clock.monotonic() + NEW_FILES_MS;
     while (this.#deps.log.makesFiles) {
       if (clock.monotonic() > deadline) throw new GantryError('IO', 'the first files of the log are not made yet');
-      await new Promise<void>((resolve) => clock.after(1, resolve));
+      await pause(clock, 1);
     }
     await truncate(this.#deps, 0, base);
   }

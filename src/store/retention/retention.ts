@@ -18,6 +18,7 @@ import {
   errorText,
   GantryError,
   type Logger,
+  nextTurn,
   reportBroken,
   SeldomWarning,
 } from '../../common/index.ts';
@@ -497,7 +498,7 @@ export class Retention {
   }
 
   #turn(): Promise<void> {
-    return new Promise((resolve) => this.#deps.clock.soon(resolve));
+    return nextTurn(this.#deps.clock);
   }
 }
 

@@ -1,7 +1,7 @@
 // Reads the CommitLog of a starting store from a given record on, and decides where the log ends. RocketMQ does this in
 // CommitLog#recoverNormally and #recoverAbnormally.
 
-import type { Clock, Logger } from '../../common/index.ts';
+import { type Clock, type Logger, nextTurn } from '../../common/index.ts';
 import { BLANK_BYTES, RecordView, Verify } from '../../message/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { Found, LogReader, ZEROS } from './log-reader.ts';
@@ -87,7 +87,7 @@ export function scanProgress(
     }
     if (scanned < turnAt) return undefined;
     turnAt = scanned + SLICE_BYTES;
-    return new Promise((resolve) => clock.soon(resolve));
+    return nextTurn(clock);
   };
 }
 

@@ -2,7 +2,7 @@
 // Java broker. That means reading it once, so it is done only when somebody searches by time. It goes from the newest
 // file to the oldest, and what it has found is saved with the queues' bounds.
 
-import { bytesText, type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
+import { bytesText, type Clock, GantryError, type Logger, promised, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, frameSizeAt, headBytesAt, isFillerAt, MIN_RECORD_BYTES } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
@@ -86,9 +86,7 @@ export class TimeSurvey {
     const isCurrent = (): boolean => this.#hasWork && this.#order.from === end && base >= log.minimum;
     for (let position = base; end - position >= MIN_RECORD_BYTES; ) {
       const bytes = window.subarray(0, Math.min(window.length, end - position));
-      await new Promise<void>((resolve, reject) => {
-        log.reads.readUnpaced(position, bytes.length, bytes, (error) => (error ? reject(error) : resolve()));
-      });
+      await promised((done) => log.reads.readUnpaced(position, bytes.length, bytes, done));
       if (!isCurrent()) return;
       position += noteHeads(older, viewOf(bytes), position);
     }

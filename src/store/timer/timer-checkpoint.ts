@@ -7,8 +7,7 @@
 //   56 zeros, or what a newer RocketMQ has there
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
-import { syncFile, writeAt } from './timer-io.ts';
+import { type FileSystem, makeDirectoryDurably, readWhole, syncFile, withFileAsync, writeAt } from '../../io/index.ts';
 
 const FILE_BYTES = 4096;
 const NETWORK_BYTES = 56;
@@ -78,13 +77,10 @@ export class TimerCheckpoint {
     const fresh = this.#fs.stat(this.path) === undefined;
     const folder = this.path.slice(0, this.path.lastIndexOf('/'));
     if (fresh) makeDirectoryDurably(this.#fs, folder);
-    const file = this.#fs.open(this.path, 'create');
-    try {
+    await withFileAsync(this.#fs, this.path, 'create', async (file) => {
       await writeAt(file, page, 0);
       await syncFile(file);
-    } finally {
-      file.close();
-    }
+    });
     if (fresh) this.#fs.syncDirectory(folder);
   }
 }

@@ -5,9 +5,16 @@
 // TimerLog.
 
 import { GantryError, viewOf, writeI64 } from '../../common/index.ts';
-import { type FileHandle, type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import {
+  type FileHandle,
+  type FileSystem,
+  makeDirectoryDurably,
+  syncFile,
+  withFile,
+  withFileAsync,
+  writeAt,
+} from '../../io/index.ts';
 import { FILLER_BYTES, FILLER_MAGIC, isFiller, readUnit, TimerUnit, UNIT_BYTES, writeUnit } from './timer-format.ts';
-import { syncFile, writeAt } from './timer-io.ts';
 
 const NAME_DIGITS = 20;
 const ZERO_CHUNK = 64 * 1024;
@@ -254,14 +261,11 @@ export class TimerLog {
     this.#closeReader();
     this.#last = Math.min(this.#last, from);
     if (!clean && position > base && position < this.#last) {
-      const file = this.#fs.open(this.#path(base), 'write');
-      try {
+      withFile(this.#fs, this.#path(base), 'write', (file) => {
         // Cut bytes must not come back. They are zeroed, because a short file would look like damage.
         zeroFrom(file, position - base, this.fileSize);
         file.syncSync();
-      } finally {
-        file.close();
-      }
+      });
     }
     this.end = position;
     this.#tailStart = position;
@@ -279,8 +283,7 @@ export class TimerLog {
       const until = Math.min(to, base + this.fileSize);
       const fresh = base >= this.#last;
       if (fresh) makeDirectoryDurably(this.#fs, this.folder);
-      const file = this.#fs.open(this.#path(base), 'create');
-      try {
+      await withFileAsync(this.#fs, this.#path(base), 'create', async (file) => {
         if (fresh) {
           // A power failure may have left an earlier file here. Its bytes must not be mistaken for units.
           file.truncateSync(0);
@@ -288,9 +291,7 @@ export class TimerLog {
         }
         await writeAt(file, bytes.subarray(from - origin, until - origin), from - base);
         await syncFile(file);
-      } finally {
-        file.close();
-      }
+      });
       if (fresh) {
         this.#fs.syncDirectory(this.folder);
         if (this.#last === 0) this.#first = base;
@@ -337,13 +338,10 @@ export class TimerLog {
     this.#blockEnd = 0;
     const base = position - (position % this.fileSize);
     const bytes = new Uint8Array(8).fill(0xff);
-    const file = this.#fs.open(this.#path(base), 'write');
-    try {
+    withFile(this.#fs, this.#path(base), 'write', (file) => {
       file.writeSync(bytes, 0, 8, position - base + 4);
       file.syncSync();
-    } finally {
-      file.close();
-    }
+    });
   }
 
   close(): void {

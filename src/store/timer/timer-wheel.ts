@@ -12,8 +12,7 @@
 // TimerWheel.
 
 import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
-import { syncFile, writeAt } from './timer-io.ts';
+import { type FileSystem, syncFile, withFile, withFileAsync, writeAt } from '../../io/index.ts';
 
 export const SLOT_BYTES = 32;
 /** One slot a second for seven days. The wheel has twice as many. */
@@ -98,8 +97,7 @@ export class TimerWheel {
   }
 
   #read(path: string): void {
-    const file = this.#fs.open(path, 'read');
-    try {
+    withFile(this.#fs, path, 'read', (file) => {
       const block = new Uint8Array(READ_PAGES * PAGE_BYTES);
       for (let first = 0; first < PAGES; first += READ_PAGES) {
         const count = Math.min(READ_PAGES, PAGES - first);
@@ -113,9 +111,7 @@ export class TimerWheel {
           this.#pages[first + i] = viewOf(block.slice(i * PAGE_BYTES, (i + 1) * PAGE_BYTES));
         }
       }
-    } finally {
-      file.close();
-    }
+    });
   }
 
   /** Forgets everything; the next flush writes a new file. */
@@ -244,27 +240,21 @@ export class TimerWheel {
       return;
     }
     if (pages.size === 0) return;
-    const file = this.#fs.open(this.path, 'write');
-    try {
+    await withFileAsync(this.#fs, this.path, 'write', async (file) => {
       for (const [number, page] of pages) await writeAt(file, page, number * PAGE_BYTES);
       await syncFile(file);
-    } finally {
-      file.close();
-    }
+    });
   }
 
   /** Writes the pages to a temporary file and renames it. The rename is not durable yet. */
   async #writeWhole(path: string, pages: WheelPages): Promise<void> {
     const unfinished = `${path}.tmp`;
     this.#fs.remove(unfinished);
-    const file = this.#fs.open(unfinished, 'create');
-    try {
+    await withFileAsync(this.#fs, unfinished, 'create', async (file) => {
       file.truncateSync(WHEEL_BYTES);
       for (const [number, page] of pages) await writeAt(file, page, number * PAGE_BYTES);
       await syncFile(file);
-    } finally {
-      file.close();
-    }
+    });
     this.#fs.rename(unfinished, path);
   }
 

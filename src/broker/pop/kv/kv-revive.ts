@@ -2,7 +2,7 @@
 // retry topic. An operator can also export all rows, which turns each into a check point in the log. In both cases the
 // row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that sync.
 
-import { errorText, type Timer } from '../../../common/index.ts';
+import { errorText, nextTurn, type Timer } from '../../../common/index.ts';
 import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from '../revive/retry-put.ts';
 import type { ReviveState } from '../revive/revive-state.ts';
@@ -127,7 +127,7 @@ export class KvRevive {
     const { clock } = this.#state.deps;
     this.#moved = [];
     for (const [i, { key, row }] of found.entries()) {
-      if (i % TURN_ROWS === TURN_ROWS - 1) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (i % TURN_ROWS === TURN_ROWS - 1) await nextTurn(clock);
       if (!this.#state.running || !this.#put.isMaster) break;
       const end = await (row === undefined ? this.#setAside(key) : replace(row));
       if (end === LATER || end > this.#state.deps.store.watermarks.wrote) break;

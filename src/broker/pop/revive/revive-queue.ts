@@ -2,7 +2,7 @@
 // acknowledged, and determines how far the position may move. One bad record doesn't stop the others: invalid ones are
 // set aside and logged, and what can't be done now is stored again for later.
 
-import { assert, viewOf } from '../../../common/index.ts';
+import { assert, nextTurn, viewOf } from '../../../common/index.ts';
 import { MATCH_ALL } from '../../../filter/index.ts';
 import {
   ACK_TAG,
@@ -130,7 +130,7 @@ export class ReviveQueue {
     const until = clock.monotonic() + config.reviveScanTime;
     while (this.#state.running && this.scanned < end && clock.monotonic() < until) {
       if (!(await this.#readSome())) return;
-      if (this.scanned < end) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (this.scanned < end) await nextTurn(clock);
     }
   }
 
@@ -275,7 +275,7 @@ export class ReviveQueue {
       const dropped = this.#reviver.whyDropped(point.ck, point.physicalOffset);
       if (dropped !== undefined) this.#drop(point, dropped);
       else if (!(await this.#revivePoint(point, puts))) return false;
-      if (++this.#pops % TURN_POPS === 0) await new Promise<void>((resolve) => clock.soon(resolve));
+      if (++this.#pops % TURN_POPS === 0) await nextTurn(clock);
     }
     return true;
   }

@@ -13,8 +13,16 @@ import {
   type UploadStatus,
 } from '../../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../../common/config/index.ts';
-import type { Clock, Random } from '../../../common/index.ts';
-import { errorText, type Logger, silentLogger, type Timer, withWallTime } from '../../../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  type Logger,
+  type Random,
+  silentLogger,
+  type Timer,
+  within,
+  withWallTime,
+} from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
 import { keepOf } from '../../../protocol/index.ts';
 import { EpochFile, type ReadOlder } from '../../../replication/ha/index.ts';
@@ -170,12 +178,13 @@ export class BrokerBackup {
     const { logger, peerClock } = this.#deps;
     const { state } = this.uploader.status;
     if (state === 'standby' || state === 'refused') return;
-    let timer: Timer | undefined;
-    const late = new Promise<string>((resolve) => {
-      timer = peerClock.after(LAST_UPLOAD_MS, () => resolve(`it took more than ${LAST_UPLOAD_MS} ms`));
-    });
-    const failure = await Promise.race([late, this.#catchUp().then(() => undefined, errorText)]);
-    timer?.cancel();
+    const late = `it took more than ${LAST_UPLOAD_MS} ms`;
+    const failure = await within(
+      peerClock,
+      LAST_UPLOAD_MS,
+      this.#catchUp().then(() => undefined, errorText),
+      late,
+    );
     if (failure === undefined) return;
     const { behindBytes } = this.uploader.status;
     logger.warn(

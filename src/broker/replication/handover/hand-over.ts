@@ -12,8 +12,7 @@
 // The master registers last because a name server would otherwise know no master for a moment, and a client that asked
 // just then could not send. Until the election is asked for, any failure leaves the master as it was.
 
-import type { Clock, Logger } from '../../../common/index.ts';
-import { errorText, GantryError } from '../../../common/index.ts';
+import { type Clock, endsWithin, errorText, GantryError, type Logger } from '../../../common/index.ts';
 import { type RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { RebalanceLockManager } from '../../client/rebalance-lock-manager.ts';
@@ -22,7 +21,6 @@ import type { PullRequestHold } from '../../longpolling/pull-request-hold.ts';
 import type { NameServers } from '../../name-servers.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import type { PopState } from '../../pop/pop-state.ts';
-import { within } from '../../register/name-server-peer.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import type { Elector } from '../role/elector.ts';
 import type { Role } from '../role/role.ts';
@@ -147,7 +145,7 @@ export class HandOver {
     // the wait below covers that too.
     await reached(this.#deps, leftMs() / 3, isAnswered);
     await role.rest();
-    await within(peerClock, Math.max(0, leftMs()), store.flushLog());
+    await endsWithin(peerClock, Math.max(0, leftMs()), store.flushLog());
     const isSafe = (): boolean => {
       const { dispatched, flushed, wrote } = store.watermarks;
       return Math.min(dispatched, flushed) >= wrote;

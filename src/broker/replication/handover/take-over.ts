@@ -1,13 +1,11 @@
 // Does the successor's part of a handover. The master asks for each step with GANTRY_TAKE_OVER; hand-over.ts shows
 // their order.
 
-import type { Clock } from '../../../common/index.ts';
-import { GantryError, type JsonObject, parseJson } from '../../../common/index.ts';
+import { type Clock, endsWithin, GantryError, type JsonObject, parseJson } from '../../../common/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { HeldLock, RebalanceLockManager } from '../../client/rebalance-lock-manager.ts';
 import { readInteger, readList, readText } from '../../json-fields.ts';
-import { within } from '../../register/name-server-peer.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { answerLater } from '../../requests/handler-registry.ts';
 import type { Elector } from '../role/elector.ts';
@@ -117,7 +115,7 @@ export class TakeOver {
     if (role.isSlave) this.#elector.refresh?.();
     if (!(await reached(this.#deps, ELECTION_MS, () => !role.isSlave)))
       throw new GantryError('RESPONSE', 'it has not become master');
-    await within(peerClock, REGISTER_MS, this.#registration.registerAll());
+    await endsWithin(peerClock, REGISTER_MS, this.#registration.registerAll());
     await reached(this.#deps, REPLICAS_MS, () => !this.isExpecting);
     const reason = store.unwritableReason ?? store.replication.shortage;
     if (reason !== undefined) throw new GantryError('RESPONSE', `it is master, but refuses sends: ${reason}`);

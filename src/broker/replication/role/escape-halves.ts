@@ -1,7 +1,7 @@
 // A slave that acts as master can't end transactions. It hands each open half message to another broker, which then
 // asks the producer.
 
-import type { Clock, Logger } from '../../../common/index.ts';
+import { type Clock, type Logger, nextTurn } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -64,6 +64,6 @@ async function* unread({ offsets, peerClock, store }: Dependencies, topic: strin
     yield* await messagesOf(store, result);
     if (result.nextBeginOffset <= offset) return;
     offset = result.nextBeginOffset;
-    await new Promise<void>((resolve) => peerClock.soon(resolve));
+    await nextTurn(peerClock);
   }
 }

@@ -1,0 +1,32 @@
+// Maps of collections, and values that are created at their first use.
+
+/** Returns the value of a key, and first stores what `create` returns if there is none. */
+export function getOrCreate<K, V>(map: Map<K, V>, key: K, create: () => NoInfer<V>): V {
+  let value = map.get(key);
+  if (value === undefined) {
+    value = create();
+    map.set(key, value);
+  }
+  return value;
+}
+
+// The following need no closure, and allocate nothing for a known key. So they may be used on the hot path.
+
+export function innerMap<K, L, V>(map: Map<K, Map<L, V>>, key: K): Map<L, V> {
+  return map.get(key) ?? map.set(key, new Map()).get(key)!;
+}
+
+export function innerList<K, V>(map: Map<K, V[]>, key: K): V[] {
+  return map.get(key) ?? map.set(key, []).get(key)!;
+}
+
+export function innerSet<K, V>(map: Map<K, Set<V>>, key: K): Set<V> {
+  return map.get(key) ?? map.set(key, new Set()).get(key)!;
+}
+
+/** Like `Map.groupBy`, which Node 20 lacks. */
+export function groupBy<T, K>(items: Iterable<T>, keyOf: (item: T) => K): Map<K, T[]> {
+  const groups = new Map<K, T[]>();
+  for (const item of items) innerList(groups, keyOf(item)).push(item);
+  return groups;
+}
