@@ -2,12 +2,13 @@
 // loaded only if it is needed.
 
 import type { BrokerContext } from './broker-context.ts';
+import { JavaTierKind } from './replication/state/java-tier-kind.ts';
 
-type Dependencies = Pick<BrokerContext, 'clock' | 'config' | 'fs' | 'logger' | 'store' | 'topics'>;
+type Dependencies = Pick<BrokerContext, 'clock' | 'config' | 'fs' | 'logger' | 'state' | 'store' | 'topics'>;
 
 /** Returns undefined unless the settings name a tier. @throws GantryError CONFIG_FILE, IO. */
 export async function openJavaTier(deps: Dependencies): Promise<{ close(): void } | undefined> {
-  const { clock, config, fs, logger, store, topics } = deps;
+  const { clock, config, fs, logger, state, store, topics } = deps;
   if (config.messageStorePlugIn === '') return undefined;
   const { JavaTier, readsTier } = await import('../bucket/index.ts');
   if (!readsTier(config)) {
@@ -20,5 +21,7 @@ export async function openJavaTier(deps: Dependencies): Promise<{ close(): void 
     const attribute = topics.select(topic)?.attributes.get('reserve.time');
     return attribute === undefined ? undefined : Number(attribute);
   };
-  return await JavaTier.open({ clock, config, fs, logger, store, reserveHours });
+  const tier = await JavaTier.open({ clock, config, fs, logger, store, reserveHours });
+  for (const kind of state.kinds) if (kind instanceof JavaTierKind) kind.tier = tier;
+  return tier;
 }

@@ -6,6 +6,7 @@ import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Broker } from '../../src/broker/index.ts';
+import { Group } from '../../src/broker/replication/role/group.test.support.ts';
 import { type Bucket, MemoryBucket, restoreStore } from '../../src/bucket/index.ts';
 import { readBrokerSettings } from '../../src/common/config/index.ts';
 import { FakeClock, silentLogger, systemClock } from '../../src/common/index.ts';
@@ -13,6 +14,7 @@ import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem, writeWhole } from '../../src/io/index.ts';
 import { decodeMessages } from '../../src/message/index.ts';
 import { type ExtFields, RemotingClient, RequestCode, ResponseCode } from '../../src/remoting/index.ts';
+import type { MessageStore } from '../../src/store/index.ts';
 import { checkTier } from '../../src/tools/tier-check.ts';
 import { overwrite, packed, readTar, sha256, unpack } from './golden.ts';
 
@@ -47,10 +49,31 @@ function javasDisk(): MemoryFileSystem {
   return fs;
 }
 
-async function takeOver(t: TestContext, fs = javasDisk(), bucket?: Bucket) {
+/** Returns a disk that has the tier, but no store. */
+function newDisk(): MemoryFileSystem {
+  const fs = new MemoryFileSystem({ clock: systemClock });
+  unpack(fs, '/j', new Map([...FILES].filter(([name]) => name.startsWith('tier/'))));
+  return fs;
+}
+
+async function takeOver(
+  t: TestContext,
+  fs = javasDisk(),
+  { bucket, namesrvAddrs = '', brokerId = 0 }: { bucket?: Bucket; namesrvAddrs?: string; brokerId?: number } = {},
+) {
   const clock = new FakeClock(LAST_MS + HOUR_MS);
   const broker = await Broker.start({
-    config: { ...CONFIG, listenPort: 0, mappedFileSizeTimerLog: 65_536, gantryBucket: bucket ? 'file:///b' : '' },
+    namesrvAddrs,
+    haPort: 0,
+    config: {
+      ...CONFIG,
+      brokerId,
+      slaveReadEnable: true,
+      gantrySlaveSyncInterval: 30,
+      listenPort: 0,
+      mappedFileSizeTimerLog: 65_536,
+      gantryBucket: bucket ? 'file:///b' : '',
+    },
     storeConfig: {
       storePathRootDir: '/j/store',
       mappedFileSizeCommitLog: 65_536,
@@ -59,6 +82,7 @@ async function takeOver(t: TestContext, fs = javasDisk(), bucket?: Bucket) {
       maxIndexNum: 400,
       fileReservedTime: 1_000_000,
       gantrySelfRepair: false,
+      brokerRole: brokerId === 0 ? 'ASYNC_MASTER' : 'SLAVE',
     },
     host: '127.0.0.1',
     deps: { fs, clock, peerClock: systemClock, logger: silentLogger, ...(bucket && { bucket }) },
@@ -180,14 +204,39 @@ test('the messages of a deleted topic do not come back, also after a restart', a
 
 test('a restored store reads the tier, because the backup has the list of its files', async (t) => {
   const bucket = new MemoryBucket();
-  const first = await takeOver(t, javasDisk(), bucket);
+  const first = await takeOver(t, javasDisk(), { bucket });
   await first.broker.internals.backup!.uploader.uploadNow();
   await first.broker.stop();
-  const fs = new MemoryFileSystem({ clock: systemClock });
-  unpack(fs, '/j', new Map([...FILES].filter(([name]) => name.startsWith('tier/'))));
+  const fs = newDisk();
   await restoreStore(bucket, '/j/store', {}, { fs, clock: first.clock, logger: silentLogger });
   const { drain } = await takeOver(t, fs);
   assert.equal((await drain(0)).length, inQueue(0).length);
+});
+
+/** Starts a slave on a new disk, and returns when it has copied the log and the state of `master`. */
+async function withNewSlave(t: TestContext, prepare: (store: MessageStore) => unknown) {
+  const namesrvAddrs = await new Group(t).namesrvAddr();
+  const master = await takeOver(t, javasDisk(), { namesrvAddrs });
+  await prepare(master.store);
+  const slave = await takeOver(t, newDisk(), { namesrvAddrs, brokerId: 1 });
+  const isCopied = () =>
+    !slave.broker.internals.state.lacksSnapshot && slave.store.watermarks.dispatched === master.store.watermarks.wrote;
+  await until(isCopied, { step: () => slave.clock.advance(10) });
+  return slave;
+}
+
+test('a new replica gets the list, and reads the tier at once and as the next master', async (t) => {
+  const slave = await withNewSlave(t, () => {});
+  assert.equal((await slave.drain(0)).length, inQueue(0).length);
+  assert.ok(!slave.findings().includes('java-tier-unreadable'));
+  await slave.broker.stop();
+  assert.equal((await (await takeOver(t, slave.fs)).drain(0)).length, inQueue(0).length);
+});
+
+test('with the list it learns which topics of the tier were deleted', async (t) => {
+  const slave = await withNewSlave(t, (store) => store.deleteTopics(['Tiered']));
+  const notes = slave.broker.internals.logger.findings!.list().map(({ text }) => text);
+  assert.match(notes.join(), /The tier that Java wrote has no messages left/);
 });
 
 test('a store without the list of the tier says so, and does not advise to remove the files', async (t) => {

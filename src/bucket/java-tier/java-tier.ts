@@ -12,10 +12,13 @@ import {
   countOf,
   errorText,
   GantryError,
+  isRecord,
+  type JsonObject,
   type Logger,
   raiseFinding,
   reportBroken,
   type Timer,
+  toJson,
 } from '../../common/index.ts';
 import { type FileSystem, findSaved, saveDurably } from '../../io/index.ts';
 import {
@@ -30,6 +33,7 @@ import { FlatQueue, queueOffsetOf, storeTimeOf } from './flat-queue.ts';
 import { candidatesIn, type IndexFile, openIndexFiles } from './tier-index.ts';
 import {
   lackingFiles,
+  listOf,
   readTierList,
   type Segment,
   type TierList,
@@ -58,10 +62,10 @@ export interface JavaTierDependencies {
 
 export class JavaTier implements OlderMessages {
   readonly #deps: JavaTierDependencies;
-  readonly #list: TierList;
+  #list!: TierList;
   readonly #all: FlatQueue[] = [];
   readonly #topics = new Map<string, Map<number, FlatQueue>>();
-  readonly #index: readonly IndexFile[];
+  #index: readonly IndexFile[] = [];
   /** The topics that were deleted under Gantry, with the ids that they have in the tier. */
   readonly #deleted = new Map<string, number>();
   readonly #notePath: string;
@@ -72,13 +76,24 @@ export class JavaTier implements OlderMessages {
     const { fs, config, logger, store } = deps;
     const root = store.config.storePathRootDir;
     this.#deps = deps;
-    this.#list = readTierList(fs, root, config);
-    this.#index = [...this.#list.index.map(({ path }) => ({ path, isCompacted: true })), ...openIndexFiles(fs, root)];
     this.#notePath = `${root}/gantry/java-tier.json`;
-    findSaved(fs, logger, this.#notePath, ({ deleted }) => {
-      for (const [topic, id] of deleted as Array<[string, number]>) this.#deleted.set(topic, id);
-      return undefined;
-    });
+    findSaved(fs, logger, this.#notePath, (note) => this.#readNote(note));
+    this.#serve(readTierList(fs, root, config));
+  }
+
+  #readNote({ deleted }: JsonObject): undefined {
+    for (const [topic, id] of deleted as Array<[string, number]>) this.#deleted.set(topic, id);
+  }
+
+  #saveNote(): void {
+    saveDurably(this.#deps.fs, this.#notePath, JSON.stringify({ version: 1, deleted: [...this.#deleted] }));
+  }
+
+  #serve(list: TierList): void {
+    const { fs, store } = this.#deps;
+    const compacted = list.index.map(({ path }) => ({ path, isCompacted: true }));
+    this.#list = list;
+    this.#index = [...compacted, ...openIndexFiles(fs, store.config.storePathRootDir)];
     const reading = {
       fs,
       pace: (bytes: number) => store.older.pace(bytes),
@@ -105,6 +120,29 @@ export class JavaTier implements OlderMessages {
 
   close(): void {
     this.#timer?.cancel();
+  }
+
+  /** Returns what `adopt` takes, or undefined if this store has no list. */
+  get copy(): object | undefined {
+    return this.#list.json && { list: this.#list.json, deleted: [...this.#deleted] };
+  }
+
+  /**
+   * Takes the master's list if this store has none, as on a new replica. A list of its own stays, because each Java
+   * broker may have written a tier of its own.
+   * @throws FieldError, GantryError IO, DISK_FULL
+   */
+  async adopt(copy: JsonObject): Promise<void> {
+    const { config, fs, logger, store } = this.#deps;
+    if (this.#list.json !== undefined || !isRecord(copy['list'])) return;
+    const list = listOf(fs, copy['list'] as JsonObject, config);
+    this.#readNote(copy);
+    // The deletions go first, so that no crash leaves a list without them.
+    this.#saveNote();
+    saveDurably(fs, tierListPath(store.config.storePathRootDir), toJson(list.json));
+    this.#serve(list);
+    for (const id of ['java-tier', 'java-tier-unreadable']) clearFinding(logger, id, 'list');
+    await this.#expire();
   }
 
   firstOffset(topic: string, queueId: number): number | undefined {
@@ -166,7 +204,7 @@ export class JavaTier implements OlderMessages {
   /** Hides what has expired, and tells `doctor` what is left. */
   async #expire(): Promise<void> {
     const { clock, config, logger, reserveHours } = this.#deps;
-    if (this.#list.isAbsent) return this.#lacksList();
+    if (this.#list.json === undefined) return this.#lacksList();
     let [messages, lastExpiry] = [0, 0];
     let failure: unknown;
     for (const [topic, queues] of this.#topics) {
@@ -222,7 +260,7 @@ export class JavaTier implements OlderMessages {
   #forget(topic: string): void {
     if (!this.#topics.delete(topic)) return;
     this.#deleted.set(topic, this.#idOf(topic));
-    saveDurably(this.#deps.fs, this.#notePath, JSON.stringify({ version: 1, deleted: [...this.#deleted] }));
+    this.#saveNote();
   }
 
   #idOf(topic: string): number {

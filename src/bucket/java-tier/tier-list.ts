@@ -41,8 +41,8 @@ export interface ListedQueue {
 }
 
 export interface TierList {
-  /** The store does not have the file. */
-  readonly isAbsent?: true;
+  /** The content of the file. It is absent if the store has no list. */
+  readonly json?: JsonObject;
   /** They are sorted by topic and queueId. */
   readonly queues: readonly ListedQueue[];
   readonly index: readonly Segment[];
@@ -78,7 +78,7 @@ export function lackingFiles(fs: FileSystem, segments: readonly Segment[]): stri
 
 /** Returns an empty list if there is no such file. @throws GantryError CONFIG_FILE, IO. */
 export function readTierList(fs: FileSystem, root: string, settings: TierSettings): TierList {
-  let list: TierList = { queues: [], index: [], topics: new Map(), isAbsent: true };
+  let list: TierList = { queues: [], index: [], topics: new Map() };
   findSaved(fs, silentLogger, tierListPath(root), (json) => {
     list = listOf(fs, json, settings);
     return undefined;
@@ -86,7 +86,8 @@ export function readTierList(fs: FileSystem, root: string, settings: TierSetting
   return list;
 }
 
-function listOf(fs: FileSystem, json: JsonObject, settings: TierSettings): TierList {
+/** @throws FieldError */
+export function listOf(fs: FileSystem, json: JsonObject, settings: TierSettings): TierList {
   const { brokerName } = settings;
   const folder = tierFolder(settings);
   const segmentsOf = (table: string, path: string, kind: string): Segment[] => {
@@ -118,7 +119,7 @@ function listOf(fs: FileSystem, json: JsonObject, settings: TierSettings): TierL
       [topic, { id: numberIn(entry, 'topicId', 0), reserveHours: numberIn(entry, 'reserveTime', -1) }] as const,
   );
   const index = segmentsOf('indexFileSegmentTable', `${brokerName}/${INDEX_TOPIC}/0`, 'INDEX');
-  return { queues, index, topics: new Map(topics) };
+  return { queues, index, topics: new Map(topics), json };
 }
 
 function objectIn(json: JsonObject, name: string): JsonObject {

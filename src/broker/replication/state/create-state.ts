@@ -9,6 +9,7 @@ import type { RuntimeConfig } from '../../runtime-config.ts';
 import { AccountKind, accountFiles } from './account-kind.ts';
 import { CopyNote } from './copy-note.ts';
 import { type DefinitionDependencies, definitionKinds } from './definition-kinds.ts';
+import { JavaTierKind } from './java-tier-kind.ts';
 import type { StateKind } from './kind.ts';
 import { PrimaryState, type StateDependencies } from './primary-state.ts';
 import { type ProgressDependencies, progressKinds } from './progress-kinds.ts';
@@ -53,12 +54,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     backupOnly('epochs', () =>
       enableControllerMode ? [storeFile(fs, root, 'epochFileCheckpoint', storePathEpochFile)] : [],
     ),
-    // Each Java broker has a tier of its own.
-    backupOnly('javaTier', () => [
-      // Gantry never changes the list of a tier's files, so it is read once.
-      { ...storeFile(fs, root, 'config/tieredStoreMetadata.json'), isProgress: false, version: 0 },
-      storeFile(fs, root, 'gantry/java-tier.json'),
-    ]),
+    new JavaTierKind(fs, root),
     backupOnly('accountFiles', () => accountFiles(fs, root)),
     ...(accounts === undefined ? [] : [new AccountKind({ ...deps, accounts, note })]),
     settings,
