@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { readBrokerSettings, readNamesrvSettings } from '../../../common/config/index.ts';
-import { SeededRandom, silentLogger, systemClock, systemRandom } from '../../../common/index.ts';
+import { parseJson, SeededRandom, silentLogger, systemClock, systemRandom } from '../../../common/index.ts';
 import { Controller } from '../../../controller/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
@@ -206,32 +206,69 @@ for (const [field, distance] of Object.entries(DAMAGED_FIELDS)) {
   });
 }
 
-test('a DLedger group gives up an entry that is corrupt on all members, and a new member copies the rest', async (t) => {
-  const group = new Group(t);
-  const start = await inLedger(group, t);
-  const old = [await start(0), await start(1), await start(2)];
-  const leaderOf = (brokers: Broker[]): Broker =>
-    brokers.find(({ internals }) => !internals.role.isSlave) ?? brokers[0]!;
-  for (let n = 0; n < 3; n++) await group.until(async () => (await group.send(leaderOf(old))) === ResponseCode.SUCCESS);
-  await group.until(() => old.every((broker) => stored(broker) === 3));
-  for (const broker of old) await broker.stop();
-  const members = [await start(0, old[0]), await start(1, old[1])];
-  await group.until(() => !leaderOf(members).internals.role.isSlave);
-  for (const { internals } of members) {
-    const { figures, watermarks } = internals.store;
-    const at = logBytes(internals.fs, figures.logFolder, watermarks.wrote).indexOf('body');
-    flip(internals.fs, `${figures.logFolder}/${'0'.repeat(20)}`, at);
-  }
-  const advice = (): string =>
-    leaderOf(members)
-      .internals.logger.findings!.list()
-      .find(({ id }) => id === 'log-damaged')?.advice ?? '';
-  await group.until(() => advice().includes('(T queue 0 offset 0)'));
-  const [setting] = /gantryDiscardDamage=\d+/.exec(advice())!;
-  await group.ask(leaderOf(members), RequestCode.UPDATE_BROKER_CONFIG, {}, setting);
-  const added = await start(2);
-  await group.until(() => stored(added) === 3);
-});
+const masterOf = (brokers: Broker[]): Broker | undefined => brokers.find(({ internals }) => !internals.role.isSlave);
+const adviceOf = ({ internals }: Broker): string =>
+  internals.logger.findings!.list().find(({ id }) => id === 'log-damaged')?.advice ?? '';
+
+for (const [name, setUp] of [
+  ['under a controller', underController],
+  ['in a DLedger group', inLedger],
+] as const) {
+  test(`${name}, damage on all members is given up once, and a new member gets the rest, and a failover works`, async (t) => {
+    const group = new Group(t);
+    const start = await setUp(group, t);
+    const send = (brokers: Broker[]): Promise<void> =>
+      group.until(async () => (await group.send(masterOf(brokers) ?? brokers[0]!)) === ResponseCode.SUCCESS);
+    // A controller elects only a replica that it knows to be in sync.
+    const inSync = ({ internals: { config } }: Broker, count: number): Promise<void> =>
+      group.until(async () => {
+        if (!config.controllerAddr) return true;
+        const controller = { address: config.controllerAddr };
+        const { body } = await group.ask(controller, RequestCode.CONTROLLER_GET_REPLICA_INFO, {
+          brokerName: config.brokerName,
+        });
+        return (parseJson(body) as { syncStateSet: number[] }).syncStateSet.length === count;
+      });
+    // A new DLedger group waits for all its members.
+    const old = [await start(0), await start(1), ...(setUp === inLedger ? [await start(2)] : [])];
+    for (let n = 0; n < 3; n++) await send(old);
+    await group.until(() => old.every((broker) => stored(broker) === 3));
+    // After a restart, the bytes are read from the disk.
+    for (const broker of old.toReversed()) await broker.stop();
+    const members = [await start(0, old[0]), await start(1, old[1])];
+    await send(members);
+    for (const { internals } of members) {
+      const { figures, watermarks } = internals.store;
+      const at = logBytes(internals.fs, figures.logFolder, watermarks.wrote).indexOf('body');
+      flip(internals.fs, `${figures.logFolder}/${'0'.repeat(20)}`, at);
+    }
+    const added = await start(2);
+    const master = masterOf(members)!;
+    await group.until(() => adviceOf(master).includes('give up 1 message (T queue 0 offset 0)'));
+    assert.equal(stored(added), 0);
+    const [setting] = /gantryDiscardDamage=\d+/.exec(adviceOf(master))!;
+    await group.ask(master, RequestCode.UPDATE_BROKER_CONFIG, {}, setting);
+
+    const all = [...members, added];
+    await group.until(() => all.every((broker) => stored(broker) === 4 && adviceOf(broker) === ''));
+    const logOf = ({ internals: { fs, store } }: Broker) =>
+      logBytes(fs, store.figures.logFolder, store.watermarks.wrote);
+    await group.until(() => all.every((broker) => logOf(broker).equals(logOf(master))));
+    await inSync(master, 3);
+    await group.until(() => all.every(({ internals }) => !internals.store.replication.standing.lacksSnapshot));
+    await master.stop();
+    const others = all.filter((broker) => broker !== master);
+    await send(others);
+    for (const { internals } of others) {
+      await group.until(() => internals.store.maxOffsetInQueue('T', 0) === 5);
+      const messages = await messagesOf(internals.store, await selectLater(internals.store, 'T', 0, 0, 5, 1 << 20));
+      assert.deepEqual(
+        messages.map(({ properties }) => properties.has('gantryLost')),
+        [true, false, false, false, false],
+      );
+    }
+  });
+}
 
 test('under ACL only a signed request gets bytes of the log, and wrong fields are refused', async (t) => {
   const user = '{"username":"root","password":"secret-word"}';
