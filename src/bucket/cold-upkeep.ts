@@ -249,8 +249,8 @@ export class ColdUpkeep {
   /** Saves the retention times if they have changed, or a grace period has ended. */
   async #followRetention(catalog: Catalog): Promise<boolean> {
     const { clock, keepMs, logger, store } = this.#deps;
-    const { cleanResourceInterval, gantryBucketGraceHours, gantryBucketReservedHours } = store.config;
-    const [graceMs, reservedMs] = [gantryBucketGraceHours * HOUR_MS, gantryBucketReservedHours * HOUR_MS];
+    const { cleanResourceInterval, gantryRetentionGraceHours, gantryBucketReservedHours } = store.config;
+    const [graceMs, reservedMs] = [gantryRetentionGraceHours * HOUR_MS, gantryBucketReservedHours * HOUR_MS];
     // Before the first section there is nothing to expire.
     const kept =
       catalog.log.end === 0 ? undefined : nextKept(catalog, { nowMs: clock.now(), graceMs, reservedMs, keepMs });
@@ -299,8 +299,11 @@ export class ColdUpkeep {
     };
   }
 
-  async #expireNext(catalog: Catalog, { fileSize }: Manifest): Promise<boolean> {
+  async #expireNext(catalog: Catalog, { fileSize, restored }: Manifest): Promise<boolean> {
     const { bucket, clock, logger, store } = this.#deps;
+    // This broker may turn out to be a rehearsal. The original still needs the topics that were deleted here, and the
+    // files of the timed messages that were delivered here.
+    if (clock.now() < (restored?.atMs ?? -Infinity) + store.config.gantryRetentionGraceHours * HOUR_MS) return false;
     const deps: ExpiryDependencies = {
       ...this.#deps.sections,
       token: this.#token,

@@ -61,7 +61,7 @@ export { markAsCopy } from './replication/origin-file.ts';
 export type { QueueEnd } from './replication/queue-state.ts';
 export type { Standing, Trust } from './replication/standing.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './retention/index.ts';
-export { isTimeToDelete } from './retention/index.ts';
+export { isTimeToDelete, type Limit, nextLimit } from './retention/index.ts';
 export * from './rows/index.ts';
 export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';

@@ -42,7 +42,7 @@ export const STORE_FILES: readonly StoreFile[] = [
     'local',
     'gantry/layout.json gantry/log-folders.json gantry/bucket.json gantry/restore.json gantry/skip.json',
   ),
-  ...each('local', 'gantry/cut gantry/mended gantry/journal gantry/*-damaged gantry/compact*'),
+  ...each('local', 'gantry/cut gantry/mended gantry/journal gantry/*-damaged gantry/compact* gantry/retention.json'),
 ];
 
 const PATTERNS = STORE_FILES.map(({ path }) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryBucket } from '../bucket/index.ts';
+import { MemoryBucket } from '../bucket/target/memory-bucket.test.support.ts';
 import { furtherBackupsText } from './further-backups.ts';
 
 test('each further broker below a prefix is named once', async () => {

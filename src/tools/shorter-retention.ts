@@ -29,7 +29,7 @@ export async function warnOfShorterKeep(
   const undo = oldMs > defaultMs ? graceText(settings) : 'A longer time shows them again, until their files expire.';
   const change = `${topic} is kept for ${durationText(newMs)} instead of ${durationText(oldMs)}`;
   warn(
-    `${address}: ${change}, which takes away ${countOf(count, 'message')} from before ${timeText(timestamp)}. ${undo}`,
+    `${address}: ${change}, which takes away ${countOf(count, 'message')} from before ${timeText(timestamp)}. Groups skip them from now on. ${undo}`,
   );
 }
 
@@ -50,12 +50,7 @@ export async function warnOfShorterSetting(
   const what = isBytes
     ? `all but the newest ${wanted} bytes of the log`
     : `the messages from before ${timeText(Date.now() - wanted * HOUR_MS)}`;
-  const when = isBytes
-    ? 'within seconds'
-    : `at the hour of deleteWhen (${settings.get('deleteWhen')}), or sooner if the disk fills up`;
-  warn(
-    `${address}: this takes away ${what}. ${settings.get('gantryBucket') ? graceText(settings) : `They are deleted ${when}.`}`,
-  );
+  warn(`${address}: this takes away ${what}. ${graceText(settings)}`);
 }
 
 function hoursIn(settings: Settings): number[] {
@@ -65,8 +60,9 @@ function hoursIn(settings: Settings): number[] {
 }
 
 function graceText(settings: Settings): string {
-  const hours = Number(settings.get('gantryBucketGraceHours') ?? 0);
-  return hours > 0 ? `To undo that, set the old time again within ${hours} h.` : 'The bucket deletes them at once.';
+  const hours = Number(settings.get('gantryRetentionGraceHours') ?? 0);
+  if (hours === 0) return 'There is no grace period in which to undo that.';
+  return `To undo that, set the old value again within ${hours} h${settings.get('gantryBucket') ? '' : ', and before the disk fills up'}.`;
 }
 
 function warn(text: string): void {

@@ -3,7 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { brokerSnapshot, diagnose } from '../../src/broker/index.ts';
-import { MemoryBucket, Uploader } from '../../src/bucket/index.ts';
+import { Uploader } from '../../src/bucket/index.ts';
+import { MemoryBucket } from '../../src/bucket/target/memory-bucket.test.support.ts';
 import { clearFinding, FakeClock, raiseFinding, silentLogger } from '../../src/common/index.ts';
 import { bucketMetrics } from '../../src/metrics/families/bucket.ts';
 import { startBroker } from '../../src/testing/index.ts';

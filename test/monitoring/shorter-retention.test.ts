@@ -25,7 +25,7 @@ test('with a bucket, a shorter time names its grace period, and a longer one say
   assert.match(await warningOf('config set gantryBucketReservedHours 1'), /takes away the messages .* within 24 h/);
 });
 
-test('without a bucket, a shorter fileReservedTime says when the files are deleted', async (t) => {
+test('without a bucket, a shorter fileReservedTime names its grace period too', async (t) => {
   const warningOf = await withBroker(t, '');
-  assert.match(await warningOf('config set fileReservedTime 1'), /takes away the messages from before .* deleteWhen/);
+  assert.match(await warningOf('config set fileReservedTime 1'), /takes away the messages from before .* within 24 h/);
 });

@@ -308,7 +308,7 @@ describe('what keeps a file', () => {
     await pass(small, 10 * 60_000);
     assert.deepEqual(onDisk(small), [0, 1, 2, 3]);
     assert.equal(asked[0], `0-${FILE} false T/0 0-3`);
-    const told = said(small, 'is expired and stays: 5 are still needed by the replica');
+    const told = said(small, 'is expired and stays: 5 of its records are still needed by the replica');
     assert.ok(told >= 8 && told <= 10, `${told} lines in ten minutes`);
     small.fs.reportedUsedFraction = 0.86;
     await pass(small, 10_000);

@@ -1,7 +1,7 @@
 // A topic can have a retention time of its own, shorter than that of the log or the bucket. This service hides the
 // topic's older messages, by setting a limit in the store: the first offset of each queue that may still be read. Their
 // bytes are removed later, with the files that they share with other topics. Each broker of a group works this out for
-// itself, and saves nothing.
+// itself, and saves nothing. The service also drives the grace period of the disk's own limits.
 
 import {
   type Clock,
@@ -92,6 +92,7 @@ export class TopicKeeping {
       for (const topic of this.#limits.keys()) if (!names.has(topic)) this.#drop(topic);
     }
     this.#reportUnmet();
+    this.#followDiskLimits();
     for (const topic of this.#kept) {
       if (this.#timer === undefined) return;
       try {
@@ -126,6 +127,16 @@ export class TopicKeeping {
       .filter(({ from, to }) => to > from);
     if (moves.length > 0)
       store.retention.announce({ start: 0, end: 0, forced: false, moves, what: `the topic ${topic}` });
+  }
+
+  /** With a bucket, the limits of the disk only move messages there, and need no grace period. */
+  #followDiskLimits(): void {
+    const { config, store } = this.#deps;
+    try {
+      if (config.gantryBucket === '' && this.#timer !== undefined) store.retention.grace.follow();
+    } catch (error) {
+      this.#seldom.warn('grace', `a restart would end the grace period of a lower retention (${errorText(error)})`);
+    }
   }
 
   #drop(topic: string): void {

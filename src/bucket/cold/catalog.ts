@@ -4,6 +4,7 @@
 // of queues, not with the number of messages.
 
 import { crc32, GantryError, isRecord } from '../../common/index.ts';
+import type { Limit } from '../../store/index.ts';
 import { BucketDamage, decodeDocument, encodeDocument, getNeeded } from '../format/index.ts';
 import { type Bucket, faultOf, listAll } from '../target/index.ts';
 
@@ -62,12 +63,6 @@ export interface Deletion {
   readonly packed?: { chain: Chain; queues: ColdQueue[]; logFrom: number; untilMs: number } | undefined;
 }
 
-/** A retention time that is in force, and a shorter one that waits for the end of its grace period (repack/grace.ts). */
-export interface KeptTime {
-  readonly ms: number;
-  readonly shortened?: { readonly ms: number; readonly sinceMs: number };
-}
-
 interface Saved {
   storeId: string;
   epoch: number;
@@ -89,7 +84,7 @@ interface Saved {
   >;
   sweeps: Sweep[];
   deleted?: Array<[topic: string, deletion: Deletion]>;
-  kept?: Array<[name: string, time: KeptTime]>;
+  kept?: Array<[name: string, time: Limit]>;
 }
 
 export function emptyChain(folder: string, at: number, first = 0): Chain {
@@ -145,7 +140,8 @@ export class Catalog {
   readonly deleted: Map<string, Deletion>;
   /** This is false for the catalog of an earlier version, which has left out deleted topics without a trace. */
   readonly listsDeletions: boolean;
-  kept: ReadonlyMap<string, KeptTime>;
+  /** The retention times in ms, by topic (repack/grace.ts). */
+  kept: ReadonlyMap<string, Limit>;
 
   private constructor(saved: Saved) {
     this.storeId = saved.storeId;
@@ -381,6 +377,6 @@ function isSaved(value: unknown): value is Saved {
     isList(value.queues, (queue) => Array.isArray(queue) && queue.slice(1).every(Number.isSafeInteger)) &&
     isList(value.sweeps, isFolder) &&
     isList(value.deleted ?? [], (pair) => isDeletion(Object(pair)[1])) &&
-    isList(value.kept ?? [], (pair) => Number.isFinite(Object(pair)[1]?.ms))
+    isList(value.kept ?? [], (pair) => Array.isArray(pair) && isRecord(pair[1]))
   );
 }

@@ -5,7 +5,6 @@ export {
   type Chain,
   type ColdQueue,
   emptyChain,
-  type KeptTime,
   LOG_FOLDER,
   PACK_FOLDERS,
   packFolder,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
-import { MemoryBucket } from '../target/index.ts';
+import { MemoryBucket } from '../target/memory-bucket.test.support.ts';
 import { addSums, BLOCK_BYTES, objectBytes, scanBlocks } from './blocks.ts';
 import { atOnce } from './steps.ts';
 

@@ -96,8 +96,8 @@ export interface Manifest extends ManifestName {
   readonly elections?: readonly Epoch[] | undefined;
   /** The previous writer's manifest that this writer continued, and the offset up to which it kept that log. */
   readonly parent?: { readonly key: string; readonly end: number } | undefined;
-  /** The epoch in which a restored store last took the backup over, and where the restored log ended. */
-  readonly restored?: { readonly epoch: number; readonly end: number } | undefined;
+  /** When a restored store or its original last took the backup from the other, and where the restored log ended. */
+  readonly restored?: { readonly epoch: number; readonly end: number; readonly atMs?: number } | undefined;
   /** This is mappedFileSizeCommitLog. */
   readonly fileSize: number;
   /** From this physical offset on the log consists of DLedger entries. */

@@ -17,8 +17,13 @@ export interface StoreNote {
   readonly isOfSlave?: boolean | undefined;
   /** The store was restored only to try the backup out, and never writes to it. */
   readonly isRehearsal?: boolean | undefined;
-  /** When the store was restored, and where its log ended then. The store's first manifest removes this field. */
-  readonly restored?: { readonly atMs: number; readonly end: number } | undefined;
+  /**
+   * When the store was restored, where its log ended, and the key of the newest manifest at that time. The store's
+   * first manifest removes this field.
+   */
+  readonly restored?:
+    | { readonly atMs: number; readonly end: number; readonly manifest?: string | undefined }
+    | undefined;
 }
 
 /** Returns undefined if there is no such file, or it can't be read. The logs are then compared without its help. */
@@ -33,14 +38,16 @@ export function readStoreNote(fs: FileSystem, root: string): StoreNote | undefin
 
 function noteOf(json: unknown): StoreNote | undefined {
   if (!isRecord(json) || typeof json['storeId'] !== 'string' || typeof json['writer'] !== 'string') return undefined;
-  const { atMs, end } = isRecord(json['restored']) ? json['restored'] : {};
+  const { atMs, end, manifest } = isRecord(json['restored']) ? json['restored'] : {};
+  const textOf = (value: unknown) => (typeof value === 'string' ? value : undefined);
   return {
     storeId: json['storeId'],
     writer: json['writer'],
-    url: typeof json['url'] === 'string' ? json['url'] : undefined,
+    url: textOf(json['url']),
     isOfSlave: json['isOfSlave'] === true || undefined,
     isRehearsal: json['isRehearsal'] === true || undefined,
-    restored: typeof atMs === 'number' && typeof end === 'number' ? { atMs, end } : undefined,
+    restored:
+      typeof atMs === 'number' && typeof end === 'number' ? { atMs, end, manifest: textOf(manifest) } : undefined,
   };
 }
 

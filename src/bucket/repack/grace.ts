@@ -2,7 +2,8 @@
 // are in force are a part of the catalog. So the period outlasts a restart, a failover and a restore with other settings.
 
 import { clearFinding, durationText, type Logger, raiseFinding, timeText } from '../../common/index.ts';
-import type { Catalog, KeptTime } from '../cold/index.ts';
+import { type Limit, nextLimit } from '../../store/index.ts';
+import type { Catalog } from '../cold/index.ts';
 
 /** The name under which the catalog has the time of the shared log. */
 const LOG = '';
@@ -19,39 +20,36 @@ export interface Wishes {
 
 /** Returns how long the bucket keeps a topic's messages, or without `topic` the shared pieces. */
 export function keptMs({ kept }: Catalog, topic: string = LOG): number {
-  return Math.max(kept.get(topic)?.ms ?? 0, kept.get(LOG)?.ms ?? 0);
+  return Math.max(kept.get(topic)?.value ?? 0, kept.get(LOG)?.value ?? 0);
 }
 
 /** Returns the times that the catalog should have now, or undefined if it has them. */
-export function nextKept(catalog: Catalog, wishes: Wishes): Map<string, KeptTime> | undefined {
+export function nextKept(catalog: Catalog, wishes: Wishes): Map<string, Limit> | undefined {
   const { nowMs, graceMs, reservedMs } = wishes;
-  const next = new Map<string, KeptTime>();
+  const next = new Map<string, Limit>();
   for (const name of new Set([LOG, ...catalog.topics.keys()].sort())) {
     const wanted = Math.max(reservedMs, name === LOG ? 0 : (wishes.keepMs(name) ?? 0));
-    const old = catalog.kept.get(name);
-    const sinceMs = old?.shortened?.ms === wanted ? old.shortened.sinceMs : nowMs;
-    if (old !== undefined && wanted < old.ms && nowMs < sinceMs + graceMs)
-      next.set(name, { ms: old.ms, shortened: { ms: wanted, sinceMs } });
-    else if (name === LOG || wanted > reservedMs) next.set(name, { ms: wanted });
+    const limit = nextLimit(catalog.kept.get(name), wanted, nowMs, graceMs);
+    if (name === LOG || limit.value > reservedMs) next.set(name, limit);
   }
   return JSON.stringify([...next]) === JSON.stringify([...catalog.kept]) ? undefined : next;
 }
 
 /** Tells `doctor` what will go when a grace period ends. The finding ends by itself `forMs` after the last call. */
 export function reportShortened(logger: Logger, { kept }: Catalog, graceMs: number, forMs: number): void {
-  const lines = [...kept].flatMap(([name, { ms, shortened }]) => {
-    if (shortened === undefined) return [];
-    const atMs = shortened.sinceMs + graceMs;
+  const lines = [...kept].flatMap(([name, { value, lowered }]) => {
+    if (lowered === undefined) return [];
+    const atMs = lowered.sinceMs + graceMs;
     const what = name === LOG ? 'all topics without a longer time of their own' : name;
-    const times = `${durationText(shortened.ms)} instead of ${durationText(ms)}`;
-    return `From ${timeText(atMs)} on, the bucket keeps ${what} for ${times}. The messages from before ${timeText(atMs - shortened.ms)} are then deleted for good, unless the disk still has them.`;
+    const times = `${durationText(lowered.value)} instead of ${durationText(value)}`;
+    return `From ${timeText(atMs)} on, the bucket keeps ${what} for ${times}. The messages from before ${timeText(atMs - lowered.value)} are then deleted for good, unless the disk still has them.`;
   });
   if (lines.length === 0) return clearFinding(logger, FINDING);
   raiseFinding(logger, {
     id: FINDING,
     severity: 'note',
     text: lines.join(' '),
-    advice: 'To keep them, set the longer time again. To free the space now, lower gantryBucketGraceHours.',
+    advice: 'To keep them, set the longer time again. To free the space now, lower gantryRetentionGraceHours.',
     forMs,
   });
 }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { extendChain } from '../cold/catalog.ts';
 import { Catalog, emptyChain, packFolder } from '../cold/index.ts';
-import { MemoryBucket } from '../target/index.ts';
+import { MemoryBucket } from '../target/memory-bucket.test.support.ts';
 import { sweep } from './sweep.ts';
 
 const goOn = async (): Promise<void> => {};

@@ -7,7 +7,7 @@ import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { hostField } from '../../message/index.ts';
 import { MessageStore, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import { QUEUE_ENDS } from '../format/index.ts';
-import { MemoryBucket } from '../target/index.ts';
+import { MemoryBucket } from '../target/memory-bucket.test.support.ts';
 import { Uploader } from '../upload/index.ts';
 import { type Restored, type RestoreOptions, restoreStore } from './restore.ts';
 

@@ -7,7 +7,7 @@ import { type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../
 import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
 import { markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
 import { storeFileOf } from '../../tables/index.ts';
-import { decodeRows, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
+import { decodeRows, manifestKey, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { jsonOf } from './read-tables.ts';
 
@@ -35,7 +35,7 @@ export async function writeTables(deps: WriteDependencies, root: string, plan: R
   markAsCopy(fs, root);
   const { storeId, writer } = plan.newest;
   const url = plan.leavesOlder ? plan.log.bucket.url : undefined;
-  const restored = { atMs: Math.floor(deps.clock.now()), end: plan.end };
+  const restored = { atMs: Math.floor(deps.clock.now()), end: plan.end, manifest: manifestKey(plan.newest) };
   saveStoreNote(fs, root, { storeId, writer, url, isRehearsal: plan.isRehearsal, restored });
   return unknown;
 }

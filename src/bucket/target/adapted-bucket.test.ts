@@ -3,7 +3,8 @@ import { test } from 'node:test';
 import { FakeClock, SeededRandom } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { checkContract, keysOf } from './contract.test.support.ts';
-import { AdaptedBucket, faultOf, MemoryBucket, type MemoryProvider } from './index.ts';
+import { AdaptedBucket, faultOf } from './index.ts';
+import { MemoryBucket, type MemoryProvider } from './memory-bucket.test.support.ts';
 import { providerWith } from './provider.test.support.ts';
 
 function world(condition: MemoryProvider['condition'], delayMs: () => number, random = new SeededRandom(1)) {

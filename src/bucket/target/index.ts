@@ -16,7 +16,6 @@ export {
 export { type BucketCheck, checkBucket } from './check-bucket.ts';
 export { alignedBytes } from './direct-io.ts';
 export { DirectoryBucket, directoryOfBucket, noBackupText } from './directory-bucket.ts';
-export { type BucketOperation, MemoryBucket, type MemoryProvider, type SeededFaults } from './memory-bucket.ts';
 export { type BucketDependencies, openBucket } from './open-bucket.ts';
 export { accessOf, type BucketAccess } from './s3-address.ts';
 export { SecretsKey } from './secrets-key.ts';

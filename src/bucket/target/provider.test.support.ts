@@ -1,7 +1,7 @@
 // Providers for a bucket in memory.
 
 import type { Clock, Random } from '../../common/index.ts';
-import type { MemoryProvider } from './memory-bucket.ts';
+import type { MemoryProvider } from './memory-bucket.test.support.ts';
 
 /** Each new object is missing from listings for the time that `delayMs` returns. */
 export function providerWith(

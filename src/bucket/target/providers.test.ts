@@ -11,7 +11,8 @@ import { MemoryFileSystem } from '../../io/index.ts';
 import { checkContract, keysOf } from './contract.test.support.ts';
 import { FAKE_BUCKET, FAKE_CREDENTIALS, type FakeS3, startFakeS3 } from './fake-s3.test.support.ts';
 import { proxyFor } from './https-proxy.ts';
-import { type Bucket, type BucketAccess, BucketError, checkBucket, MemoryBucket, openBucket } from './index.ts';
+import { type Bucket, type BucketAccess, BucketError, checkBucket, openBucket } from './index.ts';
+import { MemoryBucket } from './memory-bucket.test.support.ts';
 import { s3AddressOf } from './s3-address.ts';
 
 const BYTES = Buffer.from('some bytes');

@@ -9,7 +9,8 @@ import { until } from '../../common/until.test.support.ts';
 import { MemoryFileSystem, nodeFileSystem, writeWhole } from '../../io/index.ts';
 import { checkContract, keysOf } from './contract.test.support.ts';
 import { MAX_REQUEST_MS } from './directory-bucket.ts';
-import { DirectoryBucket, faultOf, MemoryBucket, noBackupText, openBucket } from './index.ts';
+import { DirectoryBucket, faultOf, noBackupText, openBucket } from './index.ts';
+import { MemoryBucket } from './memory-bucket.test.support.ts';
 
 const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: {} };
 

@@ -5,7 +5,7 @@
 // The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
 // decides, because the previous writer may have added a manifest before the claim was stored.
 
-import { durationText, GantryError, waitFor } from '../../common/index.ts';
+import { bytesText, durationText, GantryError, timeText, waitFor } from '../../common/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -52,6 +52,8 @@ interface Verdict {
   readonly isOneHistory: boolean;
   /** Whether a record was found in both logs. */
   readonly isProven: boolean;
+  /** Why this log may not continue or replace the bucket's. */
+  readonly refusal?: Refusal;
 }
 
 const NO_PROGRESS: TableCopy = { tables: [], logEnd: 0, timeMs: 0 };
@@ -77,7 +79,8 @@ export async function takeOver(
   };
   const first = await look(() => {});
   const note = readStoreNote(deps.fs, store.config.storePathRootDir);
-  if (first !== undefined && note !== undefined) await refuseIfSuperseded(deps, note, first, check);
+  const restoredEnd = first && note && (await chooseAfterRestore(deps, note, first, check));
+  if (first?.refusal !== undefined) throw first.refusal;
   // The manifest's epoch is considered too, in case somebody has removed the claims. A new backup continues from the
   // store's last epoch, so that a gantryBucketTakeOver that was left in the settings never matches again.
   const writers = [(await readClaims(bucket)).latest, (first?.head ?? note)?.writer];
@@ -87,6 +90,7 @@ export async function takeOver(
   const claim = { cluster: config.brokerClusterName, brokerName: config.brokerName, timeMs: clock.now() };
   await bucket.put(`${EPOCHS}${writer}`, Buffer.from(JSON.stringify({ ...claim, term: deps.term() })));
   const found = await look((damage) => logger.warn(`${damage.message}; the backup continues from the manifest before`));
+  if (found?.refusal !== undefined) throw found.refusal;
   // Another master has claimed the same epoch, and has written in it. Readers tell by the epoch whether a fork is newer
   // than what they know, so this master needs a later one.
   if (found !== undefined && epochOf(found.head.writer) === epochOf(writer))
@@ -128,7 +132,8 @@ export async function takeOver(
     ...(hasLog ? { writer, start: head.start, end: keptEnd, gaps, log } : empty),
     storeId: head.storeId,
     parent,
-    restored: note?.restored === undefined ? head.restored : { epoch: epochOf(writer), end: note.restored.end },
+    restored:
+      restoredEnd === undefined ? head.restored : { epoch: epochOf(writer), end: restoredEnd, atMs: clock.now() },
     forks: isFork ? [...head.forks, { epoch: epochOf(writer), at: sharedEnd }] : head.forks,
     expiredMs: head.expiredMs,
     // The copy of the compaction logs is kept even if it has messages of the abandoned history, because a restored
@@ -164,40 +169,54 @@ function refuseIfVanished({ bucket, config, fs, store }: UploadDependencies): vo
  * A restored store has the same log as the store that it was restored from, so comparing logs can't tell which of the
  * two is in use.
  *
- * - The restored store takes the backup over unless it is a rehearsal, or the original answers its question (claims.ts).
+ * - The restored store takes the backup over unless it is a rehearsal, or the original has outlived the restore: it has
+ *   stored a manifest since, or it answers a question (claims.ts).
  * - After that, the original is superseded. It takes the backup back only if it has new messages, the bucket has none of
- *   the restored store, and the restored store does not answer. The restore was a rehearsal then.
+ *   the restored store, and the restored store does not answer. The restore was a rehearsal then, and is superseded.
+ *
+ * Returns where the restored log ended, if this store supersedes the other one now.
  * @throws Refusal, BucketError
  */
-async function refuseIfSuperseded(
+async function chooseAfterRestore(
   deps: UploadDependencies,
   { storeId, writer, restored, isRehearsal }: StoreNote,
-  { head, isProven, keptEnd }: Verdict & { head: Manifest },
+  { head, isProven, keptEnd, refusal }: Verdict & { head: Manifest },
   check: () => void,
-): Promise<void> {
-  const { clock, config, store } = deps;
+): Promise<number | undefined> {
+  const { bucket, clock, config, logger, store } = deps;
   const epoch = epochOf(head.writer);
-  if (config.gantryBucketTakeOver === epoch || storeId !== head.storeId) return;
+  const successor = epochOf(writer) < (head.restored?.epoch ?? 0) ? head.restored : undefined;
+  const end = (restored ?? successor)?.end;
+  if (storeId !== head.storeId) return end;
+  // If the store has replicated messages since the restore that the backup has too, it is a real member of the group.
+  const isMember = end === undefined || (isProven && keptEnd > end);
+  if (config.gantryBucketTakeOver === epoch) return isMember ? undefined : end;
   const override = `set gantryBucketTakeOver=${epoch}.`;
   if (isRehearsal)
     throw new Refusal('this store was restored for a rehearsal', `If it is to replace the original, ${override}`);
-  const restore = restored ?? (epochOf(writer) < (head.restored?.epoch ?? 0) ? head.restored : undefined);
-  // If the store has replicated messages since the restore that the backup has too, it is a real member of the group.
-  if (restore === undefined || (isProven && keptEnd > restore.end)) return;
+  if (isMember) return undefined;
   if (restored !== undefined) {
+    if (refusal !== undefined) throw refusal;
+    // A successor's manifest may be this store's own first one, if the broker ended before it had noted that.
+    const isOutlived = successor === undefined && manifestKey(head) < (restored.manifest ?? '');
     // An answer holds only for the writer that was asked. Under a later one, the store asks again.
-    if (!(await isWriterRunning(deps, head, `${restored.atMs}-${epoch}`, check))) return;
+    if (!isOutlived && !(await isWriterRunning(deps, head, `${restored.atMs}-${epoch}`, check))) return end;
     throw new Refusal(
       'this store was restored, and the master that writes there was still running after that',
       `Rehearse with "gantry restore --rehearse". If that master is gone for good now, ${override}`,
     );
   }
-  const isInUse = keptEnd === head.end && store.watermarks.confirmed > head.end;
+  const taken = `another copy of this store took the backup over after a restore, at ${timeText(successor?.atMs ?? head.timeMs)}`;
+  const isInUse = refusal === undefined && keptEnd === head.end && store.watermarks.confirmed > head.end;
   const hourly = `${clock.now() - (clock.now() % HOUR_MS)}-${epoch}`;
-  if (isInUse && !(await isWriterRunning(deps, head, hourly, check))) return;
+  if (isInUse && !(await isWriterRunning(deps, head, hourly, check))) {
+    logger.warn(`${taken}. It has added no message and does not answer, so this broker takes ${bucket.url} back`);
+    return end;
+  }
+  const added = head.end > end ? ` The backup then drops the ${bytesText(head.end - end)} that it has added.` : '';
   throw new Refusal(
-    'a store that was restored from this backup has taken it over',
-    `If this is the old machine, shut it down. If the restore was only a rehearsal, stop that broker and ${override}`,
+    taken,
+    `If this is the old machine, shut it down. If the other broker was only a rehearsal, this store has lost nothing: stop that broker and ${override}${added}`,
   );
 }
 
@@ -223,7 +242,7 @@ async function isWriterRunning(
   return await isAnswered(bucket, question);
 }
 
-/** @throws Refusal */
+/** @throws Refusal if no setting can overrule it. */
 async function judge(deps: UploadDependencies, log: BucketLog, deposed: string | undefined): Promise<Verdict> {
   const { config, fs, store } = deps;
   const { manifest: head } = log;
@@ -245,29 +264,34 @@ async function judge(deps: UploadDependencies, log: BucketLog, deposed: string |
   const verdict = { keptEnd: sharedEnd, isOneHistory, isProven };
   if (config.gantryBucketTakeOver === epoch) return verdict;
 
-  const refuse = (reason: string, advice: string): never => {
-    throw new Refusal(reason, `${advice} To let this broker take the prefix over, set gantryBucketTakeOver=${epoch}.`);
-  };
+  const override = `To let this broker take the prefix over, set gantryBucketTakeOver=${epoch}.`;
+  const refuse = (reason: string, advice: string) => ({
+    ...verdict,
+    refusal: new Refusal(reason, `${advice} ${override}`),
+  });
   const term = deps.term();
   if (term < head.term && !isOwn) {
-    refuse(`the master of election ${head.term} has written there`, 'This broker should become a slave by itself.');
+    return refuse(
+      `the master of election ${head.term} has written there`,
+      'This broker should become a slave by itself.',
+    );
   }
   const isEmpty = head.start === head.end;
   if (!isProven && !isEmpty && note?.storeId !== head.storeId) {
-    refuse(
+    return refuse(
       "it holds the backup of another store: this store's log has nothing in common with it",
       `If this broker has lost its store, get it back with "gantry restore". ${OWN_PREFIX}`,
     );
   }
   if (sharedEnd < head.end && term <= head.term) {
-    refuse(
+    return refuse(
       `it has messages from ${sharedEnd} to ${head.end} that this store lacks`,
       'This store may be an old copy: restore a new one, or give this one another prefix.',
     );
   }
   // Two copies of a store that both run as master would otherwise take the prefix from each other for ever.
   if (deposed !== undefined && !isOwn && term === head.term && store.watermarks.confirmed <= head.end) {
-    refuse('another master with a copy of this store writes there', OWN_PREFIX);
+    return refuse('another master with a copy of this store writes there', OWN_PREFIX);
   }
   return verdict;
 }

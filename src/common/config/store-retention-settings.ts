@@ -87,13 +87,13 @@ export const RECOVERY_AND_RETENTION = {
     live: true,
     text: 'How long messages are kept in gantryBucket, where consumers can read them after they have left the disk. What is still on disk stays in the bucket, too.',
   },
-  gantryBucketGraceHours: {
+  gantryRetentionGraceHours: {
     type: 'int',
     default: 24,
     unit: 'h',
     min: 0,
     live: true,
-    text: "How long gantryBucket keeps to the old time after gantryBucketReservedHours or a topic's retention was shortened. Until then the change can be undone without a loss.",
+    text: "How long the old retention stays in force after it was shortened, so that the change can be undone. It covers fileReservedTime and gantryLocalReservedBytes, or with gantryBucket, gantryBucketReservedHours and a topic's own time. A request to remove expired files, and a disk beyond diskSpaceCleanForciblyRatio, don't wait for it. For this long after a restore, nothing expires in the bucket.",
   },
   gantryBucketScrubRequestsPerHour: {
     type: 'int',

@@ -1,3 +1,4 @@
+export { type Limit, nextLimit } from './grace.ts';
 export { isTimeToDelete, parseHours } from './hours.ts';
 export type { QueueMove, Removal, RetentionCounts, RetentionFloor } from './removal.ts';
 export { Retention } from './retention.ts';

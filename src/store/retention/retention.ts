@@ -32,6 +32,7 @@ import type { IndexService } from '../index-file/index.ts';
 import type { OlderReads } from '../read/older-reads.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import { DiskGrace, type DiskLimits } from './grace.ts';
 import { isTimeToDelete } from './hours.ts';
 import { beginsBelow, findQueueStart, type QueueStart } from './queue-minimum.ts';
 import type { QueueMove, Removal, RemovalListener, RetentionCounts, RetentionFloor } from './removal.ts';
@@ -77,6 +78,7 @@ export class Retention {
   readonly counts: RetentionCounts = { files: 0, forcedFiles: 0, queueFiles: 0, indexFiles: 0, lost: new Map() };
   /** Why the last try left an expired file of the log on disk. */
   obstacle: string | undefined;
+  readonly grace: DiskGrace;
   readonly #deps: RetentionDependencies;
   readonly #seldom: SeldomWarning;
   readonly #floors: RetentionFloor[] = [];
@@ -90,6 +92,8 @@ export class Retention {
   readonly #waits = new Set<() => void>();
   /** An administrator's request is still in force for this many looks. */
   #requested = 0;
+  /** Such a request, and a disk that is about to refuse sends, don't wait for the end of a grace period. */
+  #skipsGrace = false;
   /** This file has left the log and is still on disk. */
   #dropped: { file: SegmentFile; since: number; retryAt: number } | undefined;
   #forecastAt: number | undefined;
@@ -98,6 +102,7 @@ export class Retention {
 
   constructor(deps: RetentionDependencies) {
     this.#deps = deps;
+    this.grace = new DiskGrace(deps);
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
 
@@ -224,7 +229,9 @@ export class Retention {
     if (this.#dropped !== undefined && (clock.monotonic() < this.#dropped.retryAt || !(await this.#removeDropped())))
       return;
     this.obstacle = undefined;
-    const reason = requested || disk.probe() >= DiskLevel.EXPIRED || isTimeToDelete(config.deleteWhen, clock.now());
+    const level = requested ? undefined : disk.probe();
+    this.#skipsGrace = level === undefined || level >= DiskLevel.FORCED;
+    const reason = level === undefined || level >= DiskLevel.EXPIRED || isTimeToDelete(config.deleteWhen, clock.now());
     if (!reason && !this.#goesAtAnyHour()) return await this.#forecast();
     for (let n = 0; n < config.deleteFileBatchMax; n++) {
       if (n > 0) await this.#pause(config.deleteCommitLogFilesInterval);
@@ -247,8 +254,11 @@ export class Retention {
 
   /** Tells whether the log has `gantryLocalReservedBytes` even without this file. */
   #isSurplus(file: SegmentFile): boolean {
-    const { log, config } = this.#deps;
-    return config.gantryLocalReservedBytes > 0 && log.committed - file.end >= config.gantryLocalReservedBytes;
+    return this.#deps.log.committed - file.end >= (this.#limits.gantryLocalReservedBytes || Infinity);
+  }
+
+  get #limits(): DiskLimits {
+    return this.#skipsGrace ? this.#deps.config : this.grace.limits;
   }
 
   /** Removes the oldest file if possible. Returns false if it stays, or is still on disk. */
@@ -336,9 +346,9 @@ export class Retention {
    * its messages.
    */
   #timeLeft(file: SegmentFile): number {
-    const { fs, clock, config } = this.#deps;
+    const { fs, clock } = this.#deps;
     const modified = fs.stat(file.path)?.modifiedMs ?? 0;
-    return modified + config.fileReservedTime * HOUR_MS - clock.now();
+    return modified + this.#limits.fileReservedTime * HOUR_MS - clock.now();
   }
 
   /** Returns the queues that will begin later if the log begins at `logMinimum`, and where. */

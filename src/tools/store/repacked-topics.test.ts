@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Catalog, MemoryBucket } from '../../bucket/index.ts';
+import { Catalog } from '../../bucket/index.ts';
+import { MemoryBucket } from '../../bucket/target/memory-bucket.test.support.ts';
 import { repackedTopicsText } from './repacked-topics.ts';
 
 test('the topics whose older messages a restore leaves in the bucket are named', async () => {

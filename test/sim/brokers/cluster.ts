@@ -2,7 +2,7 @@
 // broker is started from a configuration file, as `gantry broker -c FILE` does it.
 
 import { Broker, defaultBrokerConfig } from '../../../src/broker/index.ts';
-import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import {
   editProperties,
   readBrokerSettings,

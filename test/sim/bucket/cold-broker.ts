@@ -7,11 +7,11 @@ import {
   type Bucket,
   BucketLog,
   ColdTier,
-  MemoryBucket,
   Uploader,
   type UploadSizes,
   writerOfClaim,
 } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import type { DrawnProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import {
   type FakeClock,
@@ -88,7 +88,7 @@ export class ColdBroker {
     Object.assign(disk.config, {
       cleanResourceInterval: LOOK_MS,
       gantryBucketReservedHours: RESERVED_HOURS,
-      gantryBucketGraceHours: 3 * random.int(2),
+      gantryRetentionGraceHours: 3 * random.int(2),
       gantryColdCacheBytes: [10_000, 40_000, LARGE_CACHE_BYTES][random.int(3)],
     });
     const say = (text: string): void => trace?.(`  ${this.name}: ${text}`);

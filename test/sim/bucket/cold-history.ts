@@ -13,11 +13,11 @@ import {
   adoptStoreNote,
   endOfKey,
   epochOf,
-  MemoryBucket,
   newestManifest,
   readStoreNote,
   verifyBucket,
 } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import { FakeClock, GantryError, SeededRandom } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';

@@ -6,7 +6,6 @@ import { setImmediate as turn } from 'node:timers/promises';
 import {
   BucketDamage,
   BucketLog,
-  MemoryBucket,
   manifestKey,
   manifestNames,
   readManifest,
@@ -15,6 +14,7 @@ import {
   type UploadSizes,
   verifyBucket,
 } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { CollectingLogger, FakeClock, GantryError, SeededRandom, withFindings } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { bytesOf, Replica } from './replica.ts';

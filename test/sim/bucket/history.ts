@@ -14,7 +14,6 @@ import {
   endOfKey,
   epochOf,
   type Manifest,
-  MemoryBucket,
   manifestKey,
   newestManifest,
   Uploader,
@@ -22,6 +21,7 @@ import {
   verifyBucket,
   wholeFrom,
 } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { type DrawnProvider, drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import { FakeClock, SeededRandom, silentLogger, withFailStop } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';

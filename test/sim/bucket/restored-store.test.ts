@@ -2,18 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import {
   adoptStoreNote,
-  MemoryBucket,
+  manifestKey,
   readStoreNote,
   type StoreNote,
   saveStoreNote,
   Uploader,
 } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { FakeClock, SeededRandom, silentLogger } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
 import { Replica } from './replica.ts';
 
-test('a restored store asks again after the writer has changed, and only the new answer counts', async () => {
+test('a store that an earlier version has restored asks again after the writer has changed, and only the new answer counts', async () => {
   const [bucket, clock, random] = [new MemoryBucket(), new FakeClock(), new SeededRandom(1)];
   const fs = new MemoryFileSystem({ clock });
   const passUntil = (isReached: () => boolean) => until(isReached, { step: () => clock.advance(250) });
@@ -79,7 +80,12 @@ async function afterRestore(note: Partial<StoreNote> = {}, gantryBucketMaxLagMil
   send(original);
   const first = await start(original);
   const [{ frames, end }, { storeId, writer }] = [original, first.manifest!];
-  saveStoreNote(fs, '/restored', { storeId, writer, restored: { atMs: 7, end }, ...note });
+  saveStoreNote(fs, '/restored', {
+    storeId,
+    writer,
+    restored: { atMs: 7, end, manifest: manifestKey(first.manifest!) },
+    ...note,
+  });
   const copy = (root: string): Replica => Object.assign(newStore(root), { frames, confirmed: end });
   return { fs, start, send, copy, original, first, restored: copy('/restored') };
 }
@@ -95,7 +101,7 @@ test('an old machine does not take the backup from the restored broker, whatever
   ] as const) {
     if (hasMore) send(original);
     const old = await start(original, term);
-    assert.match(old.status.problem ?? '', /restored from this backup has taken it over/);
+    assert.match(old.status.problem ?? '', /took the backup over after a restore/);
     old.stop();
   }
   assert.deepEqual([live.status.state, live.status.epoch], ['uploading', 2]);
@@ -109,7 +115,31 @@ test('an original that is in use takes the backup back from a restored broker th
   assert.equal(idle.status.state, 'refused');
   idle.stop();
   send(original);
-  assert.equal((await start(original)).status.state, 'uploading');
+  const back = await start(original);
+  assert.equal(back.status.state, 'uploading');
+  back.stop();
+  // An election of its own does not bring the rehearsal back.
+  assert.match((await start(restored, 9)).status.problem ?? '', /took the backup over after a restore/);
+});
+
+test('a restored store does not take the backup of a stopped master that has outlived the restore', async () => {
+  const { start, send, original, first, restored } = await afterRestore();
+  first.stop();
+  (await start(original)).stop();
+  assert.match((await start(restored)).status.problem ?? '', /was still running/);
+  // With a later election it would even drop the master's messages from the backup.
+  send(original);
+  (await start(original)).stop();
+  assert.match((await start(restored, 9)).status.problem ?? '', /was still running/);
+});
+
+test('a restored store that has lost the note of its first manifest goes on', async () => {
+  const { fs, start, first, restored } = await afterRestore();
+  const note = readStoreNote(fs, '/restored')!;
+  first.stop();
+  (await start(restored)).stop();
+  saveStoreNote(fs, '/restored', note);
+  assert.equal((await start(restored)).status.state, 'uploading');
 });
 
 test('a slave of the restored broker continues the backup, although it is older than the restore', async () => {

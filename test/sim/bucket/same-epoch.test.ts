@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { MemoryBucket, Uploader } from '../../../src/bucket/index.ts';
+import { Uploader } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { FakeClock, silentLogger } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';

@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type MemoryBucket, newestManifest, restoreStore, verifyBucket } from '../../../bucket/index.ts';
+import { newestManifest, restoreStore, verifyBucket } from '../../../bucket/index.ts';
+import type { MemoryBucket } from '../../../bucket/target/memory-bucket.test.support.ts';
 import { readBrokerSettings, readNamesrvSettings } from '../../../common/config/index.ts';
 import { type GantryError, silentLogger, systemClock, systemRandom } from '../../../common/index.ts';
 import { Controller } from '../../../controller/index.ts';

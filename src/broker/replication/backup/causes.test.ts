@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BucketError, type BucketOperation } from '../../../bucket/index.ts';
+import { BucketError } from '../../../bucket/index.ts';
+import type { BucketOperation } from '../../../bucket/target/memory-bucket.test.support.ts';
 import { brokerSnapshot, diagnose } from '../../snapshot/index.ts';
 import { ColdWorld, DAY_MS, range } from './cold-world.test.support.ts';
 

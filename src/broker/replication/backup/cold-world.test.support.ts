@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { type Bucket, type ColdTier, MemoryBucket } from '../../../bucket/index.ts';
+import type { Bucket, ColdTier } from '../../../bucket/index.ts';
+import { MemoryBucket } from '../../../bucket/target/memory-bucket.test.support.ts';
 import { type Clock, systemClock, withWallTime } from '../../../common/index.ts';
 import { type FileSystem, MemoryFileSystem } from '../../../io/index.ts';
 import { decodeMessages, type StoredMessage } from '../../../message/index.ts';

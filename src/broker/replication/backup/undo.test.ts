@@ -1,4 +1,5 @@
-// Slips that can be undone: a deleted topic, by a restore to the time before, and a retention that is too short.
+// Mistakes that can be undone: a deleted topic, by a restore to the time before, a rehearsal that has taken the backup
+// over, and a retention that is too short.
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
@@ -124,4 +125,28 @@ test('so does a broker that starts with a shorter gantryBucketReservedHours', as
   assert.deepEqual([await world.numbers('T'), world.findings().includes('retention-shortened')], [range(0, 200), true]);
   await pass(world, HOUR_MS);
   assert.deepEqual(await world.numbers('T'), []);
+});
+
+test('the original loses nothing to a rehearsal that has taken the backup over, and says what to do', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T', '+gantry.keep=30d');
+  await world.fill('T', 200);
+  await world.freeze();
+  const original = world.broker.internals.fs;
+  await world.broker.stop();
+  world.group.aheadMs += 8 * DAY_MS;
+  const fs = new MemoryFileSystem({ clock: world.clock, directories: ['/store'] });
+  await restoreStore(world.bucket, '/store', { recent: true }, { fs, clock: world.clock, logger: world.group.logger });
+  // The setting only ends the wait for an answer.
+  world.broker = await world.add({ fs, config: { gantryBucketTakeOver: 1 } });
+  await world.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });
+  await world.freeze();
+  await pass(world, 23 * HOUR_MS);
+
+  await world.restart({ fs: original });
+  await assert.rejects(world.settle(), /took the backup over after a restore/);
+  assert.ok(world.logged(/has lost nothing: stop that broker and set gantryBucketTakeOver=2. The backup then drops/));
+  await world.restart({ config: { gantryBucketTakeOver: 2 } });
+  await world.freeze();
+  assert.deepEqual([await world.numbers('T'), (await verifyBucket(world.bucket))!.problems], [range(0, 200), []]);
 });

@@ -3,7 +3,7 @@
 
 import type { TestContext } from 'node:test';
 import { innerCredentials, tlsOf } from '../../../auth/index.ts';
-import { MemoryBucket } from '../../../bucket/index.ts';
+import { MemoryBucket } from '../../../bucket/target/memory-bucket.test.support.ts';
 import type { Settings } from '../../../common/config/index.ts';
 import { type Clock, CollectingLogger, systemClock } from '../../../common/index.ts';
 import { until } from '../../../common/until.test.support.ts';
