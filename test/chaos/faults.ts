@@ -1,9 +1,11 @@
 // The faults. Each begins, lasts as long as the run wants it to, and is undone as a supervisor or an operator would do it.
 
+import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../src/common/index.ts';
 import type { Server } from './server.ts';
 import { CLIENTS, cutLinks, type Link, type Servers } from './servers.ts';
+import type { Member } from './supervised.ts';
 
 export interface Scene {
   readonly servers: Servers;
@@ -44,6 +46,47 @@ async function paused(server: Server, meanwhile: () => Promise<unknown>): Promis
   server.signal('SIGSTOP');
   await meanwhile();
   server.signal('SIGCONT');
+}
+
+/** Blocks the event loop. Unlike in a pause, the other threads go on, and one of them must log the stack. */
+async function hung({ servers }: Scene, server: Server, meanwhile: () => Promise<unknown>): Promise<void> {
+  const writer = servers.supervisor ?? server;
+  const before = writer.log.length;
+  server.trouble({ isHung: true });
+  await meanwhile();
+  server.trouble({ isHung: false });
+  assert.match(writer.log.slice(before), /The event loop has been blocked .*hangWhileTold/, 'the log has no stack');
+}
+
+/** Nobody helps, so the supervisor must end the process. That takes a minute. */
+async function hungForGood(scene: Scene): Promise<void> {
+  const member = scene.master as Member;
+  member.trouble({ isHeld: true });
+  await hung(scene, member, () => Promise.all([member.letGo()(), scene.lasts()]));
+  await member.start();
+}
+
+/** While so many of the two DNS servers are silent, `meanwhile` must do its work. */
+async function withSilentDns({ servers }: Scene, count: number, meanwhile: () => Promise<unknown>): Promise<void> {
+  const dns = servers.dns!;
+  Object.assign(dns, { silent: count, unanswered: 0 });
+  await meanwhile();
+  dns.silent = 0;
+  assert.ok(dns.unanswered > 0, 'nobody has asked the silent DNS server');
+}
+
+/** A new process knows no address yet, and each of its look-ups takes longer than it waits for a connection. */
+function restartWithSlowDns(scene: Scene): Promise<void> {
+  return withSilentDns(scene, 1, () => down([scene.slave], scene.lasts).then(scene.healed));
+}
+
+/** The slaves lose their connections, so only the addresses that they had last can bring about the failover. */
+function failOverWithoutDns(scene: Scene): Promise<void> {
+  const redial = (): Promise<void> => {
+    for (const broker of scene.brokers) broker.signal('SIGURG');
+    return scene.lasts();
+  };
+  return down([scene.master], () => withSilentDns(scene, 2, redial));
 }
 
 async function apart({ servers, lasts }: Scene, server: Server, others: ReadonlyArray<Link[1]>): Promise<void> {
@@ -102,6 +145,10 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'kill-all': { strike: (s) => down(peers(s), s.lasts), restarts: true },
   'pause-master': { strike: (s) => paused(s.master, s.lasts), failsOver: true },
   'pause-slave': { strike: (s) => paused(s.slave, s.lasts) },
+  'hang-master': { strike: (s) => hung(s, s.master, s.lasts), failsOver: true },
+  'hang-master-for-good': { strike: hungForGood, only: 'start', failsOver: true },
+  'slow-dns': { strike: restartWithSlowDns, only: 'apart' },
+  'kill-master-without-dns': { strike: failOverWithoutDns, only: 'apart', failsOver: true },
   'cut-master': { strike: (s) => apart(s, s.master, electors(s)), failsOver: true },
   'cut-slave': { strike: (s) => apart(s, s.slave, electors(s)) },
   'cut-bridge': { strike: (s) => apart(s, s.master, [s.slave]), only: 'elections' },

@@ -28,7 +28,7 @@ export abstract class Server {
   readonly dir: string;
   abstract readonly store: string;
   abstract readonly confFile: string;
-  #troubles: Troubles = { cutPorts: [], isDiskFull: false, isHeld: false };
+  #troubles: Troubles = { cutPorts: [], dnsPorts: [], isDiskFull: false, isHeld: false, isHung: false };
 
   constructor(base: string, name: string, port: number) {
     this.name = name;
@@ -45,6 +45,11 @@ export abstract class Server {
   /** @throws Error if an orderly stop ends with a failure. */
   abstract stop(signal: 'SIGKILL' | 'SIGTERM'): Promise<void>;
   abstract signal(signal: NodeJS.Signals): void;
+
+  /** What its process has logged. */
+  get log(): string {
+    return readFileSync(join(this.dir, 'process.log'), 'utf8');
+  }
 
   trouble(change: Partial<Troubles>): void {
     this.#troubles = { ...this.#troubles, ...change };

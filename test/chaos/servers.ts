@@ -6,6 +6,7 @@ import { type Credentials, RemotingClient } from '../../src/remoting/index.ts';
 import { AdminRequests } from '../../src/survey/index.ts';
 import { Ports } from '../interop/ports.ts';
 import type { Conf } from '../interop/replicas.ts';
+import { DnsServers, NAME, resolveAt } from './dns.ts';
 import { cutOff } from './loose-cables.ts';
 import type { Mode, Plan } from './plan.ts';
 import { HOST, OwnProcess, type Server } from './server.ts';
@@ -21,6 +22,8 @@ export interface Servers {
   /** Faults hit the first group. A second one shows that they stay there. */
   readonly groups: ReadonlyArray<readonly Server[]>;
   readonly all: readonly Server[];
+  /** Only a seed with a fault of the DNS has these. Its servers then know name server and controllers by name. */
+  readonly dns?: DnsServers | undefined;
   /** Undefined without ACL. */
   readonly credentials: Credentials | undefined;
   readonly requests: AdminRequests;
@@ -124,7 +127,11 @@ async function startApart(dir: string, plan: Plan, portRange: string): Promise<P
     listenPort: namesrvPort,
     kvConfigPath: `${store}/kvConfig.json`,
   }));
-  const namesrvAddr = namesrv.addr;
+  const dns = plan.faults.some((name) => name.includes('dns')) ? await new DnsServers().start() : undefined;
+  const named = ({ addr }: Server): string => (dns === undefined ? addr : addr.replace(HOST, NAME));
+  // `doctor` runs in this process, and follows the names in the servers' settings.
+  resolveAt([]);
+  const namesrvAddr = named(namesrv);
   const proxy = new OwnProcess(dir, 'proxy', 'proxy', proxyPort, () => ({
     namesrvAddr,
     ...(plan.acl && CHECKS),
@@ -140,7 +147,7 @@ async function startApart(dir: string, plan: Plan, portRange: string): Promise<P
         controllerStorePath,
       })),
   );
-  const controllerAddrs = controllers.map(({ addr }) => addr);
+  const controllerAddrs = controllers.map(named);
   const groups: Server[][] = [];
   for (const brokerName of ['broker-a', 'broker-b'].slice(0, plan.groups)) {
     const members = (await take(plan.mode === 'pair' ? 2 : 3)).map(
@@ -157,10 +164,11 @@ async function startApart(dir: string, plan: Plan, portRange: string): Promise<P
     );
     groups.push(members);
   }
+  const all = [namesrv, proxy, ...controllers, ...groups.flat()];
+  for (const server of all) server.trouble({ dnsPorts: dns?.ports ?? [] });
   await Promise.all([namesrv, ...controllers].map((server) => server.start()));
   await Promise.all([...groups.flat(), proxy].map((server) => server.start()));
-  const all = [namesrv, proxy, ...controllers, ...groups.flat()];
-  return { namesrv, proxy, grpcAddr: proxy.addr, controllers, groups, all };
+  return { namesrv, proxy, grpcAddr: proxy.addr, controllers, groups, all, dns };
 }
 
 /** Cuts these links in both directions, and mends all others. */
