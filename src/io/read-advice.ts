@@ -1,32 +1,34 @@
-// Turns off Linux's read-ahead by FFI (koffi, optional). A read-ahead can be as large as 8 MiB, and a sync on the same
-// disk waits until all of it has been read.
-//
-//   POSIX_FADV_RANDOM 1
+// Tells Linux how a file is used: posix_fadvise, called by FFI (koffi, optional).
 
 import { loadKoffi } from '../common/index.ts';
 
-const RANDOM = 1;
+export const Advice = {
+  /** Turns read-ahead off. It can be as large as 8 MiB, and a sync on the same disk waits until all of it is read. */
+  RANDOM: 1,
+  /** Drops the clean pages of a range from the page cache. */
+  DONTNEED: 4,
+} as const;
 
-type Advise = (fd: number, offset: number, length: number, advice: number) => number;
-let advise: Advise | undefined;
+type Fadvise = (fd: number, offset: number, length: number, advice: number) => number;
+let fadvise: Fadvise | undefined;
 let isLoaded = false;
 
-function load(): Advise | undefined {
+function load(): Fadvise | undefined {
   if (process.platform !== 'linux') return undefined;
   try {
     const koffi = loadKoffi() as { load(path: null): { func(prototype: string): unknown } };
     const prototype = 'int posix_fadvise(int fd, int64_t offset, int64_t length, int advice)';
-    return koffi.load(null).func(prototype) as Advise;
+    return koffi.load(null).func(prototype) as Fadvise;
   } catch {
     return undefined;
   }
 }
 
-/** Turns the system's read-ahead off for an open file. Where that is not possible, nothing happens. */
-export function adviseRandom(fd: number): void {
+/** Returns whether the system has taken the advice. A length of 0 means up to the end of the file. */
+export function advise(fd: number, advice: number, position: number, length: number): boolean {
   if (!isLoaded) {
     isLoaded = true;
-    advise = load();
+    fadvise = load();
   }
-  advise?.(fd, 0, 0, RANDOM);
+  return fadvise?.(fd, position, length, advice) === 0;
 }

@@ -195,6 +195,7 @@ export class Engine {
       cache: deps.logCache,
       memory: segmentMemory(segments, { ...deps, onDiskFull, onShortened: (error) => this.log.fileShortened(error) }),
       warm: warmFiles(config, fs, logger),
+      keptBytes: config.gantryPageCacheKeptBytes,
       // The pool keeps the messages and tries again, since their senders already have their answers.
       onWriteDelayed: segments.pool ? (error) => this.disk.writeFailed(cannotWrite(error)) : undefined,
       onNoFile: (error) => this.disk.writeFailed(cannotWrite(error)),

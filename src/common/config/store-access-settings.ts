@@ -167,6 +167,13 @@ export const PUTS_AND_READS = {
     min: 1_048_576,
     text: 'Memory for old messages that were read from disk. Raise it if many consumers read old messages.',
   },
+  gantryPageCacheKeptBytes: {
+    type: 'long',
+    default: 1_073_741_824,
+    unit: 'bytes',
+    min: 0,
+    text: 'How much of the newest CommitLog always stays in the page cache. Older pages are reused for appends while the write rate is high, new pages are expensive (as in some virtual machines) and no reader is far behind. 0 leaves the page cache to the operating system.',
+  },
   gantryColdReadBytesInFlight: {
     type: 'long',
     default: 524_288,

@@ -30,6 +30,7 @@ import {
 import { LogReads } from './log-reads.ts';
 import { LogSync } from './log-sync.ts';
 import { NewFiles, type NewFilesDependencies } from './new-files.ts';
+import { PageRecycler } from './page-recycler.ts';
 import { Tail } from './tail.ts';
 
 /** After a write that took longer than this, writes go through a thread for a while. */
@@ -46,6 +47,8 @@ export interface CommitLogDependencies extends NewFilesDependencies {
   lane?: SyncLane | undefined;
   /** Holds appended bytes until they are written. The default is the memory of the process. */
   memory?: SegmentMemory;
+  /** This many of the newest bytes are never dropped from the page cache. By default nothing is dropped. */
+  keptBytes?: number;
   /**
    * Set only with the transient store pool, where senders get their answers before the write. A failed write is then
    * reported here, and tried again at the next commit. Without the pool, a failed write goes to `onWriteFailed`.
@@ -98,6 +101,7 @@ export class CommitLog {
   readonly fileSize: number;
   readonly files: SegmentFile[];
   readonly reads: LogReads;
+  readonly pages: PageRecycler;
   readonly #memory: SegmentMemory;
   readonly #tail: Tail;
   #writing = false;
@@ -122,6 +126,7 @@ export class CommitLog {
     this.committed = deps.end;
     this.#sync = new LogSync(deps, this);
     this.reads = new LogReads(deps, this);
+    this.pages = new PageRecycler(deps.clock, this, deps.keptBytes ?? 0);
     this.dispatched = deps.end;
     this.#ownFrom = deps.end;
     if (this.files.length === 0) {
@@ -273,6 +278,7 @@ export class CommitLog {
           if (this.committed >= this.wrote) return;
           if (error !== undefined) return this.#writeFailed(error);
           this.#delayed = undefined;
+          this.pages.noteWrite(length, 0);
           this.#advanceCommitted(chunk, from + length);
           this.commit();
           if (this.#sync.isWaitedFor) this.flush();
@@ -286,7 +292,7 @@ export class CommitLog {
       } catch (error) {
         return this.#writeFailed(error as GantryError);
       }
-      this.noteSlow(started);
+      this.pages.noteWrite(length, this.noteSlow(started));
       this.#advanceCommitted(chunk, from + length);
     }
   }
@@ -296,12 +302,15 @@ export class CommitLog {
     return !this.#writing && this.#clock.monotonic() >= this.#asyncUntil;
   }
 
-  /** Called after a write that began at `started`. If it was slow, the next writes go through a thread. */
-  noteSlow(started: number): void {
+  /** Called after a write that began at `started`. Returns its ms. After a slow one, writes go through a thread. */
+  noteSlow(started: number): number {
     const now = this.#clock.monotonic();
-    if (now - started <= SLOW_WRITE_MS) return;
-    this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;
-    this.slowWrite = { sinceMs: Math.round(this.#clock.now() - (now - started)), ms: now - started };
+    const ms = now - started;
+    if (ms > SLOW_WRITE_MS) {
+      this.#asyncUntil = now + ASYNC_AFTER_SLOW_MS;
+      this.slowWrite = { sinceMs: Math.round(this.#clock.now() - ms), ms };
+    }
+    return ms;
   }
 
   /** Returns the end of the durable bytes. */
@@ -369,6 +378,7 @@ export class CommitLog {
     this.wrote = offset;
     this.committed = offset;
     this.#ownFrom = Math.min(this.#ownFrom, offset);
+    this.pages.droppedTo = Math.min(this.pages.droppedTo, offset);
     this.#sync.cutTo(offset);
     this.dispatched = Math.min(this.dispatched, offset);
     this.#newFiles.prepare(this.#last().end);

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { assert as assertInvariant } from '../../common/index.ts';
+import { assert as assertInvariant, systemClock } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, nodeFileSystem } from '../../io/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { GetResult, MessageStore, PutResult } from '../index.ts';
@@ -16,10 +16,16 @@ const BODIES = Array.from({ length: 12 }, (_, i) => `${i}`.padEnd(i % 4 === 0 ? 
 const ALL = { all: true, codes: new Set<number>() };
 const REQUEST = { topic: 'T', queueId: 0, offset: 0, maxMessages: 32, maxBytes: 1 << 20, filter: ALL };
 
-/** `limit` stands for the system: it says how many bytes of a read are in the page cache. */
-async function open(t: TestContext, limit: (length: number) => number) {
+/**
+ * `limit` stands for the system: it says how many bytes of a read are in the page cache. With `recycles`, writes seem
+ * so slow that the pages of the messages are dropped.
+ */
+async function open(t: TestContext, limit: (length: number) => number, recycles = false) {
   const folder = mkdtempSync(join(tmpdir(), 'gantry-page-cache-'));
   const reads: number[] = [];
+  const dropped: number[] = [];
+  let ms = 0;
+  const clock = recycles ? { ...systemClock, monotonic: () => ms } : systemClock;
   const fs: FileSystem = Object.create(nodeFileSystem);
   fs.open = (path, mode): FileHandle => {
     const handle = nodeFileSystem.open(path, mode);
@@ -27,11 +33,17 @@ async function open(t: TestContext, limit: (length: number) => number) {
       reads.push(length);
       return handle.readSync(target, at, limit(length), position);
     };
+    const writeSync = handle.writeSync.bind(handle);
+    handle.writeSync = (...write) => {
+      ms += 2;
+      writeSync(...write);
+    };
+    handle.dropCached = (position) => dropped.push(position) > 0;
     return handle;
   };
 
-  const config = { storePathRootDir: folder, mappedFileSizeCommitLog: 16 << 20, maxHashSlotNum: 16, maxIndexNum: 64 };
-  const store = await MessageStore.open(config, { fs });
+  const config = { storePathRootDir: folder, mappedFileSizeCommitLog: 32 << 20, maxHashSlotNum: 16, maxIndexNum: 64 };
+  const store = await MessageStore.open({ ...config, gantryPageCacheKeptBytes: 1 << 20 }, { fs, clock });
   t.after(async () => {
     await store.close();
     rmSync(folder, { recursive: true, force: true });
@@ -45,6 +57,12 @@ async function open(t: TestContext, limit: (length: number) => number) {
   // These push the first messages out of the log's own memory.
   for (let i = 0; i < 10; i++) store.put(putRequest('Other', new Uint8Array(1_000_000)), put);
   await store.whenDispatched(put.wroteOffset + put.wroteBytes);
+  if (recycles) {
+    await store.flushLog();
+    for (let i = 0; i < 10; i++) store.put(putRequest('Other', new Uint8Array(1_000_000)), put);
+    await store.whenDispatched(put.wroteOffset + put.wroteBytes);
+    assert.deepEqual(dropped, [0]);
+  }
   return { store, reads, places, file: join(folder, 'commitlog', '0'.repeat(20)) };
 }
 
@@ -78,6 +96,17 @@ test('a damaged record is left out, and its neighbours arrive', async (t) => {
   assert.deepEqual(
     await pull(store),
     BODIES.filter((_, i) => i !== 4),
+  );
+});
+
+test('a record whose page was recycled has its CRC checked, since it may come from the disk', async (t) => {
+  const { store, places, file } = await open(t, (length) => length, true);
+  const handle = nodeFileSystem.open(file, 'write');
+  handle.writeSync(new Uint8Array(4), 0, 4, places[5]! + 1000);
+  handle.close();
+  assert.deepEqual(
+    await pull(store),
+    BODIES.filter((_, i) => i !== 5),
   );
 });
 

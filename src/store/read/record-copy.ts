@@ -45,7 +45,9 @@ export class RecordCopy {
   /** See `MessageStore.copyRecords`. */
   run(result: GetResult, target: Uint8Array, at: number, ready: Ready): boolean {
     const { positions, sizes } = result;
-    const hotFrom = this.#hotFrom;
+    const recentFrom = this.#recentFrom;
+    const hotFrom = Math.max(recentFrom, this.#log.pages.droppedTo);
+    if (result.count > 0) this.#log.pages.noteRead(positions[0]!);
     let to = at;
     for (let i = 0; i < result.copied; i++) to += sizes[i]!;
     let view: DataView | undefined;
@@ -57,9 +59,9 @@ export class RecordCopy {
         chunk === undefined
           ? this.#copyCached(result, i, hotFrom, target, to)
           : this.#copyRun(result, i, chunk, target, to);
-      if (chunk === undefined && next === i && position >= hotFrom && result.copiedPart === 0) {
+      if (chunk === undefined && next === i && position >= recentFrom && result.copiedPart === 0) {
         view ??= viewOf(target);
-        next = this.#copyFromSystem(result, i, target, view, to);
+        next = this.#copyFromSystem(result, i, target, view, to, position < hotFrom);
       }
       if (chunk !== undefined || next > i) {
         while (i < next) to += sizes[i++]!;
@@ -120,9 +122,17 @@ export class RecordCopy {
 
   /**
    * Copies a record from the system's page cache, with those that follow it directly in the log, if together they are
-   * long enough. Returns the index after the last record that was copied whole and is intact.
+   * long enough. Returns the index after the last record that was copied whole and is intact. With `checksCrc`, the
+   * pages may have come back from the disk.
    */
-  #copyFromSystem(result: GetResult, index: number, target: Uint8Array, view: DataView, at: number): number {
+  #copyFromSystem(
+    result: GetResult,
+    index: number,
+    target: Uint8Array,
+    view: DataView,
+    at: number,
+    checksCrc: boolean,
+  ): number {
     const { positions, sizes, count, queueId } = result;
     const log = this.#log;
     const position = positions[index]!;
@@ -135,6 +145,7 @@ export class RecordCopy {
     let next = index;
     for (let to = at; next < end; to += sizes[next++]!) {
       if (to + sizes[next]! > limit || !isRecordOf(view, to, sizes[next]!, positions[next]!, queueId)) break;
+      if (checksCrc && this.#faultOf(target, view, to, sizes[next]!, positions[next]!, Verify.BODY_CRC)) break;
     }
     return next;
   }
@@ -214,9 +225,10 @@ export class RecordCopy {
   }
 
   /**
-   * Records from here on skip the CRC check: this process wrote them recently, so they come from the page cache.
+   * This process wrote the records from here on recently, so they come from the page cache and skip the CRC check,
+   * unless their pages were recycled.
    */
-  get #hotFrom(): number {
+  get #recentFrom(): number {
     return Math.max(this.#log.ownFrom, this.#log.committed - this.#inMemoryBytes());
   }
 

@@ -1,0 +1,96 @@
+// Gives the log's older pages back to the operating system while new pages are expensive, so that appends reuse them.
+// In a virtual machine whose host takes free memory back, the first use of a page costs over ten times the write.
+//
+//    ... dropped from the page cache ... droppedTo | ........ at least `keptBytes` stay ........ | committed
+//
+// Only synced pages are dropped, and no write changes, so durability does not depend on anything here. A later read of
+// dropped bytes goes to the disk. So nothing is dropped unless it pays, and nothing while a reader is far behind.
+
+import type { Clock } from '../../common/index.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
+
+const MIB = 1024 * 1024;
+/** Writes are judged, and pages dropped, once for this many bytes. It is a multiple of the system's largest page. */
+export const STEP_BYTES: number = 8 * MIB;
+/** A step that takes longer belongs to a rate at which the cost of pages doesn't matter. */
+const MAX_STEP_MS = 250;
+/** A write is expensive if it is slower than this. The time of a short write is mostly that of the call. */
+const MIN_BYTES_PER_MS = 700_000;
+const MIN_JUDGED_BYTES = 32 * 1024;
+/** After an expensive step, pages are recycled for this many steps. Only then can it show whether that is still needed. */
+const RECYCLED_STEPS = 128;
+/** If this many steps in a row stay expensive with recycled pages, the cause is another, such as the file system. */
+const MAX_FUTILE_STEPS = 32;
+const PAUSE_AFTER_FUTILE_MS = 60_000;
+const PAUSE_AFTER_READ_MS = 10_000;
+
+interface RecycledLog {
+  readonly files: readonly SegmentFile[];
+  readonly committed: number;
+  readonly flushed: number;
+}
+
+export class PageRecycler {
+  /** Nothing from this offset on has been dropped. */
+  droppedTo = 0;
+  readonly #clock: Clock;
+  readonly #log: RecycledLog;
+  readonly #keptBytes: number;
+  #stepBytes = 0;
+  #expensiveBytes = 0;
+  #stepBeganAt: number;
+  #stepsLeft = 0;
+  #futileSteps = 0;
+  #pausedUntil = 0;
+
+  /** With `keptBytes` 0, nothing is ever dropped. */
+  constructor(clock: Clock, log: RecycledLog, keptBytes: number) {
+    this.#clock = clock;
+    this.#log = log;
+    this.#keptBytes = keptBytes === 0 ? Number.POSITIVE_INFINITY : keptBytes;
+    this.#stepBeganAt = clock.monotonic();
+  }
+
+  /** Notes where a consumer, a replica or the backup reads. One that is halfway to the dropped pages stops the dropping. */
+  noteRead(offset: number): void {
+    if (this.#log.committed - offset > this.#keptBytes / 2) this.#pause(PAUSE_AFTER_READ_MS);
+  }
+
+  /** Notes a write that took `ms` on the event loop. */
+  noteWrite(bytes: number, ms: number): void {
+    if (bytes >= MIN_JUDGED_BYTES && bytes < ms * MIN_BYTES_PER_MS) this.#expensiveBytes += bytes;
+    this.#stepBytes += bytes;
+    if (this.#stepBytes < STEP_BYTES) return;
+    const now = this.#clock.monotonic();
+    // Bytes are counted instead of adding up times, so that one interrupted write decides nothing.
+    const isExpensive = 2 * this.#expensiveBytes > this.#stepBytes;
+    if (isExpensive) this.#stepsLeft = RECYCLED_STEPS;
+    else this.#futileSteps = 0;
+    const isWanted = this.#stepsLeft-- > 0 && now - this.#stepBeganAt <= MAX_STEP_MS && now >= this.#pausedUntil;
+    if (isWanted && this.#drop() && isExpensive && ++this.#futileSteps % MAX_FUTILE_STEPS === 0) {
+      this.#pause(PAUSE_AFTER_FUTILE_MS);
+    }
+    this.#stepBytes = 0;
+    this.#expensiveBytes = 0;
+    this.#stepBeganAt = now;
+  }
+
+  #pause(ms: number): void {
+    this.#pausedUntil = Math.max(this.#pausedUntil, this.#clock.monotonic() + ms);
+  }
+
+  /** Drops about as many bytes as the step has written. Returns whether there were any. */
+  #drop(): boolean {
+    const { files, committed, flushed } = this.#log;
+    const limit = Math.min(flushed, committed - this.#keptBytes);
+    const to = Math.floor(limit / STEP_BYTES) * STEP_BYTES;
+    const from = Math.max(this.droppedTo, to - 2 * STEP_BYTES, files[0]?.base ?? to);
+    for (let at = from; at < to; ) {
+      const file = segmentAt(files, at)!;
+      const end = Math.min(to, file.end);
+      if (file.openHandle?.dropCached?.(at - file.base, end - at)) this.droppedTo = end;
+      at = end;
+    }
+    return this.droppedTo > from;
+  }
+}
