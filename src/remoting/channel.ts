@@ -87,6 +87,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   /** This many more frames may be handled in the hub's turn number `#turn`. */
   #framesLeft = 0;
   #turn = -1;
+  #lastFrameBytes = 0;
 
   #outputQueued = false;
   #throttled = false;
@@ -167,6 +168,11 @@ export class SocketChannel implements ServedChannel, RequestChannel {
 
   // Input
 
+  /** Returns the buffer that the socket should read into next. */
+  nextBuffer(): Buffer {
+    return this.#hub.bufferFor(this, this.#lastFrameBytes);
+  }
+
   /** Takes bytes that the socket has read. Returns false if the socket should read no more for now. */
   input(buffer: Buffer, length: number): boolean {
     this.#hub.beginRead();
@@ -182,7 +188,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     if (this.#tls !== undefined) return this.#chooseTransport(this.#tls, buffer.subarray(0, length));
     if (this.#waitedMs === 0) this.#consume(buffer, 0, length);
     else this.#consumeLate(buffer, length);
-    if (length >= CHUNK_BYTES) this.#queueInput();
+    if (length >= CHUNK_BYTES && length === buffer.length) this.#queueInput();
     if (this.#inputQueued || this.#stopped) this.#reading = false;
     return this.#reading;
   }
@@ -347,6 +353,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   /** Handles one frame. Returns false if the next frame must wait. */
   #frame(buffer: Buffer, start: number, end: number): boolean {
     const { header, layouts } = this.#hub;
+    this.#lastFrameBytes = end - start;
     const bodyStart = decodeFrame(buffer, start, end, header, layouts);
     if ((header.flag & FLAG_RESPONSE) !== 0) {
       this.#requests.pending.answer(header, buffer, bodyStart, end);
@@ -398,6 +405,13 @@ export class SocketChannel implements ServedChannel, RequestChannel {
       this.#queueOutput();
       this.#output.send(bytes, slab);
     } else if (slab !== undefined) this.#hub.slabs.give(slab);
+  }
+
+  sendEarly(bytes: Uint8Array, slab: Buffer): void {
+    const isFirst = this.#open && this.#output.unsentBytes === 0;
+    this.send(bytes, 1, slab);
+    if (isFirst) this.#output.flush(!this.#socket.destroyed);
+    this.#activeAt = this.#hub.now;
   }
 
   sendAll(writer: FrameWriter, answered: number): void {

@@ -57,8 +57,16 @@ export interface HubMember {
   sweep(now: number): void;
 }
 
-/** One read of a socket takes at most this many bytes. After a full read, the connection waits for the next turn. */
+/** An ordinary read of a socket takes at most this many bytes. After a full read, the connection waits a turn. */
 export const CHUNK_BYTES = 65_536;
+/**
+ * After a frame of at least LONG_READ_FRAME_BYTES, a read may take LONG_CHUNK_BYTES: it is still no more frames than a
+ * share of a turn, and saves calls, turns and copies. The number of such connections is limited, because each may have
+ * to keep what it has read.
+ */
+export const LONG_CHUNK_BYTES: number = 4 * CHUNK_BYTES;
+const LONG_READ_FRAME_BYTES = 4096;
+const MAX_LONG_READERS = 64;
 
 /** After input from two different connections, `sharedTurnMessages` applies for this long. */
 const SHARED_MS = 100;
@@ -93,8 +101,10 @@ export class ConnectionHub {
   /** The header of the frame that is being handled. One object is enough, because only one handler runs at a time. */
   readonly header: HeaderView = new HeaderView();
   readonly layouts: HeaderLayouts = new HeaderLayouts();
-  /** All sockets read into this one buffer. */
-  readonly chunk: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+  /** All sockets read into this one buffer, most of them only into its start, `chunk`. */
+  readonly #longChunk = Buffer.allocUnsafeSlow(LONG_CHUNK_BYTES);
+  readonly chunk: Buffer = this.#longChunk.subarray(0, CHUNK_BYTES);
+  readonly #longReaders = new Set<HubMember>();
   readonly members: Set<HubMember> = new Set();
   /**
    * The monotonic time at the start of the turn. It is used to detect idle and stalled connections, so that a change of
@@ -169,10 +179,21 @@ export class ConnectionHub {
 
   remove(member: HubMember): void {
     this.members.delete(member);
+    this.#longReaders.delete(member);
     if (this.#lastSender === member) this.#lastSender = undefined;
     this.watcher?.();
     // The sweep goes on while there are complaints to count.
     if (this.members.size === 0 && this.#complaints === 0) this.#stopSweeping();
+  }
+
+  /** Returns the buffer for a member's next read. `frameBytes` is the length of its last frame. */
+  bufferFor(member: HubMember, frameBytes: number): Buffer {
+    const readers = this.#longReaders;
+    if (readers.size > 0) readers.delete(member);
+    if (frameBytes < LONG_READ_FRAME_BYTES || readers.size >= MAX_LONG_READERS) return this.chunk;
+    if (this.budget?.waiting || this.pressed()) return this.chunk;
+    readers.add(member);
+    return this.#longChunk;
   }
 
   /** Schedules the end of this turn, unless it is already scheduled. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { CollectingLogger, FakeClock } from '../common/index.ts';
 import { until } from '../common/until.test.support.ts';
-import { CHUNK_BYTES, type ConnectionLimits } from './connection-hub.ts';
+import { CHUNK_BYTES, type ConnectionLimits, LONG_CHUNK_BYTES } from './connection-hub.ts';
 import type { KeptBody } from './kept-body.ts';
 import { RawPeer, requestFrame, stop } from './raw-peer.test.support.ts';
 import { RemotingServer } from './server.ts';
@@ -67,7 +67,7 @@ for (const reading of ['onread', 'data'] as const) {
             assert.ok(frames <= 256, `${frames} frames in one turn`);
             // Only a full chunk ends the share, so a shorter one may come first. It may complete a frame that began
             // before.
-            assert.ok(bytes <= 2 * CHUNK_BYTES + 50_000, `${bytes} bytes in one turn`);
+            assert.ok(bytes <= CHUNK_BYTES + LONG_CHUNK_BYTES + 50_000, `${bytes} bytes in one turn`);
           }
         }
         await flood.close();

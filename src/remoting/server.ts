@@ -268,12 +268,11 @@ export class RemotingServer {
       return;
     }
     let channel: SocketChannel | undefined;
-    const { chunk } = this.#hub;
-    const options = {
-      handle,
-      allowHalfOpen: true,
-      onread: { buffer: chunk, callback: (length: number) => channel?.input(chunk, length) ?? true },
+    const onread = {
+      buffer: () => channel?.nextBuffer() ?? this.#hub.chunk,
+      callback: (length: number, buffer: Buffer) => channel?.input(buffer, length) ?? true,
     };
+    const options = { handle, allowHalfOpen: true, onread };
     Object.assign(accepted as unknown as AcceptedSocket, { _handle: null, _server: null });
     const socket = new Socket(options as ConstructorParameters<typeof Socket>[0]);
     Object.assign(socket as unknown as AcceptedSocket, { _server: owner });

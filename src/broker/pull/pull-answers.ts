@@ -83,7 +83,8 @@ export class PullAnswers {
           return;
         }
         const { bytes, slab } = writer.take();
-        pull.send(bytes, slab);
+        if (pull.oneway || channel.sendEarly === undefined) pull.send(bytes, slab);
+        else channel.sendEarly(bytes, slab);
       } else {
         if (writer === output) {
           const copied = output.bytes.subarray(at, at + result.totalBytes);
