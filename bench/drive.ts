@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Credentials } from '../src/remoting/index.ts';
 import {
   type Load,
   type LoadDependencies,
@@ -21,6 +22,12 @@ import type { TransactionFigures, TransactionOptions } from './transaction-load.
 /** Says which broker is loaded, and for how long. */
 interface Run extends Pick<Load, 'pid' | 'seconds' | 'warmup'> {
   addr: string;
+  security?: Security | undefined;
+}
+
+export interface Security {
+  credentials?: Credentials;
+  usesTls?: boolean;
 }
 
 /** Messages have either keys or a tag. */
@@ -43,11 +50,12 @@ const TIMEOUT_MS = 60_000;
 
 /** Runs a load in this process. @throws if it breaks off. */
 export async function loadOn(
-  { addr, pid }: Pick<Run, 'addr' | 'pid'>,
+  { addr, pid, security }: Pick<Run, 'addr' | 'pid' | 'security'>,
   load: Omit<Load, 'peers' | 'pid'>,
   deps: LoadDependencies = {},
 ): Promise<LoadResult> {
-  const peers = [{ address: addr, credentials: undefined, tls: undefined }];
+  const tls = security?.usesTls ? { clientOptions: () => ({ rejectUnauthorized: false }) } : undefined;
+  const peers = [{ address: addr, credentials: security?.credentials, tls }];
   const result = await runLoad({ ...load, peers, pid }, { timeoutMs: TIMEOUT_MS, ...deps });
   if (result.failure !== undefined) throw result.failure;
   return result;

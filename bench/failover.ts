@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Ports, portOf } from '../test/interop/ports.ts';
 import { brokersOf } from '../test/interop/probe.ts';
 import { untilInSync } from '../test/interop/replicas.ts';
-import type { RunningBroker, System } from '../test/interop/system.ts';
+import type { RunningBroker, RunningNamesrv, System } from '../test/interop/system.ts';
 import type { WorkloadResult } from './report.ts';
 import { firstAcceptedSend } from './requests.ts';
 import type { Figures } from './workloads.ts';
@@ -35,7 +35,11 @@ export async function measureFailover(
   return result;
 }
 
-async function* failovers(system: System, dir: string): AsyncGenerator<Figures> {
+/** Starts a name server with a controller inside. */
+export async function startController(
+  system: System,
+  dir: string,
+): Promise<{ namesrv: RunningNamesrv; controllerAddr: string }> {
   // Away from the ports that the system takes next.
   const controllerAddr = `127.0.0.1:${await new Ports(undefined, process.pid - 1).take()}`;
   const namesrv = await system.startNamesrv(undefined, {
@@ -45,6 +49,11 @@ async function* failovers(system: System, dir: string): AsyncGenerator<Figures> 
     controllerDLegerSelfId: 'n0',
     controllerStorePath: join(dir, 'controller'),
   });
+  return { namesrv, controllerAddr };
+}
+
+async function* failovers(system: System, dir: string): AsyncGenerator<Figures> {
+  const { namesrv, controllerAddr } = await startController(system, dir);
   const conf = { enableControllerMode: true, controllerAddr, allAckInSyncStateSet: true };
   const options = { namesrvAddr: namesrv.addr, brokerName: NAME, plain: true, conf };
   let master = await system.startBroker({ ...options, storeDir: join(dir, 'a') });

@@ -12,15 +12,18 @@ import { JavaSystem } from '../test/interop/java-system.ts';
 import { Ports } from '../test/interop/ports.ts';
 import type { System } from '../test/interop/system.ts';
 import { hasCommand, prepareJava, ROOT, withJavaProxy } from '../test/interop/toolchain.ts';
+import { AGAINST_ROWS, compareWith } from './against.ts';
 import { writePage } from './page.ts';
 import { addRow, type RowRecord, readRecord } from './record.ts';
 import { linesOf, table } from './report.ts';
 import { ROWS, type Row } from './rows.ts';
 import { SharedBrokers } from './shared-brokers.ts';
-import type { Effort } from './workloads.ts';
+import { type Effort, workloads } from './workloads.ts';
 
 const USAGE = `usage: npm run bench -- [options] [ROW…]
   --table            the rows of docs/internals/performance.md in short rounds; records them, and writes that page
+  --against COMMIT   compare the CPU time for a message with that of a commit, or with \`release\`, the latest one.
+                     The exit code is 1 if a row takes over 5 % more in three rounds of four
   --page             measure nothing, only write the page from the record
   --record FILE      add each row to this JSON file when it is done (with --table or --page: bench/results.json)
   --quick            2 s a run, one round and little data: to see that it works
@@ -39,6 +42,7 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
     table: { type: 'boolean', default: false },
+    against: { type: 'string' },
     page: { type: 'boolean', default: false },
     record: { type: 'string' },
     quick: { type: 'boolean', default: false },
@@ -67,7 +71,13 @@ const machine = `${processor}, ${Math.round(totalmem() / 2 ** 30)} GiB, Linux ${
 
 if (values.help) process.stdout.write(`${USAGE}\n`);
 else if (values.page) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
-else {
+else if (values.against !== undefined) {
+  const names = positionals.length > 0 ? positionals : AGAINST_ROWS;
+  const other = names.find((name) => !workloads.some((workload) => workload.name === name));
+  if (other !== undefined) refuse(`the row ${other} cannot be compared with a commit`);
+  process.stdout.write(`${machine}\n`);
+  process.exit((await compareWith(values.against, names, temporaryFolder(), effortOf({}), say)) ? 0 : 1);
+} else {
   const rows = await measureAll();
   if (values.table) writePage(readRecord(recordFile!), join(ROOT, 'docs/internals'));
   const results = rows.flatMap((row) => row.results);
@@ -78,11 +88,16 @@ else {
   process.stdout.write(`${text}\n`, () => process.exit(failed.length === 0 ? 0 : 1));
 }
 
-async function measureAll(): Promise<RowRecord[]> {
+function temporaryFolder(): string {
   const base = mkdtempSync(join(tmpdir(), 'gantry-bench-'));
   // On exit all servers are killed, paused ones too. A signal alone would leave them.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.once(signal, () => process.exit(1));
   process.once('exit', () => rmSync(base, { recursive: true, force: true, maxRetries: 5 }));
+  return base;
+}
+
+async function measureAll(): Promise<RowRecord[]> {
+  const base = temporaryFolder();
   const ports = new Ports();
   const gantry = new GantrySystem(ports, join(base, 'gantry'));
   const systems = [...javaSystem(ports, base), gantry];
@@ -112,11 +127,13 @@ async function measureAll(): Promise<RowRecord[]> {
   return records;
 }
 
-function effortOf({ tableRounds = 1, tableWarmSeconds = 25 }: Row): Effort {
+function effortOf({ tableRounds = 1, tableWarmSeconds = 25 }: Partial<Row>): Effort {
   const usual = { rounds: 3, seconds: 10, warmup: 5, jvmWarmSeconds: 30, manyTopics: 2000 };
   const quick = { rounds: 1, seconds: 2, warmup: 1, jvmWarmSeconds: 1, manyTopics: 100 };
   const forTable = { ...usual, rounds: tableRounds, seconds: 2.5, warmup: 0.5, jvmWarmSeconds: tableWarmSeconds };
-  const preset = values.quick ? quick : values.table ? forTable : usual;
+  // Many short turns treat both sides alike on a machine whose speed drifts.
+  const inTurns = { ...usual, rounds: 12, seconds: 1, warmup: 0.3 };
+  const preset = values.quick ? quick : values.table ? forTable : values.against === undefined ? usual : inTurns;
   return {
     rounds: number(values.rounds, preset.rounds),
     seconds: number(values.seconds, preset.seconds),

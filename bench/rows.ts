@@ -12,6 +12,7 @@ import { measureBrokerQueues } from './broker-queues.ts';
 import { measureColdReads } from './cold-reads.ts';
 import { measureDLedger } from './dledger.ts';
 import { measureFailover } from './failover.ts';
+import { FEATURES, measureFeature } from './features.ts';
 import { measureFilter } from './filter-load.ts';
 import { measureGrpc } from './grpc.ts';
 import { measureKeyLookups } from './key-lookups.ts';
@@ -19,6 +20,7 @@ import { measureLight } from './light-queues.ts';
 import { measureEcho, measureWrite } from './limits.ts';
 import { measureMixed } from './mixed.ts';
 import { KAFKA, measurePeer, NATS } from './peers.ts';
+import { measureProduction } from './production.ts';
 import { measureQueueStores } from './queue-stores.ts';
 import { measureClients } from './real-clients.ts';
 import { measureReplication } from './replication.ts';
@@ -113,6 +115,8 @@ const TABLE: readonly Row[] = [
 export const ROWS: readonly Row[] = [
   ...TABLE,
   ...workloads.filter(({ name }) => !TABLE.some((row) => row.name === name)).map(workloadRow),
+  { name: 'production', run: measureProduction },
+  ...FEATURES.map((feature): Row => ({ name: feature.name, run: (d) => measureFeature(feature, d) })),
   { name: 'queues', run: (d) => measureQueues(d.base, restartEffort(d), d.say) },
   {
     name: 'light-queues',

@@ -4,7 +4,7 @@
 import { execFileSync } from 'node:child_process';
 import { rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { RunningBroker, System, SystemKind } from '../test/interop/system.ts';
+import type { BrokerOptions, RunningBroker, System, SystemKind } from '../test/interop/system.ts';
 import { startPair } from './replication.ts';
 import type { Target } from './workloads.ts';
 
@@ -95,12 +95,17 @@ export class SharedBrokers {
   }
 }
 
-export async function startShared(system: System, setup: Setup, storeDir: string): Promise<SharedBroker> {
+export async function startShared(
+  system: System,
+  setup: Setup,
+  storeDir: string,
+  more: BrokerOptions['conf'] = {},
+): Promise<SharedBroker> {
   if (setup === 'replica') {
     const { master, slave, stop } = await startPair(system, storeDir, 'SYNC_MASTER');
     return new SharedBroker([master, slave], stop);
   }
-  const conf = setup === 'sync' ? { flushDiskType: 'SYNC_FLUSH' } : {};
+  const conf = setup === 'sync' ? { flushDiskType: 'SYNC_FLUSH', ...more } : more;
   const broker = await system.startBroker({ storeDir, plain: true, conf, ...(setup === 'grpc' && { grpcPort: 0 }) });
   return new SharedBroker([broker], async () => {
     await broker.kill();

@@ -78,11 +78,12 @@ export class SendRequests {
   }
 
   /** Turns a copy of the template into the next request. `sentAt` is a time of `performance.now()`. */
-  fill(frame: Buffer, slot: number, sender: number, sentAt: number): void {
-    const { topics, queues, mixQueues } = this.shape;
+  fill(frame: Buffer, slot: number, sender: number, sentAt: number, isNew: boolean): void {
+    const { topics, queues, mixQueues, repeats } = this.shape;
     const { opaque, born, queue, topic, light, key, uniq, signature } = this.#holes;
     const number = this.#made++;
     fillDecimal(frame, opaque, OPAQUE_BASE + slot);
+    if (repeats && !isNew) return;
     fillDecimal(frame, born, Math.floor(TIME_ORIGIN + sentAt));
     fillDecimal(frame, queue, (mixQueues ? Math.floor(number / topics) : sender) % queues);
     if (topic !== undefined) fillDecimal(frame, topic, number % topics);
@@ -215,7 +216,8 @@ export class Sender implements FrameHandler {
       const turn = this.#sent++ * this.#senders + this.#index;
       const sentAt = rate === undefined ? now : this.#startedAt + (1000 * turn) / rate;
       this.#sentAt[slot] = sentAt;
-      requests.fill(this.#frames[this.#nextFrame] ?? this.#addFrame(), slot, this.#index, sentAt);
+      const frame = this.#frames[this.#nextFrame];
+      requests.fill(frame ?? this.#addFrame(), slot, this.#index, sentAt, frame === undefined);
       if (++this.#nextFrame === window || count === 0) {
         this.#write(first, this.#nextFrame);
         this.#nextFrame %= window;

@@ -31,6 +31,8 @@ export interface SendShape extends Topics {
   mixQueues: boolean;
   /** All connections together send this many requests a second. Without it, each answer is followed by a request. */
   rate?: number | undefined;
+  /** Sends the same window of requests again and again, so that signing them costs the generator nothing. */
+  repeats?: boolean | undefined;
   /** Ends the load once this many messages are accepted. */
   count?: number | undefined;
 }

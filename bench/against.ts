@@ -1,0 +1,71 @@
+// `npm run bench -- --against COMMIT` compares the broker's CPU time for a message with that of an earlier commit.
+
+import { join } from 'node:path';
+import { errorText } from '../src/common/index.ts';
+import { GantrySystem } from '../test/interop/gantry-system.ts';
+import { Ports } from '../test/interop/ports.ts';
+import { build, RELEASES } from '../test/promises/releases.ts';
+import { spread } from './report.ts';
+import { type SharedBroker, startShared } from './shared-brokers.ts';
+import { costRatio, inTurns } from './turns.ts';
+import { type Effort, type Figures, type Workload, workloads } from './workloads.ts';
+
+export const AGAINST_ROWS: readonly string[] =
+  '64x1 1000x1 1x1 4k 64k pull-4k send send-keys batch pull pop transactions sync-8x64 replica-sync'.split(' ');
+const MAX_RATIO = 1.05;
+const WARM_SECONDS = 3;
+
+/** Prints a line for each row. Returns false if a row has failed, or has become more expensive. */
+export async function compareWith(
+  word: string,
+  names: readonly string[],
+  base: string,
+  effort: Effort,
+  say: (line: string) => void,
+): Promise<boolean> {
+  const commit = word === 'release' ? RELEASES.at(-1)!.commit : word;
+  say(`building ${commit}`);
+  const ports = new Ports();
+  const systems = [
+    new GantrySystem(ports, join(base, 'old'), (await build(commit)).bin),
+    new GantrySystem(ports, base),
+  ];
+  let failed = 0;
+  for (const name of names) {
+    const workload = workloads.find((one) => one.name === name)!;
+    const brokers: SharedBroker[] = [];
+    let line: string;
+    try {
+      for (const [i, system] of systems.entries())
+        brokers.push(await startShared(system, workload.setup, join(base, `store-${i}`)));
+      const [before, after] = (await measure(workload, brokers, effort)) as [number[], number[]];
+      const { median, mostRounds } = costRatio(before, after);
+      const [old, now] = [before, after].map((costs) => spread(costs)!.median.toPrecision(3));
+      line = `${old} µs in ${commit}, ${now} µs now; by round ${median.toFixed(2)} times as much`;
+      if (mostRounds > MAX_RATIO) line += `: FAILED, the limit is ${MAX_RATIO}`;
+    } catch (error) {
+      line = `FAILED: ${errorText(error)}`;
+    }
+    for (const broker of brokers) await broker.remove();
+    if (line.includes('FAILED')) failed++;
+    process.stdout.write(`${name}: ${line}\n`);
+  }
+  process.stdout.write(`${names.length - failed} passed, ${failed} failed\n`);
+  return failed === 0;
+}
+
+/** Returns the CPU time for a message in each turn of each broker. */
+async function measure(workload: Workload, brokers: readonly SharedBroker[], effort: Effort): Promise<number[][]> {
+  await inTurns(brokers, 1, async (broker) => {
+    await workload.prepare?.(broker, effort);
+    return workload.run(broker, { ...effort, seconds: WARM_SECONDS });
+  });
+  const turns = await inTurns(brokers, effort.rounds, (broker) => workload.run(broker, effort));
+  return turns.map((rounds) => rounds.map(cpuOf));
+}
+
+function cpuOf(figures: Figures): number {
+  const name = Object.keys(figures).find((figure) => figure.startsWith('broker CPU µs'));
+  if (name === undefined) throw new Error('this row does not measure the CPU time');
+  return figures[name]!;
+}
