@@ -21,6 +21,7 @@ import type { Preamble } from './preamble.ts';
 import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
 import { earlyCloseText } from './tls-failures.ts';
+import { readTlsInto } from './tls-reads.ts';
 import type { ChannelMeter, ExtFields, RemotingResponse, ResponseCallback, Traffic } from './types.ts';
 
 /** A peer that does not end its side after we ended ours is cut off after this long. */
@@ -184,6 +185,12 @@ export class SocketChannel implements ServedChannel, RequestChannel {
       this.#backlog.append(buffer.subarray(0, length));
       return false;
     }
+    if (this.#stopped) {
+      // A TLS socket delivers the rest of what it has decrypted, even after it was paused.
+      this.#backlog.keep(buffer, 0, length);
+      this.#reading = false;
+      return false;
+    }
     if (this.#preamble !== undefined) return this.#firstInput(buffer, length);
     if (this.#tls !== undefined) return this.#chooseTransport(this.#tls, buffer.subarray(0, length));
     if (this.#waitedMs === 0) this.#consume(buffer, 0, length);
@@ -319,7 +326,8 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     this.#output.meter = meter;
     socket.on('end', () => this.#onEnd());
     socket.on('error', (error) => this.#onError(error));
-    this.readData();
+    const { chunk } = this.#hub;
+    if (!readTlsInto(socket, chunk, (length) => this.input(chunk, length))) this.readData();
   }
 
   /** Takes input from the socket's 'data' events, for sockets without `onread`. */
