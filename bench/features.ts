@@ -5,7 +5,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { BrokerOptions } from '../test/interop/system.ts';
-import { ACL_CONF, ADMIN, createShop, createTopic, SHOP, STATEFUL, World } from '../test/security/world.ts';
+import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, STATEFUL, World } from '../test/security/world.ts';
 import { loadOn, type Security, withPeakMemory } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
 import type { RowDependencies } from './rows.ts';
@@ -99,7 +99,11 @@ export async function createForShop(
   const world = new World();
   try {
     const admin = world.asker(addr, ADMIN);
-    if (hasAcl) await createShop(admin);
+    if (hasAcl) {
+      await createShop(admin);
+      // Java asks for Get when a consumer looks up the end of a queue.
+      await grant(admin, 'Topic:orders*', 'Pub,Sub,Get');
+    }
     for (const topic of topics) await createTopic(admin, topic, queues);
   } finally {
     await world.close();

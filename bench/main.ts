@@ -153,7 +153,11 @@ function javaSystem(ports: Ports, base: string): System[] {
     return [];
   }
   let tools = home === undefined ? prepareJava(say) : { java: 'java', classPath: join(home, 'lib/*') };
-  if (home === undefined && chosen.some(({ setup }) => setup === 'grpc')) tools = withJavaProxy(tools, say);
+  if (home === undefined && chosen.some(({ name, setup }) => setup === 'grpc' || name === 'production')) {
+    // The proxy's jars also bring the native TLS library that a release of RocketMQ has.
+    const withProxy = withJavaProxy(tools, say);
+    tools = { ...withProxy, classPath: withProxy.proxyClassPath! };
+  }
   const jvm = values['java-options'].split(' ').filter((option) => option !== '');
   return [new JavaSystem(tools, ports, join(base, 'java'), jvm)];
 }
