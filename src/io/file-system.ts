@@ -32,6 +32,8 @@ export interface FileHandle {
    * the system can't tell. `position` is a multiple of the page size.
    */
   cachedPages?(position: number, length: number): Uint8Array | undefined;
+  /** Asks the system to drop a synced range from its page cache. Returns false where that is not possible. */
+  dropCached?(position: number, length: number): boolean;
   /** Writes all bytes or throws. */
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void;
   /** Writes all bytes or fails. The source must not change before `done`. */

@@ -11,7 +11,7 @@ import { probeNameRules } from './node-name-rules.ts';
 import { openOrCreate, permissionsOf, setPermissions } from './node-permissions.ts';
 import { NodeSyncLane } from './node-sync-lane.ts';
 import { cachedPages } from './page-cache.ts';
-import { adviseRandom } from './read-advice.ts';
+import { Advice, advise } from './read-advice.ts';
 
 class NodeFileHandle implements FileHandle {
   readonly path: string;
@@ -59,6 +59,10 @@ class NodeFileHandle implements FileHandle {
     return cachedPages(this.fd, position, length);
   }
 
+  dropCached(position: number, length: number): boolean {
+    return advise(this.fd, Advice.DONTNEED, position, length);
+  }
+
   writeSync(source: Uint8Array, sourceStart: number, length: number, position: number): void {
     try {
       let total = 0;
@@ -104,7 +108,7 @@ class NodeFileHandle implements FileHandle {
   readNoMore(): void {
     if (this.#readsNoMore) return;
     this.#readsNoMore = true;
-    adviseRandom(this.fd);
+    advise(this.fd, Advice.RANDOM, 0, 0);
   }
 
   size(): number {

@@ -48,6 +48,11 @@ export class ChannelOutput {
     this.#writer = new FrameWriter(hub.slabs);
   }
 
+  /** The number of bytes that have left without the socket's stream. */
+  get directBytes(): number {
+    return this.#direct?.bytesWritten ?? 0;
+  }
+
   /** The number of bytes that the peer has not taken yet, wherever they wait. */
   get unsentBytes(): number {
     return this.unsent + this.#piecesBytes + this.#writer.length;

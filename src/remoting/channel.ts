@@ -145,7 +145,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   }
 
   get traffic(): Traffic {
-    return { bytesIn: this.#socket.bytesRead, bytesOut: this.#socket.bytesWritten };
+    return { bytesIn: this.#socket.bytesRead, bytesOut: this.#socket.bytesWritten + this.#output.directBytes };
   }
 
   get unsentBytes(): number {

@@ -112,6 +112,7 @@ for (const way of ['directly', 'by the stream alone']) {
       assert.ok(opaque === i && body.equals(bodyOf(i)), `${i}`);
     await until(() => channel!.unsentBytes === 0);
     assert.deepEqual([server.budget.unsent.bytes, channel!.inFlight], [0, 0]);
+    assert.equal(server.traffic().get(peer.address)?.bytesOut, peer.socket.bytesRead);
     await peer.close();
     await stop(server, clock);
   });

@@ -16,6 +16,8 @@ interface HandleOwner {
 }
 
 export class DirectWriter {
+  /** The socket's own count of written bytes lacks these. */
+  bytesWritten = 0;
   readonly #socket: Socket & HandleOwner;
 
   /** Returns undefined unless `socket` is a plain TCP socket with a descriptor. On Windows no socket has one. */
@@ -40,7 +42,9 @@ export class DirectWriter {
     const fd = this.#socket._handle?.fd;
     if (!isDescriptor(fd) || this.#socket.writableEnded) return 0;
     try {
-      return writeSync(fd, bytes, 0, length);
+      const written = writeSync(fd, bytes, 0, length);
+      this.bytesWritten += written;
+      return written;
     } catch {
       // The socket is full or broken. The stream's own write finds out which.
       return 0;
