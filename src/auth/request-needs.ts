@@ -188,8 +188,8 @@ const TABLE: ReadonlyArray<[Rule, ...Array<keyof typeof RequestCode>]> = [
   // The next rules are about the broker itself. Name servers tell everybody the names of topics and groups, so these
   // lists need no permission.
   [anyUser, 'GET_ALL_TOPIC_CONFIG', 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG', 'GET_SYSTEM_TOPIC_LIST_FROM_BROKER'],
-  // The handler checks the permissions for each topic, group and message that the dashboard's visitor asks for.
-  [anyUser, 'GANTRY_DASHBOARD_PART'],
+  // The handler checks the permissions for each topic, group and message that its answer names.
+  [anyUser, 'GANTRY_DASHBOARD_PART', 'GANTRY_TRACE_MESSAGE'],
   [cluster(GET), 'GET_BROKER_CONFIG', 'GET_BROKER_RUNTIME_INFO', 'GET_BROKER_CONSUME_STATS', 'VIEW_BROKER_STATS_DATA'],
   [cluster(GET), 'GET_ALL_CONSUMER_OFFSET', 'GET_ALL_DELAY_OFFSET', 'GET_ALL_MESSAGE_REQUEST_MODE'],
   [cluster(GET), 'GET_ALL_PRODUCER_INFO', 'GET_PRODUCER_CONNECTION_LIST', 'GET_TIMER_CHECK_POINT', 'GET_TIMER_METRICS'],

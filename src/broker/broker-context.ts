@@ -28,6 +28,7 @@ import type { NameServers } from './name-servers.ts';
 import { Beginnings } from './offset/beginnings.ts';
 import { BroadcastOffsetManager } from './offset/broadcast-offset-manager.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
+import { noteFilters } from './offset/group-positions.ts';
 import { SlowConsumers } from './offset/slow-consumers.ts';
 import { UnreadRemoved } from './offset/unread-removed.ts';
 import { PopState } from './pop/pop-state.ts';
@@ -64,6 +65,8 @@ export interface BrokerContext {
   /** Wakes the requests that wait for new messages. */
   readonly arrivals: Arrivals;
   readonly role: Role;
+  /** Without it, everything is allowed. */
+  readonly access?: AccessControl | undefined;
   /** Everything that the log doesn't say, and its way to other copies. */
   readonly state: PrimaryState;
   /** It is undefined without gantryBucket. */
@@ -236,7 +239,12 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     consumers,
     producers,
     locks,
-    savedClients: new SavedClients(deps, { peerClock, consumers, locks }),
+    savedClients: new SavedClients(deps, {
+      peerClock,
+      consumers,
+      locks,
+      noteFilters: (...names) => noteFilters({ consumers, offsets }, ...names),
+    }),
     beginnings: new Beginnings({ config, clock, logger, store, reach, topics, mappings, consumers, offsets }),
     unordered: new UnorderedReaders({ clock: peerClock, logger, consumers, locks }),
     schedule,
@@ -291,5 +299,5 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   });
   role.addMasterDuty(context.savedClients);
   const backup: BrokerBackup | undefined = options.createBackup?.({ ...context, role, state });
-  return { ...context, role, state, backup };
+  return { ...context, access, role, state, backup };
 }

@@ -11,6 +11,8 @@ export { ConfigManager } from './config-manager.ts';
 export { CheckStatus } from './doublewrite/double-write-check.ts';
 export type { DrainState } from './drain/drain-requests.ts';
 export type { Remainder } from './drain/remains.ts';
+export { copyIn, isRecall, Search } from './fate/copies.ts';
+export { traceOnBroker } from './fate/trace-message.ts';
 export { copyOf, putInternal } from './internal-put.ts';
 export type { HandoverPlan, HandoverState } from './replication/handover/types.ts';
 export type { HandlerRegistry } from './requests/handler-registry.ts';

@@ -20,6 +20,7 @@ import type { BrokerContext } from './broker-context.ts';
 import { registerClientManage } from './client/client-manage.ts';
 import { registerLock } from './client/lock.ts';
 import { registerDrain } from './drain/drain-requests.ts';
+import { registerTraceMessage } from './fate/trace-message.ts';
 import { registerLite } from './lite/register-lite.ts';
 import { registerConsumerManage } from './offset/consumer-manage.ts';
 import { registerPeekMessage } from './pop/peek-message.ts';
@@ -57,6 +58,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerRecallMessage(registry, context);
   registerTimerAdmin(registry, context);
   registerQueryMessage(registry, context);
+  registerTraceMessage(registry, context);
   registerPeekMessage(registry, context);
   registerTopicAdmin(registry, context);
   registerStaticTopicAdmin(registry, context);

@@ -4,6 +4,7 @@ export {
   type TopicSettings,
 } from './admin/admin-client.ts';
 export { deadLetterCopy, replayDeadLetters } from './admin/dead-letters.ts';
+export { askForTrace, traceWith } from './admin/message-trace.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';

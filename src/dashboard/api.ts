@@ -2,6 +2,10 @@
 // left out. "This broker" is the one in the dashboard's process. A dashboard that runs by itself for a whole cluster
 // has no such broker.
 
+import type { MessageTrace } from '../protocol/index.ts';
+
+export type { FateEvent, GroupFate, MessageFate, MessageTrace } from '../protocol/index.ts';
+
 type Maybe<T> = T | undefined;
 
 /** The answers to GET /api/NAME, by name. */
@@ -251,7 +255,10 @@ export interface MessageDetail extends MessageRow {
   properties: Array<[string, string]>;
   body: { bytes: number; compressed: boolean; cut: boolean; text?: Maybe<string>; fault?: Maybe<string> };
   fields: RecordField[];
+  /** `passed` is false while the group may still get the message. `trace` says more. */
   groups: Array<{ name: string; passed: boolean }>;
+  /** It has this message only, or none if the message could not be looked up. */
+  trace: MessageTrace;
   deadLetter?: Maybe<{ group: string; topic?: Maybe<string> }>;
 }
 

@@ -65,3 +65,4 @@ export {
 export { allocateAveragely } from '../client/rebalance/allocate-averagely.ts';
 export { stderrLogger } from '../client/stderr-logger.ts';
 export { ErrorCode, GantryError, type Logger, silentLogger } from '../common/index.ts';
+export type { FateEvent, GroupFate, MessageFate, MessageTrace } from '../protocol/index.ts';

@@ -1,3 +1,4 @@
+export type * from './message-trace.ts';
 export * from './names.ts';
 export * as topicNames from './names.ts';
 export * from './permissions.ts';

@@ -154,6 +154,8 @@ export const RequestCode = {
   DELETE_SUBSCRIPTION_GROUP_LIST: 5003,
   /** Only Gantry has this: a dashboard asks a broker in another process for its part of a page. */
   GANTRY_DASHBOARD_PART: 32420,
+  /** Only Gantry has this: what a broker knows of the messages with a key or id. */
+  GANTRY_TRACE_MESSAGE: 32421,
   POP_MESSAGE: 200050,
   ACK_MESSAGE: 200051,
   PEEK_MESSAGE: 200052,

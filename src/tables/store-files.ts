@@ -26,6 +26,7 @@ export const STORE_FILES: readonly StoreFile[] = [
   ...each('primary', 'config/consumerOffset.json config/lmqConsumerOffset.json config/delayOffset.json'),
   ...each('primary', 'config/consumerOrderInfo.json config/messageRequestMode.json config/timercheck kvStore'),
   ...each('primary', 'config/gantryGroupStarts.json config/gantryResets.json config/gantryColdLimits.json'),
+  ...each('primary', 'config/gantryGroupHistory.json'),
   ...each('primary', 'config/gantrySettings.json config/consumerFilter.json gantry/state.json gantry/drain.json'),
   ...each('primary', 'config/gantryQueueLocks.json config/gantrySubscriptions.json config/gantryRollbacks.json'),
   // With configManagerVersion=v2 or storeType=defaultRocksDB, tables are in these databases.

@@ -1,7 +1,14 @@
 // Offers what a test can ask of one broker and of a cluster alike: messages, the progress of groups, and time.
 
-import type { Broker } from '../broker/index.ts';
-import type { Accepted, Message, MessageContent, ReceivedMessage, SendResult } from '../client/index.ts';
+import { type Broker, traceOnBroker } from '../broker/index.ts';
+import {
+  type Accepted,
+  type Message,
+  type MessageContent,
+  type ReceivedMessage,
+  type SendResult,
+  traceWith,
+} from '../client/index.ts';
 import {
   type Clock,
   checkArgument,
@@ -12,6 +19,7 @@ import {
   systemClock,
   type Warn,
 } from '../common/index.ts';
+import type { MessageTrace } from '../protocol/index.ts';
 import { toMs } from './duration.ts';
 import { dispatched, messagesOfTopic, type Rest, restsOf, waitingRetries } from './progress.ts';
 import type { Publisher } from './publisher.ts';
@@ -94,6 +102,19 @@ export abstract class TestHelpers {
     const masters = await this.#dispatchedMasters(WAIT_MS);
     const lists = await Promise.all(masters.map((master) => messagesOfTopic(master, topic)));
     return lists.length === 1 ? lists[0]! : lists.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
+  }
+
+  /**
+   * Tells what has happened to the messages with a key or id, as `AdminClient.traceMessage` does.
+   * @example const [{ state, groups }] = (await broker.traceMessage('order-17', 'orders')).messages;
+   */
+  async traceMessage(key: string, topic?: string): Promise<MessageTrace> {
+    checkArgument('key', key, is.text);
+    if (topic !== undefined) checkArgument('topic', topic, is.text);
+    const masters = await this.#dispatchedMasters(WAIT_MS);
+    const ask = (one: string) => Promise.all(masters.map(({ internals }) => traceOnBroker(internals, one, topic)));
+    // As on the wire, fields without a value are left out, so a test can compare the answer with `deepEqual`.
+    return JSON.parse(JSON.stringify(await traceWith(key, ask)));
   }
 
   async #dispatchedMasters(limitMs: number): Promise<readonly Broker[]> {

@@ -93,3 +93,17 @@ test('messages in queues that are taken away are named, and stay in the lag', as
   const doctor = await gantry('doctor').catch((error) => error);
   assert.match(doctor.stdout, /billing cannot get 2 messages of orders.*\n.*topics set --read-queues/);
 });
+
+test('find and trace tell of a message that still waits, and of what a group did with one', async () => {
+  const { msgId } = await producer.send({ topic: 'fates', body: 'soon', keys: 'timed', delaySeconds: 3600 });
+  await producer.send({ topic: 'fates', body: 'now', keys: 'plain' });
+  assert.match((await gantry('find fates timed')).stdout, /body +soon\nstate +due at 20\S+Z\n$/);
+  const [found] = JSON.parse((await gantry(`find fates ${msgId} --json`)).stdout);
+  assert.deepEqual([found.body, found.fate.state], ['soon', 'scheduled']);
+  assert.deepEqual(JSON.parse((await gantry('trace timed --json')).stdout), [{ event: 'fate', ...found.fate }]);
+  await broker.broker.registration.registerAll();
+  await gantry('reset billing fates --to now --write');
+  const { stdout, stderr } = await gantry('trace plain --topic fates');
+  assert.match(stdout, /: visible\nstate +visible since \S+\ngroup +billing: skipped by a reset at \S+\n$/);
+  assert.equal(stderr, '');
+});

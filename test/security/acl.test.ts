@@ -47,6 +47,8 @@ test('no request is served without a signature, and few without a permission', a
     'GET_SYSTEM_TOPIC_LIST_FROM_BROKER',
     // Its handler checks each topic, group and message itself, as src/dashboard/cluster.test.ts shows.
     'GANTRY_DASHBOARD_PART',
+    // The same holds here, as trace.test.ts shows.
+    'GANTRY_TRACE_MESSAGE',
     // Every client asks a former master this. The answer is only true or false.
     'GANTRY_IS_RELAYING',
   ]);

@@ -21,6 +21,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
 import { messageQueue } from '../client/message-queues.ts';
 import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
+import { noteReset } from '../offset/group-positions.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 
 type Context = Pick<
@@ -135,6 +136,7 @@ function resetHere(context: Context, request: Request): void {
     if (warning !== undefined && !dryRun) context.logger.warn(warning);
     const offsetTable = new Map<MessageQueue, number>();
     const moves: string[] = [];
+    if (!dryRun && !isBroadcast) noteReset(context, group, topic, targets);
     for (const [queueId, offset] of targets) {
       const before = context.offsets.query(group, topic, queueId);
       moves.push(`${queueId}: ${before < 0 ? 'none' : before} -> ${offset}`);
@@ -215,6 +217,7 @@ function resetAtClients(context: Context, request: Request): void {
       responder.respond(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
       return;
     }
+    noteReset(context, group, topic, new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset])));
     const body = toJsonBytes({ offsetTable: asList ? listOf(offsetTable) : offsetTable });
     const ext = { topic, group, timestamp, isForce: false, queueId: -1 };
     for (const { channel } of clients) channel.sendOneway(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, ext, body);

@@ -21,6 +21,8 @@ interface Dependencies {
   readonly peerClock: Clock;
   readonly consumers: ConsumerManager;
   readonly locks: RebalanceLockManager;
+  /** Is called on a master whenever the filters of a group's members may have changed. */
+  noteFilters(group: string, topic: string): void;
 }
 
 export class SavedClients {
@@ -41,6 +43,9 @@ export class SavedClients {
     this.differences = new EntryTable(configDeps, 'gantrySubscriptions.json');
     deps.locks.onOwnerChange((group) => this.#saveLocksSoon(group));
     deps.consumers.differences.onChange((topic, group) => this.#saveDifference(topic, group));
+    const noteFilters = (topic: string, group: string) => this.#timer && deps.noteFilters(group, topic);
+    deps.consumers.differences.onChange(noteFilters);
+    deps.consumers.differences.onCompare(noteFilters);
   }
 
   /** Is called when the broker becomes master. */

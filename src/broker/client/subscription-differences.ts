@@ -37,6 +37,7 @@ export class SubscriptionDifferences {
   readonly #groups = new Map<string, Map<string, SubscriptionDifference>>();
   readonly #reported = new WeakMap<SubscriptionDifference, Reported>();
   readonly #listeners: Array<(topic: string, group: string) => void> = [];
+  #compared: ((topic: string, group: string) => void) | undefined;
   #timer: Timer | undefined;
 
   constructor(config: DifferenceSettings, clock: Clock, logger: Logger) {
@@ -69,6 +70,11 @@ export class SubscriptionDifferences {
     this.#listeners.push(listener);
   }
 
+  /** `listener` is called for each topic of a group, whenever its members or their subscriptions may have changed. */
+  onCompare(listener: (topic: string, group: string) => void): void {
+    this.#compared = listener;
+  }
+
   /** Compares the members of a group after a change. A subscription that none of them has now is kept for `keptMs`. */
   compare(info: ConsumerGroupInfo, keptMs: number): void {
     const group = info.groupName;
@@ -77,10 +83,12 @@ export class SubscriptionDifferences {
       if (isRetryTopic(topic)) continue;
       const living = info.variantsOf(topic);
       const difference = this.of(group, topic) ?? (living.size > 1 ? this.#add(group, topic) : undefined);
-      if (difference === undefined) continue;
-      difference.isBroadcasting = info.isBroadcasting;
-      difference.update(living, keptMs);
-      this.#check(difference);
+      if (difference !== undefined) {
+        difference.isBroadcasting = info.isBroadcasting;
+        difference.update(living, keptMs);
+        this.#check(difference);
+      }
+      this.#compared?.(topic, group);
     }
   }
 

@@ -68,7 +68,7 @@ function byProperties(matches: PropertyTest): TagFilter {
   return { ...MATCH_ALL, record: { mayMatch: () => true, matches } };
 }
 
-function passes({ all, codes, record }: TagFilter, bytes: Uint8Array, start: number, end: number): boolean {
+export function passes({ all, codes, record }: TagFilter, bytes: Uint8Array, start: number, end: number): boolean {
   if (!all) {
     properties.read(bytes, start, end);
     if (!codes.has(javaStringHash(properties.get(TAGS) ?? ''))) return false;

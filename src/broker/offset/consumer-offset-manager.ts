@@ -29,6 +29,7 @@ import { EntryTable } from '../entry-table.ts';
 import { mapPieces } from '../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject } from '../json-fields.ts';
 import type { TrafficCount } from '../traffic-stats.ts';
+import { GroupHistory } from './group-history.ts';
 import { GroupStarts } from './group-starts.ts';
 
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
@@ -45,6 +46,8 @@ export class GroupOffsets {
   readonly committed: Map<number, number> = new Map();
   /** The next offset to pull in each queue. */
   readonly pulled: Map<number, number> = new Map();
+  /** The address from which each queue was last pulled. The map is undefined before the first pull. */
+  pullers: Map<number, string> | undefined;
   /**
    * If a committed offset is ahead of what is durable, the lower offset from this map is saved in its place (I5). The
    * map is undefined until it is first needed.
@@ -69,6 +72,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   readonly starts: GroupStarts;
   /** An entry has the offset of each queue's pending reset. It is loaded and saved like `starts`. */
   readonly pendingResets: EntryTable;
+  readonly history: GroupHistory;
   readonly #changeListeners: Array<(offsets: GroupOffsets, isCommit: boolean) => void> = [];
   readonly #resetListeners: Array<(group: string, topic: string) => void> = [];
   readonly #config: BrokerConfig;
@@ -85,6 +89,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.dataVersion = new DataVersion(deps.clock.now());
     this.starts = new GroupStarts(deps);
     this.pendingResets = new EntryTable(deps, 'gantryResets.json');
+    this.history = new GroupHistory(deps, 'gantryGroupHistory.json');
     this.pendingResets.whenChanged((key) => this.#mirrorResets(key));
   }
 
@@ -167,6 +172,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     const offset = Math.max(Number.MIN_SAFE_INTEGER, Math.min(wanted, Number.MAX_SAFE_INTEGER));
     const before = offsets.committed.get(queueId);
     if (before === offset) return;
+    if (before === undefined) this.#noteBeginning(offsets, queueId, offset);
     offsets.committed.set(queueId, offset);
     if (before !== undefined && offset < before) {
       this.deps.logger.warn(
@@ -180,11 +186,21 @@ export class ConsumerOffsetManager extends ConfigManager {
     }
   }
 
-  /** Records how far a group has pulled. Returns the entry. */
-  commitPull(group: string, topic: string, queueId: number, offset: number): GroupOffsets {
+  /** Records that the client at `address` has pulled a queue from the offset `from` up to `offset`. Returns the entry. */
+  commitPull(group: string, topic: string, queueId: number, offset: number, from = 0, address = ''): GroupOffsets {
     const offsets = this.of(group, topic);
+    if (offsets.pullers?.get(queueId) !== address) {
+      this.#noteBeginning(offsets, queueId, from);
+      offsets.pullers = (offsets.pullers ?? new Map()).set(queueId, address);
+    }
     offsets.pulled.set(queueId, offset);
     return offsets;
+  }
+
+  /** Notes where a group begins in a queue, if this is its first pull or commit there. */
+  #noteBeginning({ committed, group, key, pulled, topic }: GroupOffsets, queueId: number, offset: number): void {
+    const isFirst = offset > 0 && !committed.has(queueId) && !pulled.has(queueId);
+    if (isFirst && this.starts.sinceMs(group, topic)) this.history.began(key, queueId, offset);
   }
 
   /** Whether a `topic@group` key has an entry. */
@@ -279,6 +295,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Removes the offsets of a group: in all topics, or in those that `shouldRemove` chooses. */
   removeGroup(group: string, shouldRemove: (topic: string) => boolean = () => true): void {
+    this.history.remove((topic, name) => name === group && shouldRemove(topic));
     const chosen = [...(this.#byGroup.get(group)?.values() ?? [])].filter(({ topic }) => shouldRemove(topic));
     if (chosen.length === 0) return;
     for (const offsets of chosen) this.#remove(offsets);
@@ -288,6 +305,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Removes all offsets of a topic. Returns whether there were any. */
   removeTopic(topic: string): boolean {
+    this.history.remove((name) => name === topic);
     let removed = false;
     for (const topics of this.#byGroup.values()) {
       const offsets = topics.get(topic);

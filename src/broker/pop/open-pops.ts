@@ -1,10 +1,14 @@
-// The pops of one queue that still have unacknowledged messages. Only `lag` and findings use this, so it need not be
+// The pops of one queue that still have unacknowledged messages. Only diagnosis uses this, so it need not be
 // exact, and it is not saved.
 
 /** An entry is dropped this long after its messages were to come back, in case their return was never reported. */
 const STALE_MS = 60_000;
 
 interface OpenPop {
+  readonly popTime: number;
+  /** The `host:port` of the consumer. */
+  readonly address: string;
+  readonly hasFailed: boolean;
   count: number;
   /** The queue offset of the pop's first message. */
   offset: number;
@@ -19,10 +23,10 @@ export class OpenPops {
   /** A consumer has reported these as failed, and they wait for their retry. */
   readonly #failed = new Map<number, OpenPop>();
 
-  add(popTime: number, offset: number, count: number, untilMs: number, hasFailed = false): void {
+  add(popTime: number, offset: number, count: number, untilMs: number, address: string, hasFailed = false): void {
     const pops = hasFailed ? this.#failed : this.#held;
     const pop = pops.get(popTime);
-    if (pop === undefined) pops.set(popTime, { count, offset, untilMs });
+    if (pop === undefined) pops.set(popTime, { popTime, address, hasFailed, count, offset, untilMs });
     else {
       pop.count += count;
       pop.offset = Math.min(pop.offset, offset);
@@ -38,6 +42,12 @@ export class OpenPops {
     pop.count -= count;
     if (pop.count <= 0) pops.delete(popTime);
     return pops === this.#held;
+  }
+
+  /** Returns the pops that begin at or before a queue offset, ordered by their offsets. */
+  upTo(offset: number): OpenPop[] {
+    const all = [...this.#held.values(), ...this.#failed.values()];
+    return all.filter((pop) => pop.offset <= offset).sort((a, b) => a.offset - b.offset);
   }
 
   clear(): void {

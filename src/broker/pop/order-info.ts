@@ -106,6 +106,12 @@ export class OrderInfo {
     return this.offsets.at(-1)! + 1;
   }
 
+  /** Returns when one of the messages becomes visible again, or undefined if it is acknowledged. */
+  hiddenUntil(offset: number): number | undefined {
+    const index = this.offsets.indexOf(offset);
+    return this.#isAcknowledged(index) ? undefined : this.#visibleAt(index);
+  }
+
   #isAcknowledged(index: number): boolean {
     return Math.floor(this.committed / 2 ** index) % 2 === 1;
   }

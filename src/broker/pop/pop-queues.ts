@@ -148,11 +148,11 @@ export class PopQueues {
   }
 
   /** Notes that a message of the pop at `popTime` has a new check point. `hasFailed` means that it waits for a retry. */
-  changed(popTime: number, ck: PopCheckPoint, hasFailed: boolean): void {
+  changed(popTime: number, ck: PopCheckPoint, address: string, hasFailed: boolean): void {
     const { topic, group, queueId } = ck;
     const open = this.find(topic, group, queueId)?.open;
     open?.remove(popTime, 1);
-    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, hasFailed);
+    open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, address, hasFailed);
     if (hasFailed) this.failing.failed(topic, group, popTime, 'reported');
   }
 

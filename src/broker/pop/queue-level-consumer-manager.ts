@@ -132,6 +132,10 @@ export class QueueLevelConsumerManager extends ConfigManager {
     return info?.blocks(attemptId, invisibleTime, this.deps.clock.now()) ?? false;
   }
 
+  lastPop(topic: string, group: string, queueId: number): OrderInfo | undefined {
+    return this.#find(topic, group, queueId)?.info;
+  }
+
   /** Returns the offset after the messages of the last pop, or 0 if there was none. */
   deliveredTo(topic: string, group: string, queueId: number): number {
     return (this.#find(topic, group, queueId)?.info.offsets.at(-1) ?? -1) + 1;

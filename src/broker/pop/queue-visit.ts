@@ -345,7 +345,8 @@ export class QueueVisit {
     // of its members, so in RocketMQ the count keeps growing until it blocks the queue.
     if (!this.#isAgain) {
       this.#queue.inFlight += count;
-      this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, pop.popTime + pop.wants.invisibleTimeMs);
+      const untilMs = pop.popTime + pop.wants.invisibleTimeMs;
+      this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, untilMs, pop.channel.remoteAddress);
     }
     const messages = count + result.batched;
     this.#queue.usedMs = pop.popTime;

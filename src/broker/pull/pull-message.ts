@@ -14,6 +14,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { restAfter } from '../filter/heavy-expressions.ts';
 import type { PullRequestHold } from '../longpolling/pull-request-hold.ts';
 import { InitialOffset } from '../offset/broadcast-offset-manager.ts';
+import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { forwardPull } from '../statictopic/forwarded-pull.ts';
 import { MappedPull } from '../statictopic/mapped-pull.ts';
@@ -317,7 +318,7 @@ export class PullMessageProcessor {
       // a batch record that begins before the requested offset.
       const first = Math.min(wants.offset, result.queueOffsets[0]!);
       assert(result.nextBeginOffset > first, 'a pull that finds messages moves its consumer forward', logger);
-      const entry = offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
+      const entry = this.#notePulled(pull, result);
       if (config.disableConsumeIfConsumerReadSlowly) this.#noteBehind(wants, result);
       this.#answers.answerFound(pull, result, entry);
       return;
@@ -326,13 +327,18 @@ export class PullMessageProcessor {
     let ofQueue = pullCode(result.status, wants.offset);
     if (this.#context.role.isSlave) ofQueue = slaveCode(this.#context, ofQueue, wants.offset, result);
     const code = wants.mapped === undefined ? ofQueue : wants.mapped.placeOf(ofQueue, result).code;
+    this.#notePulled(pull, result);
     if (code === ResponseCode.PULL_NOT_FOUND && mayHold && wants.deadline > this.#context.peerClock.monotonic()) {
       pull.channel.meter?.waits(pull.opaque);
       this.#hold.hold(pull);
       return;
     }
-    offsets.commitPull(wants.group, wants.askedTopic, wants.queueId, result.nextBeginOffset);
     this.#answers.answerEmpty(pull, code, result);
+  }
+
+  #notePulled({ channel, wants }: Pull, { nextBeginOffset }: GetResult): GroupOffsets {
+    const { group, askedTopic, queueId, offset } = wants;
+    return this.#context.offsets.commitPull(group, askedTopic, queueId, nextBeginOffset, offset, channel.remoteAddress);
   }
 
   /** Records the requested offset as the client's progress. RocketMQ calls this updateBroadcastPulledOffset. */

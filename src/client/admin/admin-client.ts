@@ -12,7 +12,7 @@ import {
   timeText,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, retryTopic } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, type MessageTrace, retryTopic } from '../../protocol/index.ts';
 import {
   type ExtFields,
   type JsonValue,
@@ -41,6 +41,7 @@ import {
   parseTopicStats,
   type QueueStats,
 } from './admin-types.ts';
+import { traceInCluster } from './message-trace.ts';
 
 /** The settings of an AdminClient. */
 export interface AdminClientOptions extends ClosableOptions {}
@@ -439,6 +440,18 @@ export class AdminClient extends Closable {
       true,
     );
     return messages.filter((message) => message.properties.get(PropertyName.UNIQ_KEY) === msgId);
+  }
+
+  /**
+   * Tells what has happened to the messages with a key or id, on all brokers and for each group. Clients need no
+   * tracing for it. Without `topic`, all topics are searched. A broker that fails is named in `notes`.
+   * @throws as `clusterInfo`
+   */
+  async traceMessage(key: string, topic?: string): Promise<MessageTrace> {
+    checkArgument('key', key, is.text);
+    if (topic !== undefined) checkArgument('topic', topic, is.text);
+    const cluster = await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true });
+    return traceInCluster(this.client, json(cluster), key, topic);
   }
 
   /**

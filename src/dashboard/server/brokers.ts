@@ -145,7 +145,9 @@ export class Brokers {
     }
     const requests = new AdminRequests((...request) => this.#clientOf(visitor).invoke(...request));
     const copies = group.copies.map((copy) => copy.address);
-    const value = await javaPart({ requests, address, copies }, part, input, visitor).catch(asRefusal);
+    const value = await javaPart({ requests, name: group.name, address, copies }, part, input, visitor).catch(
+      asRefusal,
+    );
     if (value === undefined) throw new NoAnswer(NO_PARTS);
     return value as Part<Name>;
   }

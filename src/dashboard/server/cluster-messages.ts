@@ -1,5 +1,6 @@
 // Finds, shows and sends messages on all brokers. The work on a single broker is done by the functions in parts.ts.
 
+import { traceWith } from '../../client/index.ts';
 import type { MessageDetail, MessageList, MessageRow, Sent, Waiting, WaitingList } from '../api.ts';
 import { type Answer, named } from './brokers.ts';
 import type { SiteCall } from './call.ts';
@@ -84,8 +85,23 @@ function labelled<Row extends MessageRow>(row: Row, broker: string | undefined):
 }
 
 export async function message(call: SiteCall): Promise<MessageDetail> {
-  const { label, value } = await call.brokers.one(call, 'message');
-  return labelled(value, label);
+  const { label, name, value } = await call.brokers.one(call, 'message');
+  const { sentTo: topic = value.place.topic, ...detail } = value;
+  const trace = await traceWith(detail.id, async (key) => {
+    const input = call.input.with({ topic, key });
+    const { answers, missing } = await call.brokers.all({ ...call, input }, 'trace').catch((error) => {
+      if (error instanceof Refusal) return { answers: [], missing: [{ broker: name, reason: error.message }] };
+      throw error;
+    });
+    const silent = missing.map(({ broker, reason }) => ({ brokerName: broker, messages: [], notes: [reason] }));
+    return [...answers.map((one) => ({ ...one.value, brokerName: one.name })), ...silent];
+  });
+  const pending = ['waiting', 'in-flight', 'retrying'];
+  const groups = trace.messages[0]?.groups.map(({ group, state }) => ({
+    name: group,
+    passed: !pending.includes(state),
+  }));
+  return { ...labelled(detail, label), groups: groups ?? [], trace };
 }
 
 export async function body(call: SiteCall): Promise<{ base64: string }> {

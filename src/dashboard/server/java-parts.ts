@@ -2,6 +2,7 @@
 // requests are enough for the queues of one topic and for its messages. Messages are read the way mqadmin reads them,
 // and no group's offset moves.
 
+import { askForTrace } from '../../client/index.ts';
 import { decodeMessages, PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -17,6 +18,7 @@ import type { Visitor } from './visitor.ts';
 export interface JavaBroker {
   /** These requests are signed with the visitor's key. */
   readonly requests: AdminRequests;
+  readonly name: string;
   readonly address: string;
   /** The addresses of all brokers of its group, any of which an offset id may name. */
   readonly copies: readonly string[];
@@ -26,6 +28,16 @@ export interface JavaBroker {
 export async function javaPart(broker: JavaBroker, part: PartName, input: Input, visitor: Visitor): Promise<unknown> {
   const call = { input, visitor, shelf: shelfAt(broker) };
   if (part === 'message') return message(call);
+  if (part === 'trace') {
+    const found = await askForTrace(
+      broker.name,
+      (request, fields, allowed) => broker.requests.ask(broker.address, request, fields, { allowed }),
+      input.required('key'),
+      input.required('topic'),
+    );
+    for (const one of found.messages) one.groups = one.groups.filter(({ group }) => visitor.sees('Group', group));
+    return found;
+  }
   if (part === 'body') return body(call);
   if (part === 'messages') return (input.text('topic') ?? input.text('id')) === undefined ? undefined : search(call);
   return part === 'topic' ? topic(broker, input.required('name'), visitor) : undefined;
@@ -95,16 +107,6 @@ function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
         { allowed: [ResponseCode.SYSTEM_ERROR] },
       );
       return answer.code === ResponseCode.SUCCESS ? answer.body : undefined;
-    },
-    groupsOf: async (topic) =>
-      (await requests.json<{ groupList?: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }))?.groupList ??
-      [],
-    async offsetOf(consumerGroup, topic, queueId) {
-      const fields = { consumerGroup, topic, queueId, setZeroIfNotFound: false };
-      const { ext } = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', fields, {
-        allowed: [ResponseCode.QUERY_NOT_FOUND],
-      });
-      return Number(ext['offset'] ?? -1);
     },
   };
 }

@@ -8,7 +8,7 @@ import type { Call } from './call.ts';
 import { send } from './changes.ts';
 import { resend } from './dead-letters.ts';
 import { type Input, Refusal } from './input.ts';
-import { body, message } from './message-detail.ts';
+import { body, message, trace } from './message-detail.ts';
 import { messages } from './message-search.ts';
 import type { RateHistory } from './rate-history.ts';
 import { shelfOf } from './shelf.ts';
@@ -23,6 +23,7 @@ interface Table {
   topic: typeof topic;
   messages: typeof messages;
   message: typeof message;
+  trace: typeof trace;
   body: typeof body;
   waiting: typeof waiting;
   send: typeof send;
@@ -32,7 +33,7 @@ interface Table {
 export type PartName = keyof Table;
 export type Part<Name extends PartName> = Awaited<ReturnType<Table[Name]>>;
 
-const TABLE: Table = { log, pulse, topics, topic, messages, message, body, waiting, send, resend };
+const TABLE: Table = { log, pulse, topics, topic, messages, message, trace, body, waiting, send, resend };
 const MAX_RUNNING = 64;
 
 export class Parts {

@@ -1,10 +1,10 @@
 // Defines `Shelf`, the interface through which searches read one broker's messages. This file implements it on the
 // store of a broker in this process, and java-parts.ts implements it with requests to a Java broker.
 
-import type { BrokerContext } from '../../broker/index.ts';
-import { decodeMessages, type StoredMessage } from '../../message/index.ts';
+import { type BrokerContext, isRecall, Search } from '../../broker/index.ts';
+import type { StoredMessage } from '../../message/index.ts';
 import type { Place } from '../api.ts';
-import type { Input } from './input.ts';
+import { type Input, Refusal } from './input.ts';
 import { type Found, readFrom } from './records.ts';
 import type { Visitor } from './visitor.ts';
 
@@ -18,9 +18,6 @@ export interface Shelf {
   indexed(topic: string, by: 'id' | 'key', key: string, count: number): Promise<StoredMessage[]>;
   /** Returns what looks like a record at the place that an offset id names. */
   recordAt(id: { address: string; offset: number }): Promise<Uint8Array | undefined>;
-  groupsOf(topic: string): Promise<readonly string[]>;
-  /** Returns -1 if the group has no offset in the queue. */
-  offsetOf(group: string, topic: string, queue: number): Promise<number>;
 }
 
 export interface ShelfCall {
@@ -29,7 +26,8 @@ export interface ShelfCall {
   readonly shelf: Shelf;
 }
 
-export function shelfOf({ clock, offsets, store, topics }: BrokerContext): Shelf {
+export function shelfOf(context: BrokerContext): Shelf {
+  const { clock, store, topics } = context;
   return {
     async endsOf(topic) {
       const config = topics.select(topic);
@@ -43,19 +41,14 @@ export function shelfOf({ clock, offsets, store, topics }: BrokerContext): Shelf
       return readFrom(store, place);
     },
     offsetAt: async (topic, queue, time) => store.offsetInQueueByTime(topic, queue, time, 'LOWER'),
-    async indexed(topic, by, key, count) {
-      const { records } = await store.queryMessage(
-        topic,
-        key,
-        count,
-        0,
-        Number.MAX_SAFE_INTEGER,
-        by === 'id' ? 'U' : 'K',
-      );
-      return records.flatMap((record) => decodeMessages(record));
+    async indexed(topic, _by, key, count) {
+      const search = new Search(context);
+      const copies = (await search.copies(key, topic)).filter((copy) => copy.group === undefined && !isRecall(copy));
+      if (!search.isComplete && copies.length === 0) throw new Refusal(503, [...search.notes].join(' '));
+      // A message that is not in its topic yet is listed with its newest copy.
+      const newest = new Map(copies.map((copy) => [copy.messageId, copy]));
+      return copies.filter((copy) => copy.topic === topic || newest.get(copy.messageId) === copy).slice(-count);
     },
     recordAt: ({ offset }) => store.recordAt(offset),
-    groupsOf: async (topic) => offsets.groupsOf(topic),
-    offsetOf: async (group, topic, queue) => offsets.query(group, topic, queue),
   };
 }

@@ -54,17 +54,17 @@ export class Visitor {
   }
 
   sees(type: Need['type'], name: string): boolean {
-    return this.#has(needOf(type, name, SEE));
+    return this.has(needOf(type, name, SEE));
   }
 
   /** Reading a delayed or half message needs the permission for the topic that it was sent to. */
   reads({ topic, properties }: StoredMessage): boolean {
     const name = (WAITING_TOPICS.has(topic) && properties.get(PropertyName.REAL_TOPIC)) || topic;
-    return this.#has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
+    return this.has(topicNeed(name, READ, properties.get(PropertyName.ORIGIN_GROUP)));
   }
 
   readsTopic(topic: string): boolean {
-    return this.#has(topicNeed(topic, READ));
+    return this.has(topicNeed(topic, READ));
   }
 
   requireSight(type: Need['type'], name: string): void {
@@ -73,7 +73,7 @@ export class Visitor {
 
   requireMessages(topic: string): void {
     const need = topicNeed(topic, READ);
-    if (!this.#has(need)) throw this.#lacks(need);
+    if (!this.has(need)) throw this.#lacks(need);
   }
 
   /**
@@ -86,7 +86,7 @@ export class Visitor {
       if (this.#access.refusal(this.user!, [need], ip, 'dashboard') !== undefined) throw this.#lacks(need);
   }
 
-  #has(need: Need): boolean {
+  has(need: Need): boolean {
     const user = this.user ?? '';
     return (
       this.#access.allows(user, need, this.ip) &&

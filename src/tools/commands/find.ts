@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ReceivedMessage } from '../../client/index.ts';
+import type { MessageTrace } from '../../protocol/index.ts';
 import { quietLogger } from '../client-side.ts';
 import type { QueueRange } from '../cluster.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
@@ -21,9 +22,9 @@ const DEFAULT_LIMIT = 64;
 const OFFSET_ID = /^([\dA-F]{16}|[\dA-F]{40})000[\dA-F]{13}$/i;
 
 export function addFind(program: Command): void {
-  clusterCommand(program, 'find', 'Print the messages that have a key, an id or an offset.', {
+  clusterCommand(program, 'find', 'Print the messages that have a key, an id or an offset, and their state.', {
     notes:
-      'To find nothing is no failure. A broker returns at most maxMsgsNumBatch (64) messages for a key.\nA line on standard error says if there may be more than are printed.',
+      'Messages that are still timed, delayed or in a transaction are found too.\nTo find nothing is no failure. A broker returns at most maxMsgsNumBatch (64) messages for a key.\nA line on standard error says if there may be more than are printed.',
     examples: ['gantry find orders order-1017', 'gantry find orders --queue 3 --offset 1200'],
   })
     .argument('<topic>', 'topic to search')
@@ -47,8 +48,26 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
       : queues
           .filter(({ queueId }) => queueId === (queue ?? queueId))
           .map((one) => cluster.read(one, offset, offset + 1));
-  const messages = (await Promise.all(searches)).flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
-  printMessages(messages, cluster.options.json);
+  const messages = (await Promise.all(searches)).flat();
+  const traces: MessageTrace[] = [];
+  for (const wanted of key === undefined ? messages.map(({ msgId }) => msgId) : [key])
+    traces.push(await traceOf(cluster, queues[0]!, wanted));
+  const fates = traces.flatMap((trace) => trace.messages);
+  const notes = new Set(traces.flatMap((trace) => trace.notes.map(({ brokerName, text }) => `${brokerName}: ${text}`)));
+  for (const note of notes) quietLogger.warn(safeText(note));
+  // A message that is not in its topic is printed as it lies in the topic in which it waits, or has waited.
+  const { count, since = 0, until = Number.MAX_SAFE_INTEGER } = options;
+  for (const { brokerName, offsetMsgId } of fates.filter(({ state }) => state !== 'visible').slice(-count)) {
+    const queue = queues.find((one) => one.brokerName === brokerName);
+    const found =
+      queue === undefined ? [] : cluster.messagesIn(await recordAt(cluster, queue, offsetMsgId), brokerName);
+    messages.push(...found.filter(({ storeTimestamp }) => storeTimestamp >= since && storeTimestamp <= until));
+  }
+  printMessages(
+    messages.sort((a, b) => a.storeTimestamp - b.storeTimestamp),
+    cluster.options.json,
+    fates,
+  );
 }
 
 /** A Java broker compares only hashes, so every result is checked here. */
@@ -83,13 +102,33 @@ async function search(
     );
   }
   if (found.length > 0 || !OFFSET_ID.test(key)) return found.slice(-count);
-  // The address in the id is not used: the broker may have moved, or the text may only look like an id.
-  const offset = Number.parseInt(key.slice(-16), 16);
-  const { body } = await cluster.ask(
-    address,
-    'VIEW_MESSAGE_BY_ID',
-    { topic, offset },
-    { allowed: [ResponseCode.SYSTEM_ERROR] },
-  );
-  return matching(body);
+  return matching(await recordAt(cluster, { address, topic }, key));
+}
+
+/** The address in the id is not used: the broker may have moved, or the text may only look like an id. */
+async function recordAt(
+  cluster: Cluster,
+  { address, topic }: Pick<QueueRange, 'address' | 'topic'>,
+  id: string,
+): Promise<Uint8Array> {
+  const { ResponseCode } = await import('../../remoting/index.ts');
+  const fields = { topic, offset: Number.parseInt(id.slice(-16), 16) };
+  return (await cluster.ask(address, 'VIEW_MESSAGE_BY_ID', fields, { allowed: [ResponseCode.SYSTEM_ERROR] })).body;
+}
+
+async function traceOf(
+  cluster: Cluster,
+  { address, brokerName, topic }: QueueRange,
+  key: string,
+): Promise<MessageTrace> {
+  if (cluster.onlyAddress === undefined) return cluster.admin.traceMessage(key, topic);
+  const { askForTrace, traceWith } = await import('../../client/index.ts');
+  return traceWith(key, async (wanted) => [
+    await askForTrace(
+      brokerName,
+      (request, fields, allowed) => cluster.ask(address, request, fields, { allowed }),
+      wanted,
+      topic,
+    ),
+  ]);
 }

@@ -2,7 +2,10 @@ import type { Command } from 'commander';
 import { timeText } from '../../common/index.ts';
 import { TRACE_TOPIC } from '../../protocol/index.ts';
 import { quietLogger } from '../client-side.ts';
-import { type Cluster, figure, onCluster, printRows } from './cluster-command.ts';
+import { failureLine } from '../exit.ts';
+import { type Column, facts, print, printJson, safeText, table } from '../output/index.ts';
+import { fateFacts } from '../output/messages.ts';
+import { type Cluster, figure, onCluster } from './cluster-command.ts';
 import { clientCommand, helpText } from './frame.ts';
 
 /** Says at which position a kind of trace record has each of the fields that are printed. */
@@ -14,6 +17,9 @@ interface Layout {
   readonly costMs?: number;
   readonly result?: number;
 }
+
+type ClientEvent = { event: string } & Record<'atMs' | 'costMs', number | undefined> &
+  Record<'group' | 'result', string | undefined>;
 
 /** RocketMQ's TraceDataEncoder ends each field with the byte 1, and each record with the byte 2. */
 const FIELD_END = '\u0001';
@@ -31,22 +37,63 @@ const RESULTS = new Map([
   ['false', 'failed'],
 ]);
 
+const COLUMNS: ReadonlyArray<Column<ClientEvent>> = [
+  { title: 'TIME', text: (row) => timeText(row.atMs) },
+  { title: 'EVENT', text: (row) => row.event },
+  { title: 'GROUP', text: (row) => row.group ?? '-' },
+  { title: 'RESULT', text: (row) => row.result ?? '-' },
+  figure('MS', (row) => row.costMs),
+];
+
 export function addTrace(program: Command): void {
-  clientCommand(program, 'trace <msgId>', 'Print what clients with enableMsgTrace have noted about a message.')
+  clientCommand(program, 'trace <msgId>', 'Print what has happened to a message, and what each group did with it.')
+    .option('--topic <topic>', 'search only this topic (default: all); a Java broker needs it')
     .option('--trace-topic <topic>', "the clients' customizedTraceTopic", TRACE_TOPIC)
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
       helpText({
-        failsIf: 'there is no trace topic, or a server refused or did not answer',
-        examples: ['gantry trace 7F00000100002A9F0000000000000000'],
+        notes:
+          'A key can stand in place of the id. Clients need no tracing; what those with enableMsgTrace have noted follows.\nLines on standard error say what a broker could not find out. To find nothing is no failure.',
+        failsIf: 'no name server answers',
+        examples: ['gantry trace 7F00000100002A9F0000000000000000', 'gantry trace order-1017 --topic orders'],
       }),
     )
     .action(onCluster(trace));
 }
 
-async function trace(cluster: Cluster, msgId: string, { traceTopic }: { traceTopic: string }): Promise<void> {
-  const messages = await cluster.admin.queryMessage(traceTopic, msgId, { maxNum: MAX_TRACE_MESSAGES });
+async function trace(cluster: Cluster, key: string, options: { topic?: string; traceTopic: string }): Promise<void> {
+  const { messages, notes } = await cluster.admin.traceMessage(key, options.topic);
+  const rows = await clientEvents(cluster, messages.length === 1 ? messages[0]!.msgId : key, options.traceTopic);
+  for (const { brokerName, text } of notes) quietLogger.warn(safeText(`${brokerName}: ${text}`));
+  if (cluster.options.json) {
+    const fates = messages.map((one) => ({ event: 'fate', ...one }));
+    return printJson([...rows, ...fates, ...notes.map((note) => ({ event: 'note', ...note }))]);
+  }
+  const blocks = messages.map((fate) =>
+    facts([
+      ['message', `${fate.msgId} of topic ${fate.topic}`],
+      ...fate.events.map(
+        ({ atMs, brokerName, group, kind }) =>
+          ['stored', `${timeText(atMs)} on ${brokerName}: ${kind}${group ? ` (${group})` : ''}`] as const,
+      ),
+      ...fateFacts(fate),
+    ]),
+  );
+  if (rows.length > 0) blocks.push(table(rows, COLUMNS));
+  print(blocks.join('\n\n') || 'No trace of this message.');
+}
+
+/** Returns what clients with enableMsgTrace have noted. */
+async function clientEvents(cluster: Cluster, msgId: string, traceTopic: string): Promise<ClientEvent[]> {
+  const messages = await cluster.admin
+    .queryMessage(traceTopic, msgId, { maxNum: MAX_TRACE_MESSAGES })
+    .catch((error) => {
+      // The default topic exists only with traceTopicEnable.
+      if (error.code !== 'NO_ROUTE' || traceTopic !== TRACE_TOPIC)
+        quietLogger.warn(`${traceTopic} was not read: ${failureLine(error)}`);
+      return [];
+    });
   if (messages.length >= MAX_TRACE_MESSAGES)
     quietLogger.warn(
       `a broker returns only the newest ${MAX_TRACE_MESSAGES} trace messages, so early events may be missing`,
@@ -71,12 +118,5 @@ async function trace(cluster: Cluster, msgId: string, { traceTopic }: { traceTop
         };
       }),
   );
-  rows.sort((a, b) => (a.atMs ?? Number.MAX_VALUE) - (b.atMs ?? Number.MAX_VALUE));
-  printRows(cluster, rows, 'No trace of this message.', [
-    { title: 'TIME', text: (row) => timeText(row.atMs) },
-    { title: 'EVENT', text: (row) => row.event },
-    { title: 'GROUP', text: (row) => row.group ?? '-' },
-    { title: 'RESULT', text: (row) => row.result ?? '-' },
-    figure('MS', (row) => row.costMs),
-  ]);
+  return rows.sort((a, b) => (a.atMs ?? Number.MAX_VALUE) - (b.atMs ?? Number.MAX_VALUE));
 }

@@ -2,6 +2,7 @@
 
 import type { ReceivedMessage } from '../../client/index.ts';
 import { timeText } from '../../common/index.ts';
+import type { MessageFate } from '../../protocol/index.ts';
 import { facts } from './table.ts';
 import { print, printJson } from './text.ts';
 
@@ -26,12 +27,23 @@ export function messageJson(message: ReceivedMessage): object {
   };
 }
 
-export function printMessages(messages: readonly ReceivedMessage[], json: boolean | undefined): void {
-  if (json) return printJson(messages.map(messageJson));
-  print(messages.length === 0 ? 'No messages.' : messages.map(messageText).join('\n\n'));
+export function printMessages(
+  messages: readonly ReceivedMessage[],
+  json: boolean | undefined,
+  fates: readonly MessageFate[] = [],
+): void {
+  const fateOf = ({ msgId }: ReceivedMessage) => fates.find((fate) => fate.msgId === msgId);
+  if (json) return printJson(messages.map((one) => ({ ...messageJson(one), fate: fateOf(one) })));
+  print(messages.length === 0 ? 'No messages.' : messages.map((one) => messageText(one, fateOf(one))).join('\n\n'));
 }
 
-function messageText(message: ReceivedMessage): string {
+/** Returns the state of a message and of each of its groups, for `facts`. */
+export function fateFacts({ groups, state, text }: MessageFate): Array<[string, string]> {
+  const lines = groups.map((one): [string, string] => ['group', `${one.group}: ${one.text}`]);
+  return [['state', state === 'visible' && groups.length === 0 ? `${text}; no group reads the topic` : text], ...lines];
+}
+
+function messageText(message: ReceivedMessage, fate: MessageFate | undefined): string {
   const { brokerName, queueId } = message.queue;
   return facts([
     ['id', message.msgId],
@@ -43,5 +55,6 @@ function messageText(message: ReceivedMessage): string {
     ['retries', message.reconsumeTimes > 0 ? String(message.reconsumeTimes) : undefined],
     ['properties', JSON.stringify(Object.fromEntries(message.properties))],
     ['body', message.text()],
+    ...(fate === undefined ? [] : fateFacts(fate)),
   ]);
 }

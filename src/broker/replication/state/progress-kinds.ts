@@ -46,6 +46,7 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
     progress('groupStarts', 'starts of groups', offsets.starts),
     offsetKind(deps),
     progress('resets', 'pending resets', offsets.pendingResets),
+    progress('groupHistory', 'history of groups', offsets.history),
     {
       name: 'drain',
       title: 'drain',

@@ -1,9 +1,9 @@
 import { useState } from 'preact/hooks';
 import type { MessageDetail, Place, RecordField } from '../../api.ts';
 import { BrokerBadge, Card, Facts, Failure, Heading, Name, Progress } from '../parts/basics.tsx';
+import { Fate } from '../parts/fate.tsx';
 import { Change } from '../parts/forms.tsx';
 import { ResendForm } from '../parts/send.tsx';
-import { Table } from '../parts/table.tsx';
 import { get, useRead } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { bytes, dateTime, indented, t, visible } from '../text.ts';
@@ -33,6 +33,7 @@ export function MessagePage({ query }: { query: Query }) {
           </Change>
         )}
       </Heading>
+      <Fate trace={data.trace} />
       <div class="columns">
         <Body message={data} />
         <Card title={t('Properties')}>
@@ -46,24 +47,6 @@ export function MessagePage({ query }: { query: Query }) {
               [t('Stored'), dateTime(data.storedAt)],
               [t('Producer'), data.bornHost],
               [t('Retries'), data.retries],
-            ]}
-          />
-        </Card>
-        <Card title={t('Groups')}>
-          <Table
-            rows={data.groups}
-            id={(row) => row.name}
-            empty="No group reads this topic."
-            columns={[
-              { title: 'Group', cell: (row) => <Name of="group" name={row.name} /> },
-              {
-                title: 'Offset',
-                cell: ({ passed }) => (
-                  <span class={`badge ${passed ? 'good' : ''}`}>
-                    {t(passed ? 'past this message' : 'not past it yet')}
-                  </span>
-                ),
-              },
             ]}
           />
         </Card>

@@ -1,0 +1,123 @@
+// Decides what one copy of a message shows about one group.
+//
+//   minOffset ... committed offset ... next to deliver ... maxOffset
+//     skipped, filtered, │ skipped, filtered │  waiting
+//     popped or passed   │ or in flight      │
+
+import { buildSubscription } from '../../filter/index.ts';
+import { propertiesText, reviveTimeOf } from '../../message/index.ts';
+import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC } from '../../protocol/index.ts';
+import type { BrokerContext } from '../broker-context.ts';
+import { memberFilter, passes } from '../filter/member-filters.ts';
+import { bindTopicOf } from '../lite/lite-metadata.ts';
+import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
+import { type HistoryStep, MAX_STEPS } from '../offset/group-history.ts';
+import { lastPull } from '../offset/group-positions.ts';
+import type { Copy } from './copies.ts';
+import { findOpenPop } from './open-pop.ts';
+
+type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
+
+export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
+
+/** `copy` is in its own topic, or is a retry or dead letter of the group. */
+export async function groupVerdict(context: BrokerContext, copy: Copy, group: string): Promise<Verdict> {
+  const { consumers, groups, locks, offsets, pop, schedule, store } = context;
+  const { topic, queueId, queueOffset, sentTo, storeTimestamp } = copy;
+  const config = groups.find(group);
+  if (copy.group !== undefined && isDeadLetterTopic(topic)) {
+    const to = config?.consumeMessageOrderly || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
+    const retry = Math.max(0, copy.reconsumeTimes - 1);
+    return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry replay ${group}${to}` };
+  }
+  if (topic === SCHEDULE_TOPIC) return { state: 'retrying', atMs: storeTimestamp + schedule.delayOf(queueId + 1) };
+  const members = consumers.find(group);
+  if (
+    members?.isBroadcasting ??
+    (offsets.find(broadcastGroup(group), topic) && !offsets.find(group, topic)?.committed.size)
+  )
+    return unknown('The members of a broadcasting group keep their offsets themselves.');
+  if (config !== undefined && bindTopicOf(config) !== undefined) return unknown('The group reads lite topics.');
+
+  const committed = offsets.query(group, topic, queueId);
+  const pulled = lastPull(context, group, topic, queueId);
+  const ordered = offsets.hasReset(group, topic, queueId) ? undefined : pop.order.lastPop(topic, group, queueId);
+  const held = pop.queues.find(topic, group, queueId)?.open.upTo(queueOffset) ?? [];
+  const clientAt = (address: string | undefined): string | undefined =>
+    [...(members?.channels.values() ?? [])].find(({ channel }) => channel.remoteAddress === address)?.clientId ??
+    address;
+  if (queueOffset >= committed && ordered?.offsets.includes(queueOffset)) {
+    const [atMs, retry] = [ordered.hiddenUntil(queueOffset), ordered.consumed?.get(queueOffset) ?? 0];
+    if (atMs === undefined) return { state: 'passed', retry };
+    const client = clientAt(held.find(({ popTime }) => popTime === ordered.popTime)?.address);
+    if (atMs > context.clock.now()) return { state: 'in-flight', atMs, client, retry };
+  }
+  const next = Math.max(pop.nextOffset(topic, group, queueId), pulled?.offset ?? 0);
+  const isUnread = queueOffset >= next;
+  const reads = members?.subscriptions.has(sentTo) ?? false;
+  // A message that the filter rejects wakes no waiting request, so the group's offset may stay before it for a while.
+  const skip = isUnread && !reads ? undefined : skipOf(context, copy, group, isUnread);
+  if (skip !== undefined) return skip;
+  if (isUnread) {
+    const ahead = Math.max(0, queueOffset - Math.max(committed, store.minOffsetInQueue(topic, queueId)));
+    const absent = reads ? undefined : 'No member that subscribes to the topic is connected.';
+    return { state: 'waiting', ahead, reason: config?.consumeEnable === false ? 'The group is suspended.' : absent };
+  }
+  if (queueOffset >= committed && pulled !== undefined) return { state: 'in-flight', client: clientAt(pulled.address) };
+
+  // A pop that only memory has keeps the committed offset before its messages.
+  const unstored = queueOffset >= committed ? held.at(-1) : undefined;
+  const { open, isCertain } = await findOpenPop(context, copy, group);
+  if (open === undefined && unstored)
+    return { state: 'in-flight', atMs: unstored.untilMs, client: clientAt(unstored.address) };
+  if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
+  if (open === undefined) return { state: 'passed' };
+  const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
+  const known = held.find(({ popTime }) => popTime === open.popTime);
+  if (atMs > context.clock.now() && !known?.hasFailed)
+    return { state: 'in-flight', atMs, sinceMs, client: clientAt(known?.address) };
+  return { state: 'retrying', atMs, sinceMs, retry: copy.reconsumeTimes + (open.suspend ? 0 : 1) };
+}
+
+/** Returns why the group did not, or will not, get the copy. The result is undefined if no reason is known. */
+function skipOf(
+  { consumers, offsets }: BrokerContext,
+  copy: Copy,
+  group: string,
+  isUnread: boolean,
+): Verdict | undefined {
+  const { topic, queueId, queueOffset } = copy;
+  const { steps, began } = offsets.history.of(`${topic}@${group}`);
+  const isAtOrAfter = (offset: number | undefined): boolean => offset !== undefined && queueOffset >= offset;
+  // The last step that put the group at or before the copy, or that moved it past the copy, decides.
+  const step = steps.findLast(
+    ({ from, offsets }) =>
+      isUnread ||
+      (from === undefined
+        ? isAtOrAfter(offsets[queueId] ?? 0)
+        : isAtOrAfter(offsets[queueId]) || isAtOrAfter(from[queueId])),
+  );
+  if (!isUnread) {
+    if (step?.from !== undefined && !isAtOrAfter(step.offsets[queueId]))
+      return { state: 'skipped-by-reset', atMs: step.atMs };
+    const startMs = offsets.starts.sinceMs(group, topic) ?? 0;
+    const isRewound = steps.some(({ from, offsets }) => from !== undefined && isAtOrAfter(offsets[queueId]));
+    if (!isAtOrAfter(began?.[queueId] ?? 0) && copy.storeTimestamp <= startMs && !isRewound)
+      return { state: 'before-start', atMs: startMs };
+    if (step === undefined && steps.length === MAX_STEPS) return unknown('The group has changed too often since then.');
+  }
+  const live = consumers.subscription(group, topic)?.data;
+  const filters: HistoryStep['filters'] = step?.filters.length ? step.filters : live ? [live] : [];
+  const bytes = Buffer.from(propertiesText(copy.properties));
+  const rejecting = filters.filter(
+    ({ subString, expressionType }) =>
+      !passes(memberFilter(buildSubscription(topic, subString, expressionType)), bytes, 0, bytes.length),
+  );
+  if (rejecting.length === 0 || copy.group !== undefined) return undefined;
+  if (rejecting.length === filters.length)
+    return { state: 'filtered', filter: rejecting.map(({ subString }) => subString).join('; ') };
+  if (isUnread || !step?.isUnprotected) return undefined;
+  return unknown(
+    'Only some members wanted the message, and it did not wait for them (gantrySubscriptionGracePeriodMs).',
+  );
+}

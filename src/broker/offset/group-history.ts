@@ -1,0 +1,80 @@
+// Records why a group's offset may be past a message that it never got (config/gantryGroupHistory.json): the group had a
+// filter, was reset, or began later. Only `gantry trace` reads this. It changes when subscriptions or offsets are
+// changed, and not while messages flow.
+
+import type { JsonObject } from '../../common/index.ts';
+import { groupAt } from '../../tables/index.ts';
+import { EntryTable } from '../entry-table.ts';
+
+/** The key is the queue id. */
+export type QueueOffsets = Record<number, number>;
+
+export interface Subscription {
+  readonly subString: string;
+  readonly expressionType: string;
+}
+
+/** A change of the members' subscriptions, or a reset. */
+export interface HistoryStep {
+  readonly atMs: number;
+  /** The group went on at these offsets. A missing queue stands for offset 0, unless the step is a reset. */
+  readonly offsets: QueueOffsets;
+  /** Only a reset has this: the offsets before it. */
+  readonly from?: QueueOffsets;
+  /** The different subscriptions of the members from then on. The list is empty if they are not known. */
+  readonly filters: readonly Subscription[];
+  /** Whether a message that only some members want could be skipped, because their grace period was over. */
+  readonly isUnprotected?: boolean | undefined;
+}
+
+export interface TopicHistory {
+  /** The oldest first. */
+  readonly steps: readonly HistoryStep[];
+  /** Where the group began, for the queues in which that was not at 0. */
+  readonly began?: QueueOffsets;
+}
+
+/** Only the newest steps are kept. */
+export const MAX_STEPS = 16;
+
+/** The key is `topic@group`. */
+export class GroupHistory extends EntryTable {
+  of(key: string): TopicHistory {
+    const entry = this.entry(key) as TopicHistory | undefined;
+    return Array.isArray(entry?.steps) ? entry : { steps: [] };
+  }
+
+  /** Notes the subscriptions of a group's members, unless they are known already. */
+  subscribed(key: string, filters: Subscription[], isUnprotected: boolean, offsets: () => QueueOffsets): void {
+    const last = this.of(key).steps.at(-1);
+    const textOf = (list: readonly Subscription[] = []): string => `${list.map(({ subString }) => subString).sort()}`;
+    if (textOf(last?.filters) === textOf(filters) && (last?.isUnprotected ?? false) === isUnprotected) return;
+    // The first filter that is known is assumed for all earlier messages too.
+    const step = { atMs: this.deps.clock.now(), offsets: last === undefined ? {} : offsets(), filters };
+    this.#add(key, isUnprotected ? { ...step, isUnprotected } : step);
+  }
+
+  reset(key: string, from: QueueOffsets, offsets: QueueOffsets): void {
+    this.#add(key, { filters: [], ...this.of(key).steps.at(-1), atMs: this.deps.clock.now(), from, offsets });
+  }
+
+  began(key: string, queueId: number, offset: number): void {
+    const history = this.of(key);
+    this.#put(key, { ...history, began: { ...history.began, [queueId]: offset } });
+  }
+
+  remove(isChosen: (topic: string, group: string) => boolean): void {
+    for (const key of this.keys())
+      if (isChosen(key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1))) this.adoptEntry(key, undefined);
+  }
+
+  #add(key: string, step: HistoryStep): void {
+    const history = this.of(key);
+    this.#put(key, { ...history, steps: [...history.steps, step].slice(-MAX_STEPS) });
+  }
+
+  /** The table is saved with the offsets, every few seconds. */
+  #put(key: string, history: TopicHistory): void {
+    this.adoptEntry(key, history as unknown as JsonObject);
+  }
+}

@@ -1,0 +1,161 @@
+// Asks all brokers what has happened to a message, and joins their answers (docs/design/delivery.md). The copies of one
+// message can be on several brokers, because a client may send a retry or a dead letter to any of them.
+
+import { countOf, errorText, timeText } from '../../common/index.ts';
+import { decodeMessages, PropertyName } from '../../message/index.ts';
+import {
+  type BrokerTrace,
+  BUILT_IN_GROUP,
+  type GroupFinding,
+  type MessageFate,
+  type MessageFinding,
+  type MessageTrace,
+} from '../../protocol/index.ts';
+import {
+  type ExtFields,
+  type JsonValue,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+} from '../../remoting/index.ts';
+import { expectSuccess } from '../connection/client-errors.ts';
+import type { ClientInstance } from '../connection/client-instance.ts';
+import { jsonField } from '../message/queue-json.ts';
+import { parseClusterInfo } from './admin-types.ts';
+
+/** Sends a request to one broker. @throws for an answer that is neither a success nor `allowed` */
+type Ask = (request: keyof typeof RequestCode, fields: ExtFields, allowed: number[]) => Promise<RemotingResponse>;
+
+/** If brokers report different states for a message, the one that comes first here holds. */
+const STATES = ['visible', 'recalled', 'scheduled', 'transaction-open', 'transaction-parked', 'rolled-back', 'unknown'];
+const MAX_MESSAGES = 64;
+const OFFSETS_ONLY = 'This broker is RocketMQ or an older Gantry. It tells only of visible messages and offsets.';
+const ONLY_PAST = 'The offset of the group is past the message, but this broker does not tell why.';
+
+/** @param cluster the name server's answer to GET_BROKER_CLUSTER_INFO */
+export function traceInCluster(
+  client: ClientInstance,
+  cluster: JsonValue,
+  key: string,
+  topic?: string,
+): Promise<MessageTrace> {
+  const { brokers } = parseClusterInfo(cluster);
+  const gone = ['gantryLostBrokers', 'gantryStoppedBrokers'].flatMap((field) => jsonField(cluster, field) ?? []);
+  const names = new Set([...Object.keys(brokers), ...gone.map((one) => String(jsonField(one, 'brokerName')))]);
+  const ask = async (brokerName: string, wanted: string): Promise<BrokerTrace> => {
+    // The master has the lowest id.
+    const [address] = Object.values(brokers[brokerName]?.brokerAddrs ?? {});
+    if (address === undefined) return { brokerName, messages: [], notes: ['This broker is not running.'] };
+    const invoke: Ask = async (request, fields, allowed) => {
+      const response = await client.invokeBroker(address, RequestCode[request], fields);
+      return allowed.includes(response.code) ? response : expectSuccess(request, address, response);
+    };
+    return askForTrace(brokerName, invoke, wanted, topic);
+  };
+  return traceWith(key, (wanted) => Promise.all([...names].sort().map((name) => ask(name, wanted))));
+}
+
+/** @param ask returns the answers of all brokers for a key or id */
+export async function traceWith(key: string, ask: (key: string) => Promise<BrokerTrace[]>): Promise<MessageTrace> {
+  let answers = await ask(key);
+  // An offset id names a single record. Its other copies are found by the id that the producer gave.
+  const named = answers.flatMap(({ messages }) => messages).find((one) => one.offsetMsgId === key.toUpperCase());
+  const again = named === undefined || named.msgId === named.offsetMsgId ? [] : await ask(named.msgId);
+  if (again.some(({ messages }) => messages.length > 0)) answers = again;
+  const byId = new Map<string, MessageFinding[]>();
+  for (const one of answers.flatMap(({ messages }) => messages)) {
+    const id = `${one.topic} ${one.msgId}`;
+    byId.set(id, [...(byId.get(id) ?? []), one]);
+  }
+  return {
+    messages: Array.from(byId.values(), joined).sort((a, b) => (a.events[0]?.atMs ?? 0) - (b.events[0]?.atMs ?? 0)),
+    notes: answers.flatMap(({ brokerName, notes }) => notes.map((text) => ({ brokerName, text }))),
+  };
+}
+
+function joined(findings: MessageFinding[]): MessageFate {
+  const best = STATES.flatMap((state) => findings.filter((one) => one.state === state))[0] ?? findings[0]!;
+  const ofGroups = findings.flatMap(({ groups }) => groups).sort((a, b) => a.sinceMs - b.sinceMs);
+  const groups = [...new Set(ofGroups.map(({ group }) => group))].sort().map((name) => {
+    const own = ofGroups.filter(({ group }) => group === name);
+    // The newest copy decides. But if the group was moved back to an earlier copy, that one will be delivered again.
+    const { sinceMs, ...fate } = own.findLast(({ state }) => state === 'waiting') ?? own.at(-1)!;
+    return { ...fate, text: withReason(groupText(fate), fate.reason) };
+  });
+  const events = findings.flatMap((one) => one.events).sort((a, b) => a.atMs - b.atMs);
+  return { ...best, text: withReason(messageText(best), best.reason), events, groups };
+}
+
+const withReason = (text: string, reason?: string): string => (reason === undefined ? text : `${text}. ${reason}`);
+
+function messageText({ state, atMs, checks = 0 }: MessageFinding): string {
+  const texts: Partial<Record<typeof state, string>> = {
+    visible: `visible since ${timeText(atMs)}`,
+    scheduled: `due at ${timeText(atMs)}`,
+    'transaction-open': `transaction open, ${countOf(checks, 'check')}`,
+    'transaction-parked': `transaction parked after ${countOf(checks, 'check')}; see "gantry transactions"`,
+    'rolled-back': 'rolled back',
+    recalled: `recalled at ${timeText(atMs)}`,
+  };
+  return texts[state] ?? state;
+}
+
+function groupText({ state, atMs, retry, ahead = 0, client, filter, replay }: Omit<GroupFinding, 'sinceMs'>): string {
+  const [time, prefix] = [timeText(atMs), retry > 0 ? `retry ${retry}, ` : ''];
+  const texts: Partial<Record<typeof state, string>> = {
+    waiting: `${prefix}${countOf(ahead, 'message')} ahead`,
+    'in-flight': `${prefix}in flight${client ? ` at client ${client}` : ''}${atMs ? ` until ${time}` : ''}`,
+    retrying: `${prefix}due at ${time}`,
+    'dead-letter': `dead letter since ${time}; "${replay}" sends it again`,
+    filtered: `not matched by filter ${filter}`,
+    'skipped-by-reset': `${prefix}skipped by a reset at ${time}`,
+    'before-start': `skipped, because the group began at a later message at ${time}`,
+    passed: `${prefix}passed with no ${retry > 0 ? 'further ' : ''}failure known`,
+  };
+  return texts[state] ?? state;
+}
+
+/** Asks one broker. A broker that fails becomes a note. */
+export async function askForTrace(brokerName: string, ask: Ask, key: string, topic?: string): Promise<BrokerTrace> {
+  try {
+    // Under ACL, an older Gantry refuses a code that it doesn't know as a change of the cluster.
+    const unknown = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
+    const first = await ask('GANTRY_TRACE_MESSAGE', { key, topic }, unknown);
+    if (first.code === ResponseCode.SUCCESS) return jsonOf(first);
+    if (topic === undefined && first.code === ResponseCode.NO_PERMISSION)
+      return { brokerName, messages: [], notes: [`${first.remark}`] };
+    if (topic === undefined) return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic.`] };
+    return { brokerName, messages: await fromOffsets(brokerName, ask, key, topic), notes: [OFFSETS_ONLY] };
+  } catch (error) {
+    return { brokerName, messages: [], notes: [`There is no answer: ${errorText(error)}`] };
+  }
+}
+
+/** Finds out what RocketMQ's own requests can tell. */
+async function fromOffsets(brokerName: string, ask: Ask, key: string, topic: string): Promise<MessageFinding[]> {
+  const query = { topic, key, maxNum: MAX_MESSAGES, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
+  const { body } = await ask('QUERY_MESSAGE', query, [ResponseCode.QUERY_NOT_FOUND]);
+  const findings: MessageFinding[] = [];
+  let names: string[] | undefined;
+  for (const one of decodeMessages(body)) {
+    const { messageId: msgId, offsetMessageId: offsetMsgId, properties, queueId, storeTimestamp: atMs } = one;
+    // Java's index compares only hashes.
+    if (one.topic !== topic || !(msgId === key || properties.get(PropertyName.KEYS)?.split(' ').includes(key)))
+      continue;
+    names ??= jsonOf<{ groupList?: string[] }>(await ask('QUERY_TOPIC_CONSUME_BY_WHO', { topic }, [])).groupList;
+    const groups: GroupFinding[] = [];
+    for (const group of names?.filter((name) => !BUILT_IN_GROUP.test(name)) ?? []) {
+      const queue = { consumerGroup: group, topic, queueId, setZeroIfNotFound: false };
+      const { ext } = await ask('QUERY_CONSUMER_OFFSET', queue, [ResponseCode.QUERY_NOT_FOUND]);
+      const ahead = one.queueOffset - Number(ext['offset'] ?? 0);
+      const state =
+        ahead < 0 ? ({ state: 'unknown', reason: ONLY_PAST } as const) : ({ state: 'waiting', ahead } as const);
+      groups.push({ group, ...state, retry: 0, sinceMs: atMs });
+    }
+    const events = [{ atMs, kind: 'visible', brokerName } as const];
+    findings.push({ topic, msgId, state: 'visible', atMs, brokerName, offsetMsgId, events, groups });
+  }
+  return findings;
+}
+
+const jsonOf = <T>({ body }: RemotingResponse): T => JSON.parse(Buffer.from(body).toString());
