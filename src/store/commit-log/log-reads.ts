@@ -13,7 +13,6 @@ import {
   segmentAt,
   shortRead,
 } from '../segment/index.ts';
-import type { PageRecycler } from './page-recycler.ts';
 
 /** Reads without the rate limit ("unpaced" reads) may have this many bytes in flight. */
 const UNPACED_BYTES = 2 * 1024 * 1024;
@@ -21,7 +20,6 @@ const UNPACED_BYTES = 2 * 1024 * 1024;
 interface ReadLog {
   readonly committed: number;
   readonly files: SegmentFile[];
-  readonly pages: PageRecycler;
   chunkAt(offset: number): Chunk | undefined;
 }
 
@@ -110,7 +108,6 @@ export class LogReads {
       target.set(chunk.bytes.subarray(from, Math.min(chunk.used, from + length)));
       return done(undefined);
     }
-    this.#log.pages.noteRead(offset);
     this.#readFile(this.#paced, offset, length, target, done);
   }
 
