@@ -11,7 +11,12 @@ import { dirname, join } from 'node:path';
 import { InteropError } from './wait.ts';
 
 /** These programs are fetched from conda-forge, as these packages, unless they are on the PATH. */
-const PROGRAMS = { helm: 'kubernetes-helm', 'docker-compose': 'docker-compose', weed: 'seaweedfs=4.18' } as const;
+const PROGRAMS = {
+  helm: 'kubernetes-helm',
+  'docker-compose': 'docker-compose',
+  weed: 'seaweedfs=4.18',
+  minio: 'minio-server=2025.01.20.14.49.07',
+} as const;
 type Program = keyof typeof PROGRAMS;
 
 /** A tool set that a scenario can ask for. */

@@ -13,12 +13,13 @@ import { GANTRY_ENTRY } from '../gantry-system.ts';
 import { splitAddress } from '../probe.ts';
 import { sent } from '../rows.ts';
 import type { Env, Suite } from '../runner.ts';
-import { type Seaweed, startSeaweed } from '../seaweed.ts';
+import type { S3Server } from '../s3-server.ts';
+import { startSeaweed } from '../seaweed.ts';
 import { prepareProgram } from '../toolchain.ts';
 import { until } from '../wait.ts';
 import { CONF, Journey, offsetsOfGroups, offsetsSaved } from './all-kinds.ts';
 
-function bucketAt({ endpoint, bucket, credentialsFile }: Seaweed, prefix: string): Bucket {
+function bucketAt({ endpoint, bucket, credentialsFile }: S3Server, prefix: string): Bucket {
   const deps = { fs: nodeFileSystem, clock: systemClock, random: systemRandom, env: {} };
   return openBucket(`s3://${bucket}/${prefix}`, { endpoint, credentialsFile }, deps);
 }
@@ -32,7 +33,7 @@ function logOf(storeDir: string): Buffer {
 /** A message's id by offset ends with its physical offset. */
 const placeOf = (send: Record<string, unknown>): number => Number.parseInt(String(send['offsetMsgId']).slice(-16), 16);
 
-async function loseAndRestore(env: Env, s3: Seaweed, bucket: Bucket): Promise<void> {
+async function loseAndRestore(env: Env, s3: S3Server, bucket: Bucket): Promise<void> {
   const { addr: namesrvAddr } = await env.startNamesrv('gantry');
   const storeDir = join(env.dir, 'store');
   const options = { storeDir, smallFiles: true, brokerName: 'all-broker', conf: CONF, namesrvAddr };

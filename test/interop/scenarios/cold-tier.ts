@@ -30,6 +30,7 @@ export const coldTier: Suite = {
           gantryBucket: pathToFileURL(join(env.dir, 'bucket')).href,
           gantryBucketMaxLagMillis: 1000,
           gantryLocalReservedBytes: 1,
+          gantryRetentionGraceHours: 0,
           cleanResourceInterval: 200,
           deleteCommitLogFilesInterval: 1,
         };

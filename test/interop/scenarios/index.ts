@@ -42,6 +42,7 @@ import { retention } from './retention.ts';
 import { rocketMqTests } from './rocketmq-tests.ts';
 import { rocksDbGoldens, rocksDbGoldensLong } from './rocksdb-goldens.ts';
 import { roundTrip } from './round-trip.ts';
+import { s3Drills } from './s3-drills.ts';
 
 import { security } from './security.ts';
 
@@ -105,6 +106,7 @@ export const suites: readonly Suite[] = [
   retention,
   javaTier,
   coldTier,
+  s3Drills,
   metrics,
   transactions,
   delayRetry,
