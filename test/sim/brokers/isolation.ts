@@ -1,7 +1,6 @@
 // Keeps the real process out of a history, so that a seed gives the same history on every machine.
 
 import { readdirSync, readFileSync } from 'node:fs';
-import { mock } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 
 const SOURCES = new URL('../../../src/', import.meta.url);
@@ -32,7 +31,8 @@ export async function isolated<T>(run: () => Promise<T>): Promise<T> {
   Object.defineProperty(process, 'pid', { value: 1 });
   process.env['TZ'] = 'UTC';
   // A client that runs keeps the process alive, and a history that fails closes none.
-  const keepAlive = mock.method(MessagePort.prototype, 'ref', () => {});
+  const { ref } = MessagePort.prototype;
+  MessagePort.prototype.ref = () => {};
   process.on('unhandledRejection', note);
   try {
     const result = await run().finally(() => setImmediate());
@@ -40,7 +40,7 @@ export async function isolated<T>(run: () => Promise<T>): Promise<T> {
     return result;
   } finally {
     process.off('unhandledRejection', note);
-    keepAlive.mock.restore();
+    MessagePort.prototype.ref = ref;
     Object.defineProperty(process, 'pid', { value: pid });
     if (zone === undefined) delete process.env['TZ'];
     else process.env['TZ'] = zone;
