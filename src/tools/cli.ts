@@ -1,7 +1,7 @@
 // The command line: the list of commands, each of which has a file in commands/. A usage error is one line and exit
 // code 2.
 
-import { Command, CommanderError } from 'commander';
+import { Command, CommanderError, Help } from 'commander';
 import { addAcl } from './commands/acl.ts';
 import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
@@ -18,7 +18,7 @@ import { addDeadLetters } from './commands/dead-letters.ts';
 import { addDoctor } from './commands/doctor.ts';
 import { addFigures } from './commands/figures.ts';
 import { addFind } from './commands/find.ts';
-import type { Ends } from './commands/frame.ts';
+import { type Ends, isShownAlias } from './commands/frame.ts';
 import { addGroups } from './commands/groups.ts';
 import { addHelp } from './commands/help.ts';
 import { addLag } from './commands/lag.ts';
@@ -48,13 +48,13 @@ import { packageVersion } from './package-version.ts';
 
 /** The commands are grouped by their headings in the help. */
 const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
-  'Servers:': [addStart, addNamesrv, addBroker, addProxy, addController, addContainer],
-  'Messages:': [addProduce, addConsume, addFind, addTrace, addDeadLetters, addReplay, addTransactions],
-  'Topics and groups:': [addTopics, addGroups, addLag, addReset],
+  'Everyday commands:': [addStart, addStatus, addDoctor, addProduce, addConsume, addTopics, addGroups, addLag, addFind, addReset, addDeadLetters, addConfig],
+  'Servers:': [addNamesrv, addBroker, addProxy, addController, addContainer],
+  'Messages:': [addTrace, addReplay, addTransactions],
   'Access:': [addUsers, addAcl],
   'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
-  'Health:': [addStatus, addFigures, addTop, addDoctor, addProfile, addCapacity, addBench],
-  'Files and settings:': [addStore, addBackup, addRestore, addMaintain, addMigrate, addConfig],
+  'Monitoring:': [addTop, addFigures, addCapacity, addBench],
+  'Stores and backups:': [addStore, addBackup, addRestore, addMaintain, addMigrate],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };
 
@@ -95,6 +95,10 @@ export function buildProgram(ends: Ends): Command {
     .description("RocketMQ's broker and name server on Node: the same files, the same protocol, no JVM.")
     .version(packageVersion(), '-v, --version', 'print the version')
     .helpCommand(false)
+    .configureHelp({
+      commandUsage: (of) => withoutHiddenAlias(new Help().commandUsage(of)),
+      subcommandTerm: (of) => [of.name(), ...of.aliases().filter(isShownAlias)].join('|'),
+    })
     .showHelpAfterError(false)
     .exitOverride()
     .hook('preAction', (_program, command) => expandHomeInPaths(command))
@@ -113,6 +117,10 @@ Examples:
     for (const add of adds) add(program.commandsGroup(heading), ends);
   }
   return program;
+}
+
+function withoutHiddenAlias(usage: string): string {
+  return usage.replace(/\|(\w+)/, (shown, alias) => (isShownAlias(alias) ? shown : ''));
 }
 
 /** Turns an error such as "error: unknown option '--prot'\n(Did you mean --port?)" into one line. */

@@ -4,9 +4,9 @@ import { type Command, InvalidArgumentError } from 'commander';
 import { countText } from '../../common/index.ts';
 import type { Cluster, ClusterOptions } from '../cluster.ts';
 import { type Column, print, printJson, safeText, table } from '../output/index.ts';
-import { clientCommand, type Help, helpText } from './frame.ts';
+import { clientCommand, type Help } from './frame.ts';
 
-export { pointInTime, zeroOrMore } from './store/options.ts';
+export { pointInTime, seconds, timeSpan, zeroOrMore } from './store/options.ts';
 export type { Cluster, ClusterOptions };
 
 export function clusterCommand(
@@ -15,11 +15,43 @@ export function clusterCommand(
   description: string,
   help: Partial<Help> & Pick<Help, 'examples'>,
 ): Command {
-  return clientCommand(parent, name, description)
+  const failsIf = 'a name is unknown, or a server refused or did not answer';
+  return clientCommand(parent, name, description, { failsIf, ...help })
     .option('-b, --broker <broker>', 'only this broker: its name, or host:port')
-    .option('--cluster <name>', 'only the brokers of this cluster')
-    .option('--json', 'print JSON')
-    .addHelpText('after', helpText({ failsIf: 'a name is unknown, or a server refused or did not answer', ...help }));
+    .option('--cluster <name>', 'only the brokers of this cluster');
+}
+
+/**
+ * Makes `-b` the required target of a command, for `onBroker`. Releases took the broker as the first argument, which
+ * still works but is not shown. `ids` is the usage of the replica ids that may follow.
+ */
+export function withTarget(of: Command, ids?: string): Command {
+  const description = 'the broker: its name, or host:port';
+  const option = of.options.find(({ short }) => short === '-b');
+  if (option === undefined) of.option('-b, --broker <broker>', description);
+  else option.description = description;
+  of.argument('[broker]').usage(['-b <broker> [options]', ids ?? []].flat().join(' '));
+  return ids === undefined ? of : of.argument(ids.includes('...') ? '[ids...]' : '[id]');
+}
+
+/** Wraps the action of a command `withTarget`, so that it gets the name of the broker and the other arguments. */
+export function onBroker<Options>(
+  act: (cluster: Cluster, name: string, options: Options, ids: string[]) => Promise<void>,
+) {
+  return async function (this: Command): Promise<void> {
+    const { Cluster } = await import('../cluster.ts');
+    const options: ClusterOptions = this.opts();
+    const { broker, ...anywhere } = options;
+    const [first, ...rest] = this.args;
+    const run = (where: ClusterOptions, name: string, ids: string[]): Promise<void> =>
+      Cluster.use(where, (cluster) => act(cluster, name, options as Options, ids));
+    if (first !== undefined && (broker === undefined || !/^\d+$/.test(first))) return run(options, first, rest);
+    if (broker === undefined) return this.error("required option '-b, --broker <broker>' not specified");
+    const settings = broker.includes(':') ? await Cluster.use(options, (one) => one.settings(broker)) : undefined;
+    const name = settings?.get('brokerName') ?? broker;
+    // A broker that is down must be found through the others, so a name does not narrow the search.
+    return run(name === broker ? anywhere : options, name, first === name ? rest : this.args);
+  };
 }
 
 /**

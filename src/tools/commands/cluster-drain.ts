@@ -1,7 +1,6 @@
 import { type Command, Option } from 'commander';
-import { onCluster } from './cluster-command.ts';
-import { clientCommand, helpText } from './frame.ts';
-import { timeSpan } from './store/options.ts';
+import { type ClusterOptions, timeSpan, withTarget } from './cluster-command.ts';
+import { clientCommand } from './frame.ts';
 
 export interface DrainOptions {
   yes?: boolean;
@@ -14,17 +13,26 @@ export interface DrainOptions {
 }
 
 export function addDrain(cluster: Command): void {
-  clientCommand(
+  const drain = clientCommand(
     cluster,
     'drain',
     'Move producers off a broker, and wait until it may go. Without --yes it is a preview.',
-  )
-    .argument('<broker>', 'its name, or the host:port of its master')
+    {
+      notes: 'The broker keeps the drain, also over a restart or a failover. Ctrl-C only ends the waiting.',
+      failsIf: 'the drain was refused, or has not ended within --timeout',
+      examples: [
+        'gantry cluster drain -b broker-b',
+        'gantry cluster drain -b broker-b --yes --ignore old-group',
+        'gantry cluster drain -b broker-b --undo',
+      ],
+    },
+  );
+  withTarget(drain)
     .option('--yes', 'begin the drain, or continue waiting for it')
     .addOption(new Option('--undo', 'end the drain, so that producers come back').conflicts('yes'))
     .option('--force', 'also if no other broker takes sends for some of its topics')
     .addOption(
-      new Option('--grace <time>', 'take sends for this long, while clients have old routes')
+      new Option('--grace <duration>', 'take sends for this long, while clients have old routes')
         .argParser(timeSpan)
         .default(60_000, '60s'),
     )
@@ -32,24 +40,12 @@ export function addDrain(cluster: Command): void {
       ...names,
       name,
     ])
-    .option('--timeout <time>', 'wait at most this long; the drain continues', timeSpan)
+    .option('--timeout <duration>', 'wait at most this long; the drain continues', timeSpan)
     .option('--no-wait', 'return as soon as the drain has begun')
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      helpText({
-        notes: 'The broker keeps the drain, also over a restart or a failover. Ctrl-C only ends the waiting.',
-        failsIf: 'the drain was refused, or has not ended within --timeout',
-        examples: [
-          'gantry cluster drain broker-b',
-          'gantry cluster drain broker-b --yes --ignore old-group',
-          'gantry cluster drain broker-b --undo',
-        ],
-      }),
-    )
-    .action(
-      onCluster(async (brokers, broker: string, options: DrainOptions) =>
-        (await import('../drain.ts')).drain(brokers, broker, options),
-      ),
-    );
+    .action(async (released: string | undefined, { broker, ...options }: DrainOptions & ClusterOptions) => {
+      // An address stays as it is: it must be that of the master, and needs no name server.
+      const target = released ?? broker ?? drain.error("required option '-b, --broker <broker>' not specified");
+      const { Cluster } = await import('../cluster.ts');
+      await Cluster.use(options, async (brokers) => (await import('../drain.ts')).drain(brokers, target, options));
+    });
 }

@@ -1,6 +1,5 @@
 import { type Command, Option } from 'commander';
-import { clusterCommand, onCluster } from './cluster-command.ts';
-import { timeSpan } from './store/options.ts';
+import { clusterCommand, onCluster, timeSpan } from './cluster-command.ts';
 
 export interface HandoverOptions {
   yes?: boolean;
@@ -25,15 +24,17 @@ command ends with 0, the broker may be stopped. On a slave there is nothing to d
       examples: ['gantry cluster handover -b broker-a', 'gantry cluster handover -b 127.0.0.1:10911 --yes'],
     },
   )
-    .option('--yes', 'do it')
+    .option('--yes', 'move the master; without it this is a preview')
     .option('--to <replica>', 'the id or host:port of the successor (default: the first that is in sync)')
     .addOption(
-      span('--hold <time>', 'give up if the successor lacks something after requests waited so long', '1500ms'),
+      span('--hold <duration>', 'give up if the successor lacks something after requests waited so long', '1500ms'),
     )
-    .addOption(span('--linger <time>', 'wait this long afterwards, until the routes of clients have expired', '35s'))
-    .addOption(span('--timeout <time>', 'wait this long for a successor, and again for late senders', '30s'))
+    .addOption(
+      span('--linger <duration>', 'wait this long afterwards, until the routes of clients have expired', '35s'),
+    )
+    .addOption(span('--timeout <duration>', 'wait this long for a successor, and again for late senders', '30s'))
     .option(
-      '--wait-for-replicas <time>',
+      '--wait-for-replicas <duration>',
       'wait up to this long while the group would take no sends without this broker',
       timeSpan,
     )

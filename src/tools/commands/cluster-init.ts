@@ -1,9 +1,17 @@
 import { type Command, InvalidArgumentError } from 'commander';
 import type { InitOptions } from '../cluster-init.ts';
-import { command, helpText, wholeNumber } from './frame.ts';
+import { command, wholeNumber } from './frame.ts';
 
 export function addInit(cluster: Command): void {
-  command(cluster, 'init', 'Write the configuration files and systemd units of a cluster that loses nothing.')
+  command(cluster, 'init', 'Write the configuration files and systemd units of a cluster that loses nothing.', {
+    notes: `Nothing is started, and no machine is contacted. With --acl the passwords are GANTRY_ADMIN_PASSWORD and
+GANTRY_CLUSTER_SECRET of the environment, or else random.`,
+    failsIf: 'a server would refuse a setting, or the files cannot be written',
+    examples: [
+      'gantry cluster init --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --acl',
+      'gantry cluster init --hosts a1,a2,a3,b1,b2,b3 --controllers c1,c2,c3 --set fileReservedTime=168',
+    ],
+  })
     .requiredOption('--hosts <hosts>', 'the machines of the brokers, with commas; neighbours form a group', list)
     .option('--replicas <count>', 'brokers in each group', wholeNumber, 3)
     .option('--controllers <hosts>', 'the machines of name servers and controllers (default: the first three)', list)
@@ -20,19 +28,6 @@ export function addInit(cluster: Command): void {
     .option('--acl', 'let all servers demand a login')
     .option('--tls <path>', 'demand TLS, with tls.crt, tls.key and ca.crt from this folder of each machine', path)
     .option('--set <key=value>', 'one more setting for the servers that know it; may be repeated', setting)
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      helpText({
-        notes: `Nothing is started, and no machine is contacted. With --acl the passwords are GANTRY_ADMIN_PASSWORD and
-GANTRY_CLUSTER_SECRET of the environment, or else random.`,
-        failsIf: 'a server would refuse a setting, or the files cannot be written',
-        examples: [
-          'gantry cluster init --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --acl',
-          'gantry cluster init --hosts a1,a2,a3,b1,b2,b3 --controllers c1,c2,c3 --set fileReservedTime=168',
-        ],
-      }),
-    )
     .action(async (options: InitOptions) => {
       const { initCluster } = await import('../cluster-init.ts');
       initCluster(options, process.env);

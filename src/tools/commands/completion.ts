@@ -1,6 +1,6 @@
 import { Argument, type Command } from 'commander';
-import { print } from '../output/index.ts';
-import { command, helpText } from './frame.ts';
+import { print, printJson } from '../output/index.ts';
+import { command, isShownAlias } from './frame.ts';
 
 /** Each script passes the words up to the cursor to `gantry __complete`. Without candidates the shell offers files. */
 const SCRIPTS: Readonly<Record<string, string>> = {
@@ -12,19 +12,15 @@ compdef _gantry gantry`,
 };
 
 export function addCompletion(program: Command): void {
-  command(program, 'completion', 'Print a script with which a shell completes commands and options.')
+  command(program, 'completion', 'Print a script with which a shell completes commands and options.', {
+    failsIf: 'the script cannot be written',
+    examples: [
+      'gantry completion bash >> ~/.bashrc',
+      'gantry completion fish > ~/.config/fish/completions/gantry.fish',
+    ],
+  })
     .addArgument(new Argument('<shell>', 'the shell').choices(Object.keys(SCRIPTS)))
-    .addHelpText(
-      'after',
-      helpText({
-        failsIf: 'the script cannot be written',
-        examples: [
-          'gantry completion bash >> ~/.bashrc',
-          'gantry completion fish > ~/.config/fish/completions/gantry.fish',
-        ],
-      }),
-    )
-    .action((shell: string) => print(SCRIPTS[shell]));
+    .action((shell: string, { json }) => (json ? printJson({ shell, script: SCRIPTS[shell] }) : print(SCRIPTS[shell])));
   program.command('__complete [words...]', { hidden: true }).action((words: string[]) => {
     const typed = words.pop() ?? '';
     for (const word of candidates(program, words, typed)) if (word.startsWith(typed)) print(word);
@@ -40,6 +36,6 @@ function candidates(program: Command, before: readonly string[], typed: string):
   const open = options.find(({ required, long, short }) => required && [long, short].includes(before.at(-1) ?? ''));
   if (open !== undefined) return open.argChoices ?? [];
   if (typed.startsWith('-')) return options.flatMap(({ long }) => long ?? []);
-  const names = help.visibleCommands(found).flatMap((one) => [one.name(), ...one.aliases()]);
+  const names = help.visibleCommands(found).flatMap((one) => [one.name(), ...one.aliases().filter(isShownAlias)]);
   return [...names, ...found.registeredArguments.flatMap(({ argChoices }) => argChoices ?? [])];
 }

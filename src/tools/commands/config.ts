@@ -38,21 +38,16 @@ A setting that only a start reads is saved too, but the exit code is 1 unless yo
     config,
     'explain',
     'Say what a setting means, its value, where that comes from, and whether it can be changed.',
+    {
+      notes: 'The value is that of the running masters, or with -c that of the file.',
+      failsIf: 'the setting is unknown',
+      examples: ['gantry config explain flushDiskType', 'gantry config explain fileReservedTime -c broker.conf --json'],
+    },
   )
     .argument('<key>', 'the setting')
     .option('-c, --configFile <file>', "read RocketMQ's configuration file")
     .option('-b, --broker <broker>', 'ask only this broker: its name, or host:port')
     .option('--namesrv', 'a setting of the name server')
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      `
-The value is that of the running masters, or with -c that of the file.
-
-Examples:
-  gantry config explain flushDiskType
-  gantry config explain fileReservedTime -c broker.conf --json`,
-    )
     .action(async (key: string, options: ExplainOptions) => {
       const { explain } = await import('../explain.ts');
       process.stdout.write(await explain(key, options));

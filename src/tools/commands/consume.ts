@@ -3,7 +3,16 @@ import type { ConsumeOptions } from '../consume.ts';
 import { clientCommand, type Ends, wholeNumber } from './frame.ts';
 
 export function addConsume(program: Command, ends: Ends): void {
-  clientCommand(program, 'consume', 'Print the messages of a topic, one a line.')
+  clientCommand(program, 'consume', 'Print the messages of a topic, one a line.', {
+    failsIf: 'a server refused or did not answer',
+    examples: [
+      'gantry consume greetings --group readers --from-start',
+      'gantry consume jobs --group workers --from-start --pop',
+      'gantry consume orders --group audit --tags "new || paid" --json',
+      'gantry consume orders --group one-shot --from-start --count 10',
+    ],
+    json: 'print whole messages as lines of JSON',
+  })
     .usage('<topic> --group <group> [options]')
     .argument('<topic>', 'topic to read')
     .option(
@@ -13,17 +22,7 @@ export function addConsume(program: Command, ends: Ends): void {
     .option('--from-start', 'let a new group begin with the first message; otherwise it begins with the next')
     .option('--tags <expression>', 'only messages with these tags: "a || b"')
     .option('--count <n>', 'end after so many messages', wholeNumber)
-    .option('--json', 'print whole messages as lines of JSON')
     .option('--pop', 'take messages from any queue and acknowledge each (pop), instead of rebalancing the queues')
-    .addHelpText(
-      'after',
-      `
-Examples:
-  gantry consume greetings --group readers --from-start
-  gantry consume jobs --group workers --from-start --pop
-  gantry consume orders --group audit --tags "new || paid" --json
-  gantry consume orders --group one-shot --from-start --count 10`,
-    )
     .action(async (topic: string, options: ConsumeOptions, self: Command) => {
       // The parser could check this, but it would complain of a missing group before it names a misspelt option.
       if (options.group === undefined) self.error("required option '--group <group>' not specified");

@@ -9,9 +9,7 @@ import { addReplay } from './replay.ts';
 import { topicSizes, topicsAt } from './topics.ts';
 
 export function addDeadLetters(program: Command, ends: Ends): void {
-  const dead = command(program, 'dead-letters', 'List, read and resend messages in dead-letter queues (DLQ).').alias(
-    'dlq',
-  );
+  const dead = command(program, 'dead-letters', 'List, read and replay dead letters (DLQ).').alias('dlq');
   clusterCommand(dead, 'list', 'List the groups that have dead letters.', { examples: ['gantry dead-letters'] }).action(
     onCluster(list),
   );

@@ -3,9 +3,11 @@ import { type Cluster, clusterCommand, onCluster, printRows } from './cluster-co
 import { askAll, expectAll } from './every-server.ts';
 
 export function addFigures(program: Command): void {
-  clusterCommand(program, 'figures [word]', 'Print the counters of brokers, or those with this word in their name.', {
-    examples: ['gantry figures -b broker-a', 'gantry figures SetAside'],
-  }).action(onCluster(figures));
+  clusterCommand(program, 'stats [word]', 'Print the counters of brokers, or those with this word in their name.', {
+    examples: ['gantry stats -b broker-a', 'gantry stats SetAside'],
+  })
+    .alias('figures')
+    .action(onCluster(figures));
 }
 
 async function figures(cluster: Cluster, word: string | undefined): Promise<void> {
@@ -19,10 +21,10 @@ async function figures(cluster: Cluster, word: string | undefined): Promise<void
     printRows(
       cluster,
       found.answers.flatMap(({ value }) => value),
-      'No figure has such a name.',
+      'No counter has such a name.',
       [
         { title: 'BROKER', text: (row) => row.address },
-        { title: 'FIGURE', text: (row) => row.name },
+        { title: 'COUNTER', text: (row) => row.name },
         { title: 'VALUE', text: (row) => row.value },
       ],
     );

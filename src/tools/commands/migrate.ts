@@ -2,22 +2,17 @@ import type { Command } from 'commander';
 import { ExitCode } from '../exit.ts';
 import { findingText, isHealthy } from '../output/findings.ts';
 import { paint, print, printJson } from '../output/index.ts';
-import { command, type Ends, helpText } from './frame.ts';
+import { command, type Ends } from './frame.ts';
 
 export function addMigrate(program: Command, ends: Ends): void {
-  command(program, 'migrate', 'Check what of a Java broker carries over to Gantry.')
+  command(program, 'migrate', 'Check what of a Java broker carries over to Gantry.', {
+    notes: 'A store needs no conversion. Nothing is changed, and the Java broker may be running.',
+    failsIf: 'something does not carry over',
+    examples: ['gantry migrate --check -c broker.conf', 'gantry migrate --check ~/store'],
+  })
     .argument('[directory]', 'its store (default: storePathRootDir)')
     .option('--check', 'only check; this is all that the command does')
     .option('-c, --configFile <file>', 'its broker.conf')
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      helpText({
-        notes: 'A store needs no conversion. Nothing is changed, and the Java broker may be running.',
-        failsIf: 'something does not carry over',
-        examples: ['gantry migrate --check -c broker.conf', 'gantry migrate --check ~/store'],
-      }),
-    )
     .action(async (directory: string | undefined, options: { configFile?: string; json?: boolean }) => {
       const { checkMigration } = await import('../migration-check.ts');
       const { carriesOver, findings, settings } = await checkMigration(directory, options);

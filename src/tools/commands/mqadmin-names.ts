@@ -56,7 +56,7 @@ const ALIASES: Readonly<Record<string, Alias>> = {
   consumerProgress: ['lag', 'g groupName []', 't topicName --topic', CLUSTER],
   statsAll: ['lag', 't topic --topic', 'a activeTopic'],
   resetOffsetByTime: [
-    'reset --write',
+    'reset --yes',
     'g group <>',
     TOPIC,
     's timestamp --to',
@@ -66,7 +66,7 @@ const ALIASES: Readonly<Record<string, Alias>> = {
     FORCE,
     CLUSTER,
   ],
-  skipAccumulatedMessage: ['reset --to=end --write', 'g group <>', TOPIC, FORCE, CLUSTER],
+  skipAccumulatedMessage: ['reset --to=end --yes', 'g group <>', TOPIC, FORCE, CLUSTER],
   sendMessage: ['produce', TOPIC, 'p body <>', 'k key --keys', 'c tags --tags'],
   queryMsgById: ['find', TOPIC, 'i msgId <>', CLUSTER],
   queryMsgByUniqueKey: ['find', TOPIC, 'i msgId <>', 'a showAll', CLUSTER],

@@ -4,15 +4,13 @@
 import type { Command } from 'commander';
 import { parseJson } from '../../common/index.ts';
 import { CommandFailure } from '../exit.ts';
-import { type Cluster, onCluster } from './cluster-command.ts';
+import { type Cluster, onBroker, onCluster, withTarget } from './cluster-command.ts';
 import { askAll, changeAll, printMerged } from './every-server.ts';
-import { clientCommand, command, helpText } from './frame.ts';
+import { clientCommand, command } from './frame.ts';
 
 function nameServerCommand(parent: Command, name: string, description: string, example: string, notes?: string) {
   const failsIf = 'a name is unknown, or a name server refused or did not answer';
-  return clientCommand(parent, name, description)
-    .option('--json', 'print JSON')
-    .addHelpText('after', helpText({ failsIf, examples: [example], ...(notes !== undefined && { notes }) }));
+  return clientCommand(parent, name, description, { failsIf, examples: [example], notes });
 }
 
 export function addKv(program: Command): void {
@@ -51,20 +49,22 @@ export function addKv(program: Command): void {
 
 export function addWrites(program: Command): void {
   const writes = command(program, 'writes', 'Steer producers away from a broker, and back.');
-  nameServerCommand(
+  const stop = nameServerCommand(
     writes,
-    'stop <brokerName>',
+    'stop',
     'Take the write permission out of all routes to a broker. Consumers continue reading.',
-    'gantry writes stop broker-a',
+    'gantry writes stop -b broker-a',
     `Producers follow when they next ask for routes, within 30 s by default. It lasts until the broker restarts or
 its topics change. "gantry config set brokerPermission 4" lasts beyond that.`,
-  ).action(onCluster((cluster, name: string) => setWrites(cluster, name, false)));
-  nameServerCommand(
+  );
+  const resume = nameServerCommand(
     writes,
-    'resume <brokerName>',
+    'resume',
     'Give the routes to a broker their write permission back.',
-    'gantry writes resume broker-a',
-  ).action(onCluster((cluster, name: string) => setWrites(cluster, name, true)));
+    'gantry writes resume -b broker-a',
+  );
+  withTarget(stop).action(onBroker((cluster, name) => setWrites(cluster, name, false)));
+  withTarget(resume).action(onBroker((cluster, name) => setWrites(cluster, name, true)));
 }
 
 async function get(cluster: Cluster, namespace: string, only: string | undefined): Promise<void> {

@@ -1,11 +1,20 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import type { Command } from 'commander';
 import type { ReplicaSet } from '../../survey/index.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
 import { print, printJson, safeText } from '../output/index.ts';
-import { type Cluster, changeEach, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
+import {
+  type Cluster,
+  changeEach,
+  clusterCommand,
+  figure,
+  onBroker,
+  onCluster,
+  printRows,
+  withTarget,
+} from './cluster-command.ts';
 import { type ControllerOption, controllerCommand } from './controllers.ts';
 import { askAll, expectAll } from './every-server.ts';
-import { command } from './frame.ts';
+import { command, renamed } from './frame.ts';
 
 interface SlaveConnection {
   addr: string;
@@ -19,40 +28,35 @@ export function addReplicas(program: Command): void {
   controllerCommand(replicas, 'list', 'List the replicas that the controller knows, and which are in sync.', {
     examples: ['gantry replicas'],
   }).action(onCluster((cluster, options: ControllerOption) => list(cluster, undefined, options)));
-  controllerCommand(replicas, 'show <brokerName>', 'List the replicas of one name. With -a it needs no name server.', {
-    examples: ['gantry replicas show broker-a -a 10.0.0.1:9878'],
-  }).action(onCluster(list));
+  const show = controllerCommand(replicas, 'show', 'List the replicas of one name. With -a it needs no name server.', {
+    examples: ['gantry replicas show -b broker-a -a 10.0.0.1:9878'],
+  });
+  withTarget(show).action(onBroker(list));
   clusterCommand(replicas, 'progress', 'Print how far the slaves of each master have copied its log.', {
     examples: ['gantry replicas progress -b broker-a'],
   }).action(onCluster(progress));
   clusterCommand(replicas, 'epochs', 'Print which part of the log each master has written, as each broker knows it.', {
     examples: ['gantry replicas epochs -b broker-a'],
   }).action(onCluster(epochs));
-  controllerCommand(replicas, 'elect', 'Make a replica the master of its group.', {
-    notes: `The replica must be alive and in sync. If the controller is waiting for absent replicas, this ends the wait,
-and messages that only those have are lost.`,
-    examples: ['gantry replicas elect broker-a 2'],
-  })
-    .argument('<brokerName>', 'the name of the group')
-    .argument('<id>', 'the id that "gantry replicas" shows', brokerId)
-    .action(onCluster(elect));
-  controllerCommand(replicas, 'delete', 'Make the controller forget replicas that will not come back.', {
-    examples: ['gantry replicas delete broker-a 3', 'gantry replicas delete broker-old --all'],
-  })
+  const electing = controllerCommand(replicas, 'elect', 'Make the replica with this id the master of its group.', {
+    notes: `"gantry replicas" shows the ids. The replica must be alive and in sync. If the controller is waiting for absent
+replicas, this ends the wait, and messages that only those have are lost.`,
+    examples: ['gantry replicas elect -b broker-a 2'],
+  });
+  withTarget(electing, '<id>').action(onBroker(elect));
+  const deleting = controllerCommand(replicas, 'delete', 'Make the controller forget replicas that will not return.', {
+    examples: ['gantry replicas delete -b broker-a 3', 'gantry replicas delete -b broker-old --all'],
+  });
+  withTarget(deleting, '[ids...]')
     .alias('remove')
-    .argument('<brokerName>', 'the name of the group')
-    .argument('[ids...]', 'the ids that "gantry replicas" shows', (text, ids: number[] = []) => [
-      ...ids,
-      brokerId(text),
-    ])
     .option('--all', 'forget the whole group')
-    .option('--living', 'with --all: also if replicas are alive')
-    .action(onCluster(remove));
+    .addOption(renamed('--living', '--force', 'with --all: also if replicas are alive'))
+    .action(onBroker(remove));
 }
 
-function brokerId(text: string): number {
-  if (!/^\d{1,10}$/.test(text)) throw new InvalidArgumentError('It must be the id of a replica.');
-  return Number(text);
+function brokerId(text = ''): number {
+  if (/^\d{1,10}$/.test(text)) return Number(text);
+  throw new CommandFailure(`expected the id of a replica, but got "${text}"; see --help`, ExitCode.USAGE);
 }
 
 function replicaRows(brokerName: string, set: ReplicaSet) {
@@ -174,7 +178,8 @@ async function epochs(cluster: Cluster): Promise<void> {
   expectAll(found);
 }
 
-async function elect(cluster: Cluster, brokerName: string, id: number, options: ControllerOption): Promise<void> {
+async function elect(cluster: Cluster, brokerName: string, options: ControllerOption, ids: string[]): Promise<void> {
+  const id = brokerId(ids.length > 1 ? ids.join(' ') : ids[0]);
   const { ResponseCode } = await import('../../remoting/index.ts');
   const leader = await leaderFor(cluster, brokerName, [id], options);
   const fields = { clusterName: await clusterOf(cluster, brokerName), brokerName, brokerId: id, designateElect: true };
@@ -202,14 +207,14 @@ async function clusterOf(cluster: Cluster, name: string): Promise<string> {
 async function remove(
   cluster: Cluster,
   brokerName: string,
-  given: number[] | undefined,
-  options: ControllerOption & { all?: boolean; living?: boolean },
+  options: ControllerOption & { all?: boolean; force?: boolean },
+  given: string[],
 ): Promise<void> {
-  const ids = given ?? [];
-  const { all = false, living = false } = options;
+  const ids = given.map(brokerId);
+  const { all = false, force: living = false } = options;
   if (all === ids.length > 0) throw new CommandFailure('name either ids or --all', ExitCode.USAGE);
   // With this switch, RocketMQ's controller ignores the ids and forgets the whole group.
-  if (living && !all) throw new CommandFailure('--living needs --all; stop a single replica first', ExitCode.USAGE);
+  if (living && !all) throw new CommandFailure('--force needs --all; stop a single replica first', ExitCode.USAGE);
   const leader = await leaderFor(cluster, brokerName, ids, options);
   const clusterName = await clusterOf(cluster, brokerName);
   const fields = { clusterName, brokerName, brokerControllerIdsToClean: ids.join(';'), isCleanLivingBroker: living };

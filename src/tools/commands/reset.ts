@@ -5,12 +5,13 @@ import { quietLogger } from '../client-side.ts';
 import { CommandFailure, ExitCode, failureLine } from '../exit.ts';
 import { print, printJson, safeText, table } from '../output/index.ts';
 import { type Cluster, clusterCommand, figure, onCluster, pointInTime, sumOf, zeroOrMore } from './cluster-command.ts';
+import { yesOption } from './frame.ts';
 
 interface ResetOptions {
   to?: number;
   queue?: number;
   offset?: number;
-  write?: boolean;
+  yes?: boolean;
 }
 
 /** RocketMQ uses this time to mean the end of a queue. */
@@ -23,11 +24,11 @@ const PLACES = new Map([
 ]);
 
 export function addReset(program: Command): void {
-  clusterCommand(program, 'reset <group> <topic>', 'Move a group to another time. Without --write it is a preview.', {
+  clusterCommand(program, 'reset <group> <topic>', 'Move a group to another time. Without --yes it is a preview.', {
     examples: [
       'gantry reset billing orders --to 2h',
-      'gantry reset billing orders --to end --write',
-      'gantry reset billing orders -b broker-a --queue 3 --offset 1200 --write',
+      'gantry reset billing orders --to end --yes',
+      'gantry reset billing orders -b broker-a --queue 3 --offset 1200 --yes',
     ],
   })
     .option(
@@ -37,7 +38,7 @@ export function addReset(program: Command): void {
     )
     .option('--queue <id>', 'only this queue', zeroOrMore)
     .option('--offset <offset>', 'move one queue to this offset, in place of a time', zeroOrMore)
-    .option('--write', 'make the change')
+    .addOption(yesOption())
     .action(onCluster(reset));
 }
 
@@ -59,10 +60,10 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
       ),
     );
   }
-  const moves = options.write ? await apply(cluster, plans, wish, home!) : plans.flat();
+  const moves = options.yes ? await apply(cluster, plans, wish, home!) : plans.flat();
   const skipped = sumOf(moves, ({ from, to }) => Math.max(0, to - from));
   const repeated = sumOf(moves, ({ from, to }) => Math.max(0, from - to));
-  if (cluster.options.json) return printJson({ written: options.write === true, skipped, repeated, queues: moves });
+  if (cluster.options.json) return printJson({ written: options.yes === true, skipped, repeated, queues: moves });
   print(
     table(moves, [
       { title: 'BROKER', text: (move) => move.brokerName },
@@ -74,7 +75,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
   print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
-  print(options.write ? 'Done.' : 'Nothing was changed. Add --write to do it.');
+  print(options.yes ? 'Done.' : 'Nothing was changed. Add --yes to do it.');
 }
 
 /** Plans the moves on each master that has the topic. */

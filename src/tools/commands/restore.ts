@@ -1,9 +1,18 @@
 import type { Command } from 'commander';
-import { command, helpText } from './frame.ts';
+import { command } from './frame.ts';
 import { pointInTime, zeroOrMore } from './store/options.ts';
 
 export function addRestore(program: Command): void {
-  command(program, 'restore', 'Make a store out of the backup in a bucket.')
+  command(program, 'restore', 'Make a store out of the backup in a bucket.', {
+    notes: `The bucket is only read. If a restore is interrupted, the same command continues where it was.
+S3 is reached as -c says, or else by AWS_ENDPOINT_URL and AWS_REGION, with the credentials in
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
+    failsIf: 'the store is not complete',
+    examples: [
+      'gantry restore --from s3://backups/broker-a ~/store',
+      'gantry restore -c broker.conf ~/store --until 2026-01-31T08:15Z',
+    ],
+  })
     .argument('<directory>', 'a new or empty directory, or one in which a restore was interrupted')
     .option('--from <url>', 's3://NAME/PREFIX or file:///DIRECTORY (default: gantryBucket of -c)')
     .option(
@@ -32,20 +41,6 @@ export function addRestore(program: Command): void {
     )
     .option('--secrets-key <file>', 'the key that has sealed the users (default: gantryBucketSecretsKeyFile of -c)')
     .option('--without-users', 'leave out the users and their passwords, for example because that key is lost')
-    .option('--json', 'print JSON')
-    .addHelpText(
-      'after',
-      helpText({
-        notes: `The bucket is only read. If a restore is interrupted, the same command continues where it was.
-S3 is reached as -c says, or else by AWS_ENDPOINT_URL and AWS_REGION, with the credentials in
-AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
-        failsIf: 'the store is not complete',
-        examples: [
-          'gantry restore --from s3://backups/broker-a ~/store',
-          'gantry restore -c broker.conf ~/store --until 2026-01-31T08:15Z',
-        ],
-      }),
-    )
     .action(async (directory: string, options) => {
       const { restore } = await import('../store/restore.ts');
       await restore(directory, options);

@@ -78,7 +78,7 @@ export function addTopics(program: Command): void {
     .option('--write-queues <n>', 'queues that producers write', wholeNumber)
     .addOption(new Option('--perm <bits>', '2 write, 4 read, 6 both').choices(['0', '2', '4', '6']))
     .option('--order <boolean>', 'mark it as ordered', trueOrFalse)
-    .option('--keep <time>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
+    .option('--keep <duration>', 'how long its messages are kept, as in 12h or 30d; or default', keepTime)
     .option('--attributes <changes>', 'as in +name=value,-name')
     .action(onCluster(set));
   clusterCommand(topics, 'static <topic>', 'Create a static topic, add queues to it, or move its queues.', {

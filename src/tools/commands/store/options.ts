@@ -3,14 +3,12 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { timeText } from '../../../common/index.ts';
 import { quietLogger } from '../../client-side.ts';
-import { command } from '../frame.ts';
+import { command, type Help, renamed } from '../frame.ts';
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-export const WRITE_HELP = 'make the changes; without it nothing is changed';
-
-export function storeCommand(parent: Command, name: string, description: string): Command {
-  return withStoreOptions(command(parent, name, description).argument('<directory>', 'the store'));
+export function storeCommand(parent: Command, name: string, description: string, help: Help): Command {
+  return withStoreOptions(command(parent, name, description, help).argument('<directory>', 'the store'));
 }
 
 export function withStoreOptions(of: Command): Command {
@@ -20,16 +18,15 @@ export function withStoreOptions(of: Command): Command {
       '--storePathCommitLog <directory>',
       'the folders of the log, separated by commas (default: those that the store names)',
     )
-    .option('--readOnlyCommitLogStorePaths <directory>', 'further folders of the log, which get no new files')
-    .option('--json', 'print JSON');
+    .option('--readOnlyCommitLogStorePaths <directory>', 'further folders of the log, which get no new files');
 }
 
 export function withSettings(of: Command): Command {
   return of
-    .option('--maxHashSlotNum <n>', 'slots of an index file')
-    .option('--maxIndexNum <n>', 'units of an index file')
+    .option('--maxHashSlotNum <n>', 'slots of an index file (default: what the files tell)')
+    .option('--maxIndexNum <n>', 'units of an index file (default: what the files tell)')
     .option('--messageDelayLevel <levels>', "the broker's delay levels (default: RocketMQ's)")
-    .option('--timerPrecisionMs <ms>', "the precision of the broker's timer (default: 1000)");
+    .option('--timerPrecisionMs <ms>', "the precision of the broker's timer (default: what its files tell)");
 }
 
 export function withSelection(of: Command): Command {
@@ -43,7 +40,13 @@ export function withSelection(of: Command): Command {
     .option('--tag <tag>', 'with this tag')
     .option('-k, --key <key>', 'with this key')
     .option('--id <id>', 'with this message id, of either kind')
-    .option('-p, --property <name[=value]>', 'with this property; may be repeated', addProperty);
+    .addOption(
+      renamed('-p', '--property <name[=value]>', 'with this property; may be repeated').argParser(addProperty),
+    );
+}
+
+export function countOption(description: string): Option {
+  return renamed('-n', '--count <n>', description);
 }
 
 export function withMessageOutput(of: Command): Command {
@@ -64,6 +67,13 @@ export function timeSpan(text: string): number {
   const [, amount, unit] = /^(\d{1,9})(ms|[smhd])$/.exec(text === '0' ? '0s' : text) ?? [];
   if (unit === undefined) throw new InvalidArgumentError('It must look like 500ms, 30s, 10m, 2h or 3d.');
   return Number(amount) * (UNIT_MS[unit] ?? 1);
+}
+
+/** Returns the whole seconds of a time span. A bare number is seconds, which is the released spelling. */
+export function seconds(text: string): number {
+  const ms = /^\d+$/.test(text) ? 1000 * zeroOrMore(text) : timeSpan(text);
+  if (ms % 1000 !== 0) throw new InvalidArgumentError('It must be whole seconds, like 30s or 10m.');
+  return ms / 1000;
 }
 
 /** Matches a day, and perhaps a time and a zone. It may stand in brackets, as in the log. */

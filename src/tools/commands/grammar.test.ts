@@ -1,0 +1,118 @@
+// All commands follow one grammar. The released spellings still work, but the help does not show them.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Command, Option } from 'commander';
+import { buildProgram } from '../cli.ts';
+
+interface Shown {
+  readonly path: string;
+  readonly command: Command;
+  readonly options: Option[];
+  readonly help: string;
+}
+
+function shownBelow(parent: Command, path: string): Shown[] {
+  return parent
+    .createHelp()
+    .visibleCommands(parent)
+    .flatMap((command) => {
+      const name = `${path} ${command.name()}`.trim();
+      if (command.commands.length > 0) return shownBelow(command, name);
+      return { path: name, command, options: command.createHelp().visibleOptions(command), help: helpOf(command) };
+    });
+}
+
+function helpOf(command: Command): string {
+  let text = '';
+  command.configureOutput({ writeOut: (part) => (text += part), getOutHelpWidth: () => 1000 }).outputHelp();
+  return text;
+}
+
+const program = buildProgram(() => {});
+const commands = shownBelow(program, '');
+const options = commands.flatMap(({ path, options: all }) => all.map((option) => ({ path, option })));
+const pathsOf = (wrong: ReadonlyArray<{ path: string }>): string[] => wrong.map(({ path }) => path);
+const withFlags = (pattern: RegExp) => options.filter(({ option }) => pattern.test(option.flags));
+
+/** Parses a command line as the program does, and returns what its action would get. */
+function parsed(line: string): { name: string; args: string[]; options: Record<string, unknown> } {
+  const fresh = buildProgram(() => {}).configureOutput({ outputError: () => {} });
+  let result: ReturnType<typeof parsed> | undefined;
+  const catchAction = (command: Command): void => {
+    if (command.commands.length > 0) command.commands.forEach(catchAction);
+    else command.action(() => void (result = { name: command.name(), args: command.args, options: command.opts() }));
+  };
+  catchAction(fresh);
+  fresh.parse(line.split(' '), { from: 'user' });
+  return result!;
+}
+
+test('every command has --json and examples', () => {
+  assert.ok(commands.length > 80);
+  assert.deepEqual(pathsOf(commands.filter(({ help }) => !/^ +--json /m.test(help))), []);
+  assert.deepEqual(pathsOf(commands.filter(({ help }) => !help.includes('Examples:\n'))), []);
+});
+
+test('--yes is the one way to say "really do it"', () => {
+  // Without a flag, the released `store repair` moves files, so it needs one for its preview.
+  assert.deepEqual(pathsOf(withFlags(/--(write|dry-run|apply|confirm|execute|really)$/)), ['store repair']);
+  const previews = commands.filter(({ help, path }) => help.includes('preview') || path === 'store repair');
+  assert.deepEqual(pathsOf(previews), pathsOf(withFlags(/^--yes$/)));
+  assert.ok(previews.length >= 8);
+});
+
+test('a broker is named by -b and never by an argument, and each short flag has one meaning', () => {
+  assert.deepEqual(pathsOf(commands.filter(({ help }) => /^Usage: .*(?<!-b )[<[]broker/.test(help))), []);
+  const targets = new Set(withFlags(/<broker>|--broker |--namesrvAddr/).map(({ option }) => option.flags));
+  assert.deepEqual([...targets].sort(), ['-b, --broker <broker>', '-n, --namesrvAddr <addresses>']);
+  const pairs = [...new Set(withFlags(/^-\w,/).map(({ option }) => `${option.short} ${option.long}`))];
+  assert.deepEqual(
+    pairs.filter((pair) => pairs.some((other) => other !== pair && other[1] === pair[1])),
+    [],
+  );
+});
+
+test('every time and every duration is read alike', () => {
+  assert.deepEqual(pathsOf(withFlags(/<(seconds?|minutes?|hours?|days?)>|--(seconds|minutes|hours|days) /)), []);
+  assert.deepEqual(pathsOf(withFlags(/--(since|until) (?!<time>)|--(timeout|interval) (?!<duration>)/)), []);
+  const read = ({ parseArg }: Option, text: string): unknown => parseArg!(text, undefined);
+  for (const { path, option } of withFlags(/<time>/)) {
+    for (const text of ['2026-01-31T08:15Z', '2026-01-31 16:15 +0800', '1769847300000'])
+      assert.equal(read(option, text), 1_769_847_300_000, `${path} ${option.flags}`);
+    assert.ok(Number(read(option, '2h')) < Number(read(option, '30m')), `${path} ${option.flags}`);
+  }
+  for (const { path, option } of withFlags(/<duration>/)) {
+    for (const text of ['3600s', '60m', '1h']) assert.ok(read(option, text), `${path} ${option.flags}`);
+    assert.throws(() => read(option, 'soon'), /It must/, `${path} ${option.flags}`);
+  }
+});
+
+test('no help shows a released spelling', () => {
+  const released = /--write\b(?!-)|--living|--hours|-n, --count|\|(add|change|remove|why|figures)\b|gantry replay/;
+  const parents = program.commands.map((command) => ({ path: command.name(), help: helpOf(command) }));
+  assert.deepEqual(pathsOf([...commands, ...parents].filter(({ help }) => released.test(help))), []);
+  assert.doesNotMatch(helpOf(program), /^ {2}(replay|figures)/m);
+});
+
+test('a released spelling is read like the new one', () => {
+  for (const [released, today] of [
+    ['reset g t --to end --write', 'reset g t --to end --yes'],
+    ['store repair d --write', 'store repair d --yes'],
+    ['store tail d -n 3 -p a=b', 'store tail d --count 3 --property a=b'],
+    ['replicas remove -b a --all --living', 'replicas delete -b a --all --force'],
+    ['figures put', 'stats put'],
+    ['replay g --count 1', 'dead-letters replay g --count 1'],
+    ['bench --duration 120 --warmup 0', 'bench --duration 2m --warmup 0s'],
+    ['top --interval 5', 'top --interval 5s'],
+  ] as const) {
+    assert.deepEqual(parsed(released), parsed(today));
+  }
+  assert.equal(parsed('store undo d --write').options['yes'], true);
+});
+
+test('the help begins with the dozen everyday commands', () => {
+  const [, first] = /\n\nEveryday commands:\n(.*?)\n\n/s.exec(helpOf(program).replace(/\n\nOptions:.*?\n\n/s, '\n\n'))!;
+  assert.equal(first!.split('\n').length, 12);
+  assert.match(first!, /^ {2}start .*^ {2}doctor .*^ {2}produce /ms);
+});
