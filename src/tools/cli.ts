@@ -48,7 +48,20 @@ import { packageVersion } from './package-version.ts';
 
 /** The commands are grouped by their headings in the help. */
 const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
-  'Everyday commands:': [addStart, addStatus, addDoctor, addProduce, addConsume, addTopics, addGroups, addLag, addFind, addReset, addDeadLetters, addConfig],
+  'Everyday commands:': [
+    addStart,
+    addStatus,
+    addDoctor,
+    addProduce,
+    addConsume,
+    addTopics,
+    addGroups,
+    addLag,
+    addFind,
+    addReset,
+    addDeadLetters,
+    addConfig,
+  ],
   'Servers:': [addNamesrv, addBroker, addProxy, addController, addContainer],
   'Messages:': [addTrace, addReplay, addTransactions],
   'Access:': [addUsers, addAcl],

@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
-import { countOf } from '../../common/index.ts';
-import { ExitCode } from '../exit.ts';
+import { countOf, withRunbook } from '../../common/index.ts';
+import type { Survey } from '../../survey/index.ts';
+import type { ReportOptions } from '../bug-report.ts';
+import { ExitCode, failureLine } from '../exit.ts';
 import { findingText, isHealthy, type Remark } from '../output/findings.ts';
 import { paint, print, printJson, safeText } from '../output/index.ts';
 import { type ClusterOptions, clusterCommand } from './cluster-command.ts';
@@ -11,18 +13,44 @@ interface Diagnosis {
   readonly findings: readonly Remark[];
 }
 
+type Examined = { found: Diagnosis[]; survey?: Survey };
+type DoctorOptions = ClusterOptions & Partial<ReportOptions>;
+
 export function addDoctor(program: Command, ends: Ends): void {
   clusterCommand(program, 'doctor', 'Say what is wrong in a cluster or a store, and what helps.', {
+    notes: `A report holds versions, settings, findings and the end of the log, but no passwords, secret keys or messages.
+It does name hosts, topics and groups. It is also written if no server answers; add -c and the directory then.`,
     failsIf: 'there is an error or a warning',
-    examples: ['gantry doctor', 'gantry doctor -b 10.0.0.1:10911', 'gantry doctor ~/store -c broker.conf'],
+    examples: [
+      'gantry doctor',
+      'gantry doctor -b 10.0.0.1:10911',
+      'gantry doctor ~/store -c broker.conf',
+      'gantry doctor --report report.json -c broker.conf --log broker.log',
+    ],
   })
     .argument('[directory]', 'read this store, of Gantry or Java, instead of asking brokers')
-    .option('-c, --configFile <file>', 'the broker.conf of that store')
-    .action(async (directory: string | undefined, options: ClusterOptions & { configFile?: string }) => {
-      const all = directory === undefined ? await askBrokers(options) : [await readStore(directory, options)];
-      if (options.json) printJson(all.map((one) => ({ healthy: isHealthy(one.findings), ...one })));
+    .option('-c, --configFile <file>', 'the broker.conf of that store, or for the report')
+    .option('--report <file>', 'also write what a bug report needs to this file, as JSON')
+    .option('--log <file>', "with --report: the server's log, or - for stdin (default: systemd's units gantry*)")
+    .action(async (directory: string | undefined, options: DoctorOptions) => {
+      const { report } = options;
+      const { found, survey } = await examine(directory, options).catch((error): Examined => {
+        if (report === undefined) throw error;
+        const text = `Nothing could be examined: ${failureLine(error)}`;
+        const finding = { id: 'no-report', severity: 'error', text, advice: 'Read the log of the server.' } as const;
+        return { found: [{ subject: directory ?? 'cluster', findings: [finding] }] };
+      });
+      const all = found.map(({ findings, ...one }) => ({
+        healthy: isHealthy(findings),
+        ...one,
+        findings: findings.map(withRunbook),
+      }));
+      if (options.json) printJson(all);
       else print([...all.map(diagnosisText), ...totalText(all)].join('\n'));
-      if (!all.every(({ findings }) => isHealthy(findings))) ends(ExitCode.FAILED);
+      if (!all.every(({ healthy }) => healthy)) ends(ExitCode.FAILED);
+      if (report === undefined) return;
+      const noLog = (await import('../bug-report.ts')).writeReport({ ...options, report }, all, survey);
+      process.stderr.write(`gantry: ${safeText(`wrote ${report}${noLog ? `, without a log: ${noLog}` : ''}`)}\n`);
     });
 }
 
@@ -45,13 +73,13 @@ function diagnosisText({ subject, findings }: Diagnosis): string {
   return [`${paint('bold', safeText(subject))}: ${verdict}`, ...findings.map(findingText)].join('\n');
 }
 
-async function readStore(directory: string, options: { configFile?: string }): Promise<Diagnosis> {
-  const { diagnoseStore } = await import('../store-diagnosis.ts');
-  return { subject: directory, findings: await diagnoseStore(directory, options) };
-}
-
-async function askBrokers(options: ClusterOptions): Promise<Diagnosis[]> {
+async function examine(directory: string | undefined, options: DoctorOptions): Promise<Examined> {
+  if (directory !== undefined) {
+    const { diagnoseStore } = await import('../store-diagnosis.ts');
+    return { found: [{ subject: directory, findings: await diagnoseStore(directory, options) }] };
+  }
   const { Cluster } = await import('../cluster.ts');
   const { diagnoseCluster } = await import('../../survey/index.ts');
-  return Cluster.use(options, async (cluster) => diagnoseCluster(await cluster.survey()));
+  const survey = await Cluster.use(options, (cluster) => cluster.survey());
+  return { found: diagnoseCluster(survey), survey };
 }

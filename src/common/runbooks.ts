@@ -1,0 +1,38 @@
+// Each finding of `gantry doctor` has a runbook, which is a section of a page that the package ships.
+
+const PAGE = 'docs/operate/runbooks.md';
+
+/** The ids of findings, by the anchor of their runbook. test/reference.test.ts checks that none is missing. */
+export const RUNBOOKS: Readonly<Record<string, string>> = {
+  'disk-full': 'disk-nearly-full log-folder files-not-deleted',
+  'sends-refused': 'sends-refused replicas-missing draining',
+  'slow-broker': 'slow-sync dispatch-behind cold-reads key-strangers long-restart pops-too-late',
+  'broker-down': 'member-missing no-report group-stopped not-stopped rocksdb',
+  'corrupt-store': `log-damaged queue-damaged index-damaged damaged-file store-mended record-set-aside
+    topics-shared-a-folder names-unfit-for-disk`,
+  'no-master': 'group-without-master no-master two-masters election-waits disk-cannot-lead message-not-taken',
+  'no-quorum': 'no-controller no-spare unknown-to-controller controller-forgot',
+  'replica-behind': `replica-behind not-in-sync replica-incomplete snapshot-not-copied table-not-copied
+    member-copies-less master-lacks-state-feed failover-may-lose`,
+  'replicas-diverged': `replica-stopped master-behind-slave queues-differ users-differ live-settings-differ
+    setting-not-copied journal-record-set-aside`,
+  'clients-cannot-connect': `wrong-address wrong-route master-not-routed not-registered name-servers-not-found
+    no-name-server proxy-lacks-credentials proxy-reports`,
+  'consumer-lag': `consumers-behind queues-not-read queues-not-readable messages-not-acknowledged send-back-refused
+    body-not-decoded`,
+  'misconfigured-consumers': `subscriptions-differ messages-skipped client-id-shared group-missing group-name-refused
+    fifo-topic-read-without-order retry-topic-shared namespace-ignored`,
+  'delayed-messages-late': 'delay-level-stuck timer-behind',
+  'stuck-transactions': 'hanging-transactions transaction-contradicted',
+  'backup-failing': `backup-failing backup-behind backup-refused backup-in-store backup-gap backup-damaged
+    half-restored`,
+  'cold-tier-failing': `cold-read-failed cold-tier-failing retention-shortened topic-not-kept java-tier
+    java-tier-unreadable java-tier-damaged`,
+  'unprotected-access': 'open-to-all replica-port-open unsigned-changes store-readable-by-others',
+};
+
+/** Adds the runbook's path within the package. A finding of a newer version gets the whole page. */
+export function withRunbook<Finding extends { readonly id: string }>(finding: Finding): Finding & { runbook: string } {
+  const anchor = Object.keys(RUNBOOKS).find((key) => RUNBOOKS[key]!.split(/\s+/).includes(finding.id));
+  return { ...finding, runbook: anchor === undefined ? PAGE : `${PAGE}#${anchor}` };
+}
