@@ -47,6 +47,7 @@ export { nearestName } from './nearest.ts';
 export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
+export { withRunbook } from './runbooks.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
 export { SeldomWarning } from './seldom.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';

@@ -28,7 +28,7 @@ export async function until<T>(
     const value = answer instanceof Promise ? await answer : answer;
     if (value !== undefined && value !== null && value !== false) return value as T;
     if (performance.now() > end) {
-      throw new Error(`waited ${limitMs / 1000} s needlessly for: ${typeof what === 'string' ? what : what()}`);
+      throw new Error(`waited ${limitMs / 1000} s in vain for: ${typeof what === 'string' ? what : what()}`);
     }
     step?.();
     await (everyMs === undefined ? turn() : delay(everyMs));

@@ -51,6 +51,8 @@ export interface Problem {
   severity: 'error' | 'warning' | 'note';
   text: string;
   advice: string;
+  /** The path of its runbook within the package, with an anchor. */
+  runbook: string;
   watermark?: string;
   /** The server or group of servers that it is about, unless that is this broker. */
   place?: string;

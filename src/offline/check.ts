@@ -8,7 +8,7 @@ import { unfinishedJournal } from './journal.ts';
 import { checkOtherDatabases } from './other-databases.ts';
 import { knownSettings, settingsOf } from './settings.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
-import { type Fault, FileBytes, listIndexFiles, type StoreReport, verifyStore } from './verify/index.ts';
+import { anyIndexSizes, type Fault, FileBytes, listIndexFiles, type StoreReport, verifyStore } from './verify/index.ts';
 
 const CHECKPOINT_BYTES = 4096;
 
@@ -17,8 +17,10 @@ export async function checkStore(
   options: { progress?: Progress; thorough?: boolean } = {},
 ): Promise<StoreReport> {
   const { log } = store;
+  const [index] = knownSettings(store).maxIndexNum === undefined ? listIndexFiles(store.fs, store.root) : [];
   const report = await verifyStore(store.writableFs, store.root, {
     ...settingsOf(store),
+    ...(index && anyIndexSizes(index)),
     ...options,
     folders: log.folders,
     mappedFileSizeCommitLog: log.fileBytes,

@@ -68,7 +68,7 @@ function withoutHalfMove(store: StoreDirectory, write: boolean): StoreDirectory 
   if (unfinishedJournal(store) === undefined) return store;
   const { command = COMMAND, paths } = undoLast(store, false);
   if (command !== COMMAND || (!write && paths.length === 0)) return store;
-  if (!write) throw new GantryError('STORE_DAMAGED', `a move of ${store.root} was interrupted; run this with --write`);
+  if (!write) throw new GantryError('STORE_DAMAGED', `a move of ${store.root} was interrupted; run this with --yes`);
   undoLast(store, true);
   return store.reread();
 }

@@ -10,6 +10,7 @@ import {
   commonSize,
   FileBytes,
   guessIndexSizes,
+  guessPrecision,
   listIndexFiles,
   type QueueKind,
   STORE_TYPES,
@@ -34,7 +35,11 @@ export function defaultSettings(root: string): StoreSettings {
 export function settingsOf(store: StoreDirectory): StoreSettings {
   const kinds = queueKindsOf(store);
   const ofKinds = { storeType: STORE_TYPES[kinds[0]!], rocksdbCQDoubleWriteEnable: kinds.length > 1 };
-  return { ...defaultSettings(store.root), ...knownSettings(store), ...ofKinds, storePathRootDir: store.root };
+  const { fs, root, given, marks } = store;
+  const asksWheel = given.timerPrecisionMs === undefined && marks.timer.lastTimerLogFlushPos > 0;
+  const timerPrecisionMs = asksWheel ? guessPrecision(fs, root, marks.timer.lastReadTimeMs) : undefined;
+  const ofWheel = timerPrecisionMs === undefined ? {} : { timerPrecisionMs };
+  return { ...defaultSettings(root), ...ofWheel, ...knownSettings(store), ...ofKinds, storePathRootDir: root };
 }
 
 /**

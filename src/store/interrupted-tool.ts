@@ -24,9 +24,9 @@ export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
   const hasSteps = text.includes('"path":');
   if (!hasSteps || text.includes('"op":"end"')) return;
   if (text.includes('"command":"migrate"')) {
-    const advice = `run the same gantry store migrate again, or gantry store undo ${root} --write`;
+    const advice = `run the same gantry store migrate again, or gantry store undo ${root} --yes`;
     throw new GantryError('STORE_DAMAGED', `the store is half moved between files and RocksDB; ${advice}`);
   }
-  const advice = `run gantry store undo ${root} --write, or move ${folder} away to keep the store as it is`;
+  const advice = `run gantry store undo ${root} --yes, or move ${folder} away to keep the store as it is`;
   throw new GantryError('STORE_DAMAGED', `a command was interrupted while it changed the store; ${advice}`);
 }

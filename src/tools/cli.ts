@@ -66,7 +66,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
   'Messages:': [addTrace, addReplay, addTransactions],
   'Access:': [addUsers, addAcl],
   'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],
-  'Monitoring:': [addTop, addFigures, addCapacity, addBench],
+  'Monitoring:': [addTop, addFigures, addProfile, addCapacity, addBench],
   'Stores and backups:': [addStore, addBackup, addRestore, addMaintain, addMigrate],
   'Other:': [addCompletion, addMqadminNames, addHelp],
 };

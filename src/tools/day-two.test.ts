@@ -91,7 +91,7 @@ test('drain shows a preview, names what it waits for, says when the broker may g
   assert.match(await run('drain broker-a --yes', 1), /sends to T, Unread would fail/);
   assert.ok(!broker.internals.drain.isOn);
 
-  const drain = start('drain broker-a --yes --force --grace 0 --ignore Unread');
+  const drain = start('drain -b broker-a --yes --force --grace 0 --ignore Unread');
   await drain.until(/waiting for: G \(1 not consumed in T/);
   await commit(1);
   assert.equal(await drain.end(), 0);

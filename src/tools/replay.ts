@@ -1,4 +1,4 @@
-// `gantry replay GROUP` sends the dead letters of a consumer group again, with their ids and keys.
+// `gantry dead-letters replay GROUP` sends the dead letters of a consumer group again, with their ids and keys.
 
 import { replayDeadLetters } from '../client/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';

@@ -2,13 +2,13 @@
 
 import { nodeFileSystem } from '../io/index.ts';
 import { type CompactionFault, type CompactionReport, verifyCompaction } from '../store/index.ts';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { CommandFailure } from './exit.ts';
 
 /**
  * Prints a report for each log.
  * @throws CommandFailure if there is no such directory, or something is damaged; GantryError.
  */
-export function storeCompaction(directory: string, json: boolean): number {
+export function storeCompaction(directory: string, json: boolean): void {
   if (nodeFileSystem.stat(directory)?.isDirectory !== true) throw new CommandFailure(`${directory} is no directory`);
   let faults = 0;
   for (const report of verifyCompaction(nodeFileSystem, directory)) {
@@ -18,7 +18,6 @@ export function storeCompaction(directory: string, json: boolean): number {
     );
   }
   if (faults > 0) throw new CommandFailure(faults === 1 ? 'one fault' : `${faults} faults`);
-  return ExitCode.OK;
 }
 
 function textOf({ topic, queueId, files, compactedTo, faults }: CompactionReport): string {

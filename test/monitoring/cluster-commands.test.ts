@@ -63,10 +63,13 @@ test('values, settings and write permissions of name servers are changed', async
     return code === 0 ? (parseJson(body) as { queueDatas: [{ perm: number }] }).queueDatas[0].perm : undefined;
   };
   await until(perm);
-  await gantry.run('writes stop a');
+  await gantry.run('writes stop -b a');
   assert.equal(await perm(), 4);
   await gantry.run('writes resume a');
   assert.equal(await perm(), 6);
+  await gantry.run(`writes stop -b ${a.address}`);
+  assert.equal(await perm(), 4);
+  assert.match(await gantry.run('writes stop', 2), /--broker/);
   assert.match(await gantry.run('writes stop c', 1), /no route to a broker named c/);
   await gantry.run('kv set space key a:4;b:4');
   assert.match(await gantry.run('kv get space'), /^key +a:4;b:4 +all$/m);
@@ -108,11 +111,11 @@ test('replicas are listed, elected and forgotten through the controller', async 
     /^b +1 +\S+ +master +yes +yes +1\n.*\nb +3 +\S+ +slave +no /m,
   );
   assert.match(await gantry.run(`replicas elect b 3 ${at}`, 1), /not both alive and in sync/);
-  assert.equal((await gantry.json(`replicas elect b 2 ${at}`)).masterEpoch, 2);
+  assert.equal((await gantry.json(`replicas elect -b b 2 ${at}`)).masterEpoch, 2);
   assert.equal(await world.master(controller), '2@2');
   assert.match(await gantry.run(`replicas delete b 3 ${at}`, 1), /still alive/);
   await third.client.close();
-  await gantry.run(`replicas delete b 3 ${at}`);
+  await gantry.run(`replicas delete -b b 3 ${at}`);
   assert.match(await gantry.run(`replicas delete b 3 ${at}`, 1), /has no replica 3, only 1, 2/);
   assert.match(await gantry.run(`controllers ${at}`), /^\S+ +n0 +\S+ +leader$/m);
   assert.match(await gantry.run(`controllers delete n0 ${at}`, 1), /the only controller/);

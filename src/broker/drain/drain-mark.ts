@@ -79,7 +79,7 @@ export class DrainMark {
       id: FINDING,
       severity: 'note',
       text: `This broker is being drained, and takes no sends from ${timeText(closesAtMs)} on.`,
-      advice: '"gantry cluster drain BROKER" shows what is left, and --undo ends the drain.',
+      advice: '"gantry cluster drain -b BROKER" shows what is left, and --undo ends the drain.',
     });
   }
 }

@@ -43,7 +43,7 @@ export type GroupSource = Pick<
 >;
 
 const MODES = { CONSUME_ACTIVELY: 'pull', CONSUME_PASSIVELY: 'push', CONSUME_POP: 'pop' } as const;
-/** Groups with this prefix only record the progress of `gantry replay`. */
+/** Groups with this prefix only record the progress of `gantry dead-letters replay`. */
 const REPLAY_READER = 'gantry-replay-';
 /** The disk reads of this many groups run together. Then other work gets a turn. */
 const GROUPS_PER_TURN = 32;

@@ -1,6 +1,7 @@
 // Cuts one broker's snapshot down to what a page shows and its visitor may see.
 
 import { type BrokerSnapshot, brokerSnapshot, diagnose, topicSnapshots } from '../../broker/index.ts';
+import { withRunbook } from '../../common/index.ts';
 import type { BucketView, LogView, Sample, TopicDetail, TopicRow } from '../api.ts';
 import type { Call } from './call.ts';
 import { PAGE_ROWS, Refusal } from './input.ts';
@@ -24,7 +25,7 @@ export async function log({ context, snapshots, visitor }: Call): Promise<LogVie
     keptHours: broker.retention.hours,
     bucket: broker.bucket && bucketView(broker.bucket),
     diskUsed: broker.disk?.used,
-    problems: problems.filter((problem) => seesSubjects(visitor, problem)),
+    problems: problems.map(withRunbook).filter((problem) => seesSubjects(visitor, problem)),
   };
 }
 

@@ -2,7 +2,7 @@
 // finds. The servers are asked with the inner credentials, and only while somebody has the page open.
 
 import type { GroupSnapshot } from '../../broker/index.ts';
-import { type Clock, errorText } from '../../common/index.ts';
+import { type Clock, errorText, withRunbook } from '../../common/index.ts';
 import { diagnoseCluster, memberSubject, mergeGroups, type Survey, surveyCluster } from '../../survey/index.ts';
 import type { Problem } from '../api.ts';
 import { Latest } from './latest.ts';
@@ -53,7 +53,7 @@ function stateOf(survey: Survey, { broker }: Seat): ClusterState {
       // another broker's log. The broker on display reports its own findings directly, with their watermarks.
       const { watermark: _, ...problem } = finding;
       return {
-        problem: { ...problem, ...place },
+        problem: withRunbook({ ...problem, ...place }),
         foundBy: member?.report?.findings.includes(finding) ? member.address : undefined,
       };
     });
@@ -65,12 +65,12 @@ function stateOf(survey: Survey, { broker }: Seat): ClusterState {
 
 function failedState(error: unknown): ClusterState {
   const text = `The brokers cannot be found, so the cluster is not examined: ${errorText(error)}.`;
-  const problem: Problem = {
+  const problem: Problem = withRunbook({
     id: 'no-report',
     severity: 'warning',
     figures: {},
     text,
     advice: 'Check the name servers.',
-  };
+  });
   return { ...NOTHING, gap: errorText(error), problems: [{ problem }] };
 }

@@ -129,6 +129,7 @@ export const CHINESE = {
   After: '重置后',
   'up for {0}': '已运行 {0}',
   Healthy: '运行正常',
+  'Runbook: {0}': '处理手册：{0}',
   'More findings: {0}': '另有 {0} 条提示',
   'Messages in': '生产速率',
   'Messages out': '消费速率',

@@ -12,6 +12,8 @@ import {
 } from '../../store/index.ts';
 import { readAt } from './file-bytes.ts';
 
+const SEARCH_BYTES = 8192 * INDEX_UNIT_BYTES;
+
 export interface IndexSizes {
   maxHashSlotNum: number;
   maxIndexNum: number;
@@ -32,13 +34,42 @@ export function listIndexFiles(fs: FileSystem, root: string): IndexFileInfo[] {
   });
 }
 
-/** A file does not state its two sizes. This tries RocketMQ's ratio of four units per slot. */
+/**
+ * A file does not state its two sizes, but the place of its units gives them. This tries RocketMQ's ratio of four units
+ * per slot, and then searches for the first unit.
+ */
 export function guessIndexSizes(fs: FileSystem, { path, size, header }: IndexFileInfo): IndexSizes | undefined {
-  const slots = (size - INDEX_HEADER_BYTES) / (INDEX_SLOT_BYTES + 4 * INDEX_UNIT_BYTES);
-  if (!Number.isInteger(slots) || slots < 1) return undefined;
-  const position = new IndexLayout(slots, 4 * slots).unitPosition(header.unitCount);
-  const fits = peekI64(viewOf(readAt(fs, path, position, new Uint8Array(INDEX_UNIT_BYTES))), 4) === header.endPhyOffset;
-  return fits ? { maxHashSlotNum: slots, maxIndexNum: 4 * slots } : undefined;
+  const read = (position: number, length = INDEX_UNIT_BYTES): DataView =>
+    viewOf(readAt(fs, path, position, new Uint8Array(length)));
+  const { beginPhyOffset, endPhyOffset, unitCount } = header;
+  const sizesIf = (slots: number, checksSlot: boolean): IndexSizes | undefined => {
+    const units = (size - INDEX_HEADER_BYTES - INDEX_SLOT_BYTES * slots) / INDEX_UNIT_BYTES;
+    if (!Number.isInteger(slots) || !Number.isInteger(units) || slots < 1 || units < 2) return undefined;
+    const layout = new IndexLayout(slots, units);
+    const last = read(layout.unitPosition(unitCount));
+    const hash = last.getInt32(0);
+    if (peekI64(last, 4) !== endPhyOffset || (unitCount > 0 && endPhyOffset === 0 && hash === 0)) return undefined;
+    if (checksSlot && read(layout.slotPosition(hash % slots)).getInt32(0) < unitCount) return undefined;
+    return { maxHashSlotNum: slots, maxIndexNum: units };
+  };
+  let found = sizesIf((size - INDEX_HEADER_BYTES) / (INDEX_SLOT_BYTES + 4 * INDEX_UNIT_BYTES), false);
+  // Units end with the file, so only every twentieth byte can begin one.
+  for (let base = size % INDEX_UNIT_BYTES; !found && unitCount > 0 && base < size; base += SEARCH_BYTES) {
+    const block = read(base, SEARCH_BYTES);
+    for (let at = 0; !found && at < SEARCH_BYTES; at += INDEX_UNIT_BYTES) {
+      if (block.getInt32(at) > 0 && block.getInt32(at + 16) === 0 && peekI64(block, at + 4) === beginPhyOffset)
+        found = sizesIf((base + at - INDEX_UNIT_BYTES - INDEX_HEADER_BYTES) / INDEX_SLOT_BYTES, true);
+    }
+  }
+  return found;
+}
+
+/** Returns sizes that give the length of a file without units. Such a file is equally valid under all of them. */
+export function anyIndexSizes({ size, header }: IndexFileInfo): IndexSizes | undefined {
+  const slotBytes = (size - INDEX_HEADER_BYTES) % INDEX_UNIT_BYTES || INDEX_UNIT_BYTES;
+  const maxIndexNum = (size - INDEX_HEADER_BYTES - slotBytes) / INDEX_UNIT_BYTES;
+  const fits = header.unitCount === 0 && slotBytes % INDEX_SLOT_BYTES === 0 && maxIndexNum > 1;
+  return fits ? { maxHashSlotNum: slotBytes / INDEX_SLOT_BYTES, maxIndexNum } : undefined;
 }
 
 /**

@@ -5,7 +5,7 @@ export { buildTimer, type TimerSettings } from './build-timer.ts';
 export { byName, differences } from './compare-saved.ts';
 export { type Fault, faultOfPath } from './fault.ts';
 export { commonSize, FileBytes, readAt } from './file-bytes.ts';
-export { guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts';
+export { anyIndexSizes, guessIndexSizes, keyCandidates, listIndexFiles } from './index-files.ts';
 export { type Damage, LogCursor } from './log-cursor.ts';
 export { findFolders, LogFiles } from './log-files.ts';
 export { LogTimes } from './log-times.ts';
@@ -23,3 +23,4 @@ export {
   STORE_TYPES,
 } from './saved-queues.ts';
 export { type StoreReport, verifyStore } from './verify-store.ts';
+export { guessPrecision } from './wheel-check.ts';

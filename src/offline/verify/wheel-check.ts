@@ -2,10 +2,27 @@
 
 import { peekI64, viewOf } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { SLOTS, type TimerLog, TimerSlot, TimerUnit, type TimerWheel, WHEEL_SLOT_BYTES } from '../../store/index.ts';
+import { SLOTS, type TimerLog, TimerSlot, TimerUnit, TimerWheel, WHEEL_SLOT_BYTES } from '../../store/index.ts';
 import { MAX_FAULTS } from './fault.ts';
+import { readAt } from './file-bytes.ts';
 
 const BLOCK_SLOTS = 8192;
+
+/**
+ * Returns the `timerPrecisionMs` of a wheel that has been used. A slot holds its time divided by that precision, and
+ * the time of the newest slot is near the checkpoint's `readMs`.
+ */
+export function guessPrecision(fs: FileSystem, root: string, readMs: number): number | undefined {
+  const source = new TimerWheel(fs, root, 1000).source();
+  if (source === undefined) return undefined;
+  const wheel = viewOf(readAt(fs, source.path, 0, new Uint8Array(SLOTS * WHEEL_SLOT_BYTES)));
+  let [tick, newest] = [0, -1];
+  for (let at = 0; at < wheel.byteLength; at += WHEEL_SLOT_BYTES) {
+    if (peekI64(wheel, at) > 0 && peekI64(wheel, at + 16) > newest)
+      [tick, newest] = [peekI64(wheel, at), peekI64(wheel, at + 16)];
+  }
+  return [100, 200, 500, 1000].find((precision) => Math.abs(tick * precision - readMs) < readMs / 4);
+}
 
 export interface ComparedWheel {
   /** The number of slots that are not done. */

@@ -53,7 +53,7 @@ export class IndexCheck {
       id: 'index-damaged',
       severity: 'warning',
       text: `The index has lost ${countOf(this.unmended, 'key')} more than fit into memory. Look-ups miss their messages.`,
-      advice: 'Stop the broker and run "gantry store rebuild DIRECTORY --write".',
+      advice: 'Stop the broker and run "gantry store rebuild DIRECTORY --yes".',
     });
   }
 

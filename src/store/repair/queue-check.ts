@@ -162,7 +162,7 @@ export class QueueCheck {
         `The queues lack the right units of ${countOf(this.wrong.size, 'message')}, such as the one at ${position} in ` +
         `${topic} queue ${queueId}. The log has these messages, but consumers do not get them.`,
       advice:
-        'Stop the broker and run "gantry store rebuild DIRECTORY --write". "gantry reset" then lets consumers read them.',
+        'Stop the broker and run "gantry store rebuild DIRECTORY --yes". "gantry reset" then lets consumers read them.',
     });
   }
 }

@@ -1,10 +1,10 @@
-import { type Command, InvalidArgumentError } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { BrokerSnapshot, LogGrowth } from '../../broker/index.ts';
 import { bytesText, countText, durationText, percentText, timeText } from '../../common/index.ts';
 import type { Cluster } from '../cluster.ts';
 import { ExitCode } from '../exit.ts';
 import { facts, print, printJson } from '../output/index.ts';
-import { clusterCommand, onCluster } from './cluster-command.ts';
+import { clusterCommand, onCluster, timeSpan } from './cluster-command.ts';
 import { type Ends, wholeNumber } from './frame.ts';
 import { titleOf } from './status.ts';
 
@@ -61,17 +61,25 @@ const DAY_MS = 86_400_000;
 /** For a broker of an earlier release, each message is assumed to take one unit of its queue and one of the index. */
 const DERIVED_BYTES_PER_MESSAGE = 40;
 
+function wholeHours(text: string): number {
+  const hours = timeSpan(text) / 3_600_000;
+  if (!Number.isInteger(hours) || hours < 1) throw new InvalidArgumentError('It must be whole hours, like 12h or 7d.');
+  return hours;
+}
+
 export function addCapacity(program: Command, ends: Ends): void {
   clusterCommand(program, 'capacity', 'Work out whether and when each disk will be full.', {
     notes: 'The rate is that of the busiest hour in the log, or the mean since the start if that is higher.',
     failsIf: 'a broker did not tell its figures',
-    examples: ['gantry capacity', 'gantry capacity --rate 5MB --hours 168 --copies 3'],
+    examples: ['gantry capacity', 'gantry capacity --rate 5MB --keep 7d --copies 3'],
   })
     .option('--rate <bytes>', 'assume that the log grows by so much a second, like 500KB or 2MiB', parseBytes)
-    .option('--hours <n>', 'assume this fileReservedTime', wholeNumber)
+    .option('--keep <duration>', 'assume this retention (fileReservedTime), like 12h or 7d', wholeHours)
+    .addOption(new Option('--hours <n>').argParser(wholeNumber).hideHelp())
     .option('--copies <n>', 'assume so many copies (default: the master and its connected slaves)', wholeNumber)
     .action(
-      onCluster(async (cluster, assumed: Assumptions) => {
+      onCluster(async (cluster, { keep, ...options }: Assumptions & { keep?: number }) => {
+        const assumed = keep === undefined ? options : { ...options, hours: keep };
         const reports = await cluster.reports();
         const growths = await Promise.all(reports.map(({ address, report }) => report && growthOf(cluster, address)));
         const rows = reports.map(({ address, report, error = 'the broker does not tell the size of its disk' }, i) => {

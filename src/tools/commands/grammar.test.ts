@@ -16,6 +16,7 @@ function shownBelow(parent: Command, path: string): Shown[] {
   return parent
     .createHelp()
     .visibleCommands(parent)
+    .filter((command) => parent.commands.includes(command))
     .flatMap((command) => {
       const name = `${path} ${command.name()}`.trim();
       if (command.commands.length > 0) return shownBelow(command, name);
@@ -24,9 +25,9 @@ function shownBelow(parent: Command, path: string): Shown[] {
 }
 
 function helpOf(command: Command): string {
-  let text = '';
-  command.configureOutput({ writeOut: (part) => (text += part), getOutHelpWidth: () => 1000 }).outputHelp();
-  return text;
+  const parts: string[] = [];
+  command.configureOutput({ writeOut: (part) => parts.push(part), getOutHelpWidth: () => 1000 }).outputHelp();
+  return parts.join('');
 }
 
 const program = buildProgram(() => {});
@@ -38,14 +39,14 @@ const withFlags = (pattern: RegExp) => options.filter(({ option }) => pattern.te
 /** Parses a command line as the program does, and returns what its action would get. */
 function parsed(line: string): { name: string; args: string[]; options: Record<string, unknown> } {
   const fresh = buildProgram(() => {}).configureOutput({ outputError: () => {} });
-  let result: ReturnType<typeof parsed> | undefined;
+  const runs: Command[] = [];
   const catchAction = (command: Command): void => {
     if (command.commands.length > 0) command.commands.forEach(catchAction);
-    else command.action(() => void (result = { name: command.name(), args: command.args, options: command.opts() }));
+    else command.action(() => void runs.push(command));
   };
   catchAction(fresh);
   fresh.parse(line.split(' '), { from: 'user' });
-  return result!;
+  return { name: runs[0]!.name(), args: runs[0]!.args, options: runs[0]!.opts() };
 }
 
 test('every command has --json and examples', () => {
@@ -66,7 +67,10 @@ test('a broker is named by -b and never by an argument, and each short flag has 
   assert.deepEqual(pathsOf(commands.filter(({ help }) => /^Usage: .*(?<!-b )[<[]broker/.test(help))), []);
   const targets = new Set(withFlags(/<broker>|--broker |--namesrvAddr/).map(({ option }) => option.flags));
   assert.deepEqual([...targets].sort(), ['-b, --broker <broker>', '-n, --namesrvAddr <addresses>']);
-  const pairs = [...new Set(withFlags(/^-\w,/).map(({ option }) => `${option.short} ${option.long}`))];
+  // Servers take the letters of RocketMQ's start scripts.
+  const servers = pathsOf(withFlags(/--log-level/));
+  const short = withFlags(/^-\w,/).filter(({ path }) => !servers.includes(path));
+  const pairs = [...new Set(short.map(({ option }) => `${option.short} ${option.long}`))];
   assert.deepEqual(
     pairs.filter((pair) => pairs.some((other) => other !== pair && other[1] === pair[1])),
     [],
@@ -90,7 +94,9 @@ test('every time and every duration is read alike', () => {
 
 test('no help shows a released spelling', () => {
   const released = /--write\b(?!-)|--living|--hours|-n, --count|\|(add|change|remove|why|figures)\b|gantry replay/;
-  const parents = program.commands.map((command) => ({ path: command.name(), help: helpOf(command) }));
+  const parents = program.commands
+    .filter(({ commands: inner }) => inner.length > 0)
+    .map((command) => ({ path: command.name(), help: helpOf(command) }));
   assert.deepEqual(pathsOf([...commands, ...parents].filter(({ help }) => released.test(help))), []);
   assert.doesNotMatch(helpOf(program), /^ {2}(replay|figures)/m);
 });

@@ -15,7 +15,7 @@ import type { Reported } from '../cluster.ts';
 import { ExitCode, failureLine } from '../exit.ts';
 import { type Column, paint, print, printJson, safeText, table } from '../output/index.ts';
 import { untilSignal } from '../signals.ts';
-import { type Cluster, clusterCommand, figure, grouped, onCluster, sumOf } from './cluster-command.ts';
+import { type Cluster, clusterCommand, figure, grouped, onCluster, sumOf, wholeSeconds } from './cluster-command.ts';
 import { type Ends, wholeNumber } from './frame.ts';
 import { lagColumns, lagRows } from './lag.ts';
 
@@ -44,7 +44,7 @@ export function addTop(program: Command, ends: Ends): void {
     failsIf: 'a server did not answer the last time',
     examples: ['gantry top', 'gantry top --json --count 60 > minute.jsonl'],
   })
-    .option('--interval <seconds>', 'time between two updates', wholeNumber, 1)
+    .option('--interval <duration>', 'seconds between two updates, like 5s', wholeSeconds, 1)
     .option('--count <n>', 'end after so many updates', wholeNumber)
     .action(onCluster(async (cluster, options: TopOptions) => ends(await top(cluster, options))));
 }

@@ -38,7 +38,7 @@ const MAX_FUNCTIONS = 10;
 
 export async function profile(given: readonly number[], options: ProfileOptions): Promise<number> {
   if (options.seconds > MAX_PROFILE_SECONDS)
-    throw new CommandFailure(`--seconds: the most is ${MAX_PROFILE_SECONDS}`, ExitCode.USAGE);
+    throw new CommandFailure(`--duration: the most is ${MAX_PROFILE_SECONDS}s`, ExitCode.USAGE);
   const pids = given.length > 0 ? given : pidsWithSockets().filter(isAlive);
   if (pids.length === 0)
     throw new CommandFailure(`no server has a socket in ${socketFolder()}; run this on its machine, with its TMPDIR`);

@@ -21,7 +21,7 @@ function place(name: string) {
 }
 
 async function profile(folder: string, code: number, ...more: string[]): Promise<string> {
-  const run = new Run(['profile', '--seconds', '1', '--out', folder, ...more], { TMPDIR: folder });
+  const run = new Run(['profile', '--duration', '1s', '--out', folder, ...more], { TMPDIR: folder });
   assert.equal(await run.end(), code, run.stderr);
   return run.stdout || run.stderr;
 }

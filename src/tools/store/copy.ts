@@ -33,7 +33,7 @@ import {
 import { DRY_RUN, FaultNotes, LineWriter, printJournal } from './output.ts';
 
 interface ImportOptions extends StoreOptions {
-  write?: boolean;
+  yes?: boolean;
 }
 
 export async function exportStore(
@@ -52,7 +52,7 @@ export async function exportStore(
     else process.stderr.write(`Exported ${countOf(messages, 'record')}.\n`);
   } else {
     requireEmpty(toStore);
-    await copyInto(toStore, { ...rest, write: true }, (progress) =>
+    await copyInto(toStore, { ...rest, yes: true }, (progress) =>
       storeSource(store, options, { onFault: faults.add, progress }),
     );
   }
@@ -85,7 +85,7 @@ async function copyInto(
   options: ImportOptions,
   sourceOf: (progress: Progress) => MessageSource,
 ): Promise<void> {
-  const { write = false } = options;
+  const { yes: write = false } = options;
   const imported = await withLock(await openTarget(directory, options), write, (store) =>
     withProgress('copying', (progress) => importMessages(store, sourceOf(progress), write, progress)),
   );
@@ -98,7 +98,7 @@ async function copyInto(
 
 async function openTarget(directory: string, options: ImportOptions): Promise<StoreDirectory> {
   const given = await givenSettings(directory, options);
-  if (options.write) makeStoreDirectory(nodeFileSystem, { ...given, storePathRootDir: directory });
+  if (options.yes) makeStoreDirectory(nodeFileSystem, { ...given, storePathRootDir: directory });
   else if (!existsSync(directory)) {
     return new StoreDirectory(new MemoryFileSystem({ directories: ['/new'] }), '/new', given);
   }

@@ -15,7 +15,7 @@ const POLL_MS = 200;
 
 export interface OnlineOptions extends ClusterOptions {
   to: QueueKind;
-  write?: boolean;
+  yes?: boolean;
 }
 
 interface Step {
@@ -43,7 +43,7 @@ export async function migrateOnline(options: OnlineOptions): Promise<void> {
     // If a move is called off, the abandoned copy of the queues need not be complete.
     const { comparison, objection } = step?.number === 2 || fill?.isComplete ? await compare(ask) : {};
     const isSafe = objection === undefined;
-    const saved = isSafe && step !== undefined && options.write === true;
+    const saved = isSafe && step !== undefined && options.yes === true;
     if (saved)
       await cluster.ask(address, 'UPDATE_BROKER_CONFIG', null, { body: settingLines(step.settings).join('\n') });
     if (options.json) printJson({ address, layout, comparison, isSafe, isDone: step === undefined, step, saved });
@@ -142,7 +142,7 @@ function printStep(step: Step | undefined, saved: boolean): void {
   print(
     saved
       ? "These settings are saved in the broker's configuration file."
-      : 'Add --write to save these settings, or set them yourself.',
+      : 'Add --yes to save these settings, or set them yourself.',
   );
   print('Next, restart the broker and run this again.');
 }

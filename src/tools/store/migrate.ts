@@ -17,7 +17,7 @@ export async function migrate(directory: string | undefined, options: StoreOptio
       ExitCode.USAGE,
     );
   if (directory === undefined) return await (await import('./migrate-online.ts')).migrateOnline(options);
-  const { to, write = false } = options;
+  const { to, yes: write = false } = options;
   if (to === 'rocksdb') requireRocksDbLibrary('--to rocksdb');
   let bar: Progress | undefined;
   const comparing = (done: number, total: number): void => {

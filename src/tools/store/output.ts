@@ -6,7 +6,7 @@ import { paint, print, type Style, safeText } from '../output/index.ts';
 
 const CHUNK_BYTES = 64 * 1024;
 
-export const DRY_RUN = 'Nothing was changed. Add --write to do this.';
+export const DRY_RUN = 'Nothing was changed. Add --yes to do this.';
 
 export function faultText({ file, byte, row, reason }: Fault): string {
   return `${file}: ${row ?? `byte ${byte}`}: ${reason}`;

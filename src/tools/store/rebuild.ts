@@ -18,11 +18,11 @@ interface Options extends StoreOptions, Partial<Record<Part, boolean>> {
   reader?: string[];
   since?: number;
   to?: string;
-  write?: boolean;
+  yes?: boolean;
 }
 
 export async function rebuildStore(directory: string, options: Options): Promise<void> {
-  const { reader: readers, since, to, write = false } = options;
+  const { reader: readers, since, to, yes: write = false } = options;
   if ((readers ?? since) !== undefined && !options.offsets)
     throw new CommandFailure('--reader and --since need --offsets', ExitCode.USAGE);
   if (readers?.some((reader) => !/^[^@]+@[^@]+$/.test(reader)))

@@ -18,7 +18,7 @@ import { printReport } from './verify.ts';
 
 interface Options extends StoreOptions {
   dryRun?: boolean;
-  write?: boolean;
+  yes?: boolean;
   skipDamaged?: boolean;
 }
 
@@ -32,8 +32,8 @@ interface Outcome {
 }
 
 export async function repair(directory: string, options: Options): Promise<void> {
-  const onlyMoves = !options.dryRun && !options.write && !options.skipDamaged;
-  await withLock(await openDirectory(directory, options), options.write || onlyMoves, async (store) => {
+  const onlyMoves = !options.dryRun && !options.yes && !options.skipDamaged;
+  await withLock(await openDirectory(directory, options), options.yes || onlyMoves, async (store) => {
     const report = await withProgress('checking', (progress) => checkStore(store, { progress, thorough: true }));
     if (!options.json) printReport(report);
     const outcome = onlyMoves ? await moveAside(store, report) : await mend(store, report, options);
@@ -49,7 +49,7 @@ async function mend(store: StoreDirectory, report: StoreReport, options: Options
     const plan = planRepair(store, report, { ...options, progress });
     const outcome = { steps: plan.steps.map(({ text }) => text), advice: plan.advice, moved: [], left: report.faults };
     if (!options.json) printEach('step', outcome.steps, 'cyan');
-    if (!options.write || plan.steps.length === 0) return outcome;
+    if (!options.yes || plan.steps.length === 0) return outcome;
     const journal = await applyRepair(store, plan);
     return { ...outcome, journal, left: (await checkStore(store.reread(), { progress })).faults };
   });
@@ -66,12 +66,12 @@ async function moveAside(store: StoreDirectory, { faults }: StoreReport): Promis
       Object.assign(outcome, moveDerivedAside(store, journal, faults)),
     );
   }
-  if (outcome.left.length > 0) outcome.advice.push('--dry-run shows how the rest can be repaired, and --write does it');
-  else if (faults.length > 0) outcome.advice.push('before a Java broker starts on this store, run this with --write');
+  if (outcome.left.length > 0) outcome.advice.push('--dry-run shows how the rest can be repaired, and --yes does it');
+  else if (faults.length > 0) outcome.advice.push('before a Java broker starts on this store, run this with --yes');
   return outcome;
 }
 
-function printOutcome({ steps, advice, moved, left, journal }: Outcome, { write }: Options): void {
+function printOutcome({ steps, advice, moved, left, journal }: Outcome, { yes: write }: Options): void {
   printEach(
     'moved',
     moved.map(({ from, to }) => `${from} to ${to}; the next start builds it again`),

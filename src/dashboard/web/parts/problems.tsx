@@ -52,6 +52,7 @@ export function Notice(problem: Problem) {
       <p>
         {advice} {ABOUT_GROUPS.includes(problem.id) && <Name of="group" name={`${problem.figures.group}`} />}
       </p>
+      <p class="muted">{t('Runbook: {0}', problem.runbook)}</p>
     </div>
   );
 }

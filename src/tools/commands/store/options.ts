@@ -3,7 +3,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { timeText } from '../../../common/index.ts';
 import { quietLogger } from '../../client-side.ts';
-import { command, type Help, renamed } from '../frame.ts';
+import { command, type Help, renamed, wholeNumber } from '../frame.ts';
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
@@ -74,6 +74,10 @@ export function seconds(text: string): number {
   const ms = /^\d+$/.test(text) ? 1000 * zeroOrMore(text) : timeSpan(text);
   if (ms % 1000 !== 0) throw new InvalidArgumentError('It must be whole seconds, like 30s or 10m.');
   return ms / 1000;
+}
+
+export function wholeSeconds(text: string): number {
+  return wholeNumber(String(seconds(text)));
 }
 
 /** Matches a day, and perhaps a time and a zone. It may stand in brackets, as in the log. */
