@@ -2,8 +2,8 @@
 
 import { dirname } from 'node:path';
 import type { Settings } from '../common/config/index.ts';
-import { type Clock, GantryError, type Logger } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import { GantryError } from '../common/index.ts';
+import type { DiskDependencies } from '../io/index.ts';
 import type { RemotingServer } from '../remoting/index.ts';
 import { AccessControl } from './access-control.ts';
 import { Account } from './account.ts';
@@ -12,7 +12,7 @@ import { AccountStore } from './account-store.ts';
 import { authConfigOf, credentialsIn, hasOldSwitch, innerCredentials } from './auth-config.ts';
 import { RemotingGuard, type TopicAt } from './remoting-guard.ts';
 
-export interface BrokerAccessOptions {
+export interface BrokerAccessOptions extends DiskDependencies {
   readonly settings: Settings | undefined;
   readonly cluster: string;
   /** The store's folder `config`. */
@@ -20,9 +20,6 @@ export interface BrokerAccessOptions {
   readonly topicAt: TopicAt;
   /** Takes the handlers that manage users and ACLs. The default is the server. */
   readonly registry?: Pick<RemotingServer, 'register'>;
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /**

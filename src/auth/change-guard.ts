@@ -3,7 +3,7 @@
 // change everything, and anyone may read.
 
 import type { Settings } from '../common/config/index.ts';
-import type { Clock, Logger } from '../common/index.ts';
+import type { BaseDependencies } from '../common/index.ts';
 import { type RemotingServer, type Request, RequestCode, ResponseCode, splitAddress } from '../remoting/index.ts';
 import { AuditLog, quoted } from './audit-log.ts';
 import { credentialsIn, notAllowed } from './auth-config.ts';
@@ -11,7 +11,7 @@ import { changeExposureWarning } from './exposure.ts';
 import { ReplicaTrust } from './replica-trust.ts';
 import { Signers } from './signature.ts';
 
-export interface ChangeGuardOptions {
+export interface ChangeGuardOptions extends BaseDependencies {
   readonly settings: Settings;
   /** The address that the server listens on. */
   readonly host: string;
@@ -19,8 +19,6 @@ export interface ChangeGuardOptions {
   readonly name?: string;
   /** On a controller, this is the request code of the Raft messages that the other controllers send. */
   readonly raftCode?: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 const REQUIRED = 'gantrySignatureRequired';

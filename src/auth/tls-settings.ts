@@ -2,21 +2,15 @@
 
 import type { SecureVersion } from 'node:tls';
 import { decodeProperties, Settings, TLS_SETTINGS } from '../common/config/index.ts';
-import { type Clock, GantryError, type Logger } from '../common/index.ts';
-import { type FileSystem, readWhole } from '../io/index.ts';
+import { GantryError } from '../common/index.ts';
+import { type DiskDependencies, readWhole } from '../io/index.ts';
 import { Tls, type TlsConfig, type TlsMode, type TlsPaths } from '../remoting/index.ts';
 import { listOf, notAllowed } from './auth-config.ts';
-
-interface Dependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
 
 const VERSIONS: readonly SecureVersion[] = ['TLSv1.2', 'TLSv1.3'];
 
 /** @throws GantryError CONFIG_FILE or CONFIG_VALUE */
-export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: Dependencies): Tls {
+export function tlsOf(settings: Settings | undefined, { clock, fs, logger }: DiskDependencies): Tls {
   const read = (path: string): string => {
     const bytes = readWhole(fs, path);
     if (bytes === undefined) throw new GantryError('CONFIG_FILE', `TLS needs ${path}, but there is no such file`);

@@ -3,8 +3,8 @@
 
 import { type AccessControl, AccountStore, innerCredentials } from '../auth/index.ts';
 import { readBrokerSettings, type Settings } from '../common/config/index.ts';
-import { type Clock, GantryError, type Logger, type Random } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import { type Clock, GantryError, type Random } from '../common/index.ts';
+import type { DiskDependencies } from '../io/index.ts';
 import { hostText } from '../message/index.ts';
 import { isConfirmedByOthers, type MessageStore } from '../store/index.ts';
 import type { OpenTables } from '../tables/index.ts';
@@ -53,14 +53,11 @@ import { TopicKeeping } from './topic/topic-keeping.ts';
 import { TrafficStats } from './traffic-stats.ts';
 import { TransactionService } from './transaction/transaction-service.ts';
 
-export interface BrokerContext {
+export interface BrokerContext extends DiskDependencies {
   readonly config: BrokerConfig;
-  readonly fs: FileSystem;
-  readonly clock: Clock;
   /** Measures how long clients wait or stay silent. */
   readonly peerClock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly store: MessageStore;
   /** Wakes the requests that wait for new messages. */
   readonly arrivals: Arrivals;
@@ -119,14 +116,11 @@ export interface BrokerContext {
   readonly storeHost: Uint8Array;
 }
 
-export interface BrokerContextOptions {
+export interface BrokerContextOptions extends DiskDependencies {
   readonly config: BrokerConfig;
-  readonly fs: FileSystem;
-  readonly clock: Clock;
   /** The default is `clock`. */
   readonly peerClock?: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   /** The store must be open. Its root directory contains the folder `config`. */
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;

@@ -17,7 +17,6 @@
 
 import {
   assert,
-  type Clock,
   type ErrorCode,
   errorText,
   GantryError,
@@ -25,21 +24,17 @@ import {
   type JsonObject,
   type Kept,
   keptOf,
-  type Logger,
   type PrettyDocument,
   prettyDocument,
   reportBroken,
   silentLogger,
   withKept,
 } from '../common/index.ts';
-import { type FileSystem, findSaved, loadSaved, type NameRules, saveDurably } from '../io/index.ts';
+import { type DiskDependencies, findSaved, loadSaved, type NameRules, saveDurably } from '../io/index.ts';
 import type { OpenTable, OpenTables, TableName } from '../tables/index.ts';
 import { asIoError, type SliceDone, SlicedRowSave, SlicedSave } from './sliced-save.ts';
 
-export interface ConfigDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface ConfigDependencies extends DiskDependencies {
   /** This is `<storePathRootDir>/config`. It is created if it is missing. */
   readonly folder: string;
   /** Without it, all tables are JSON files. */

@@ -1,6 +1,8 @@
 // The version of a table shows which of two copies is newer. Its fields are compared in this order: the version of the
 // state machine (the number of the last election), the counter, and the time. RocketMQ's class has the same name.
 
+export type VersionFields = { counter: number; stateVersion: number; timestamp: number };
+
 export class DataVersion {
   stateVersion = 0;
   /** A time in ms since 1970. */
@@ -17,13 +19,13 @@ export class DataVersion {
     this.counter++;
   }
 
-  assign(other: { stateVersion?: number; timestamp?: number; counter?: number }): void {
+  assign(other: Partial<VersionFields>): void {
     this.stateVersion = other.stateVersion ?? 0;
     this.timestamp = other.timestamp ?? 0;
     this.counter = other.counter ?? 0;
   }
 
-  equals(other: { stateVersion?: number; timestamp?: number; counter?: number }): boolean {
+  equals(other: Partial<VersionFields>): boolean {
     return (
       this.stateVersion === (other.stateVersion ?? 0) &&
       this.timestamp === (other.timestamp ?? 0) &&
@@ -31,13 +33,13 @@ export class DataVersion {
     );
   }
 
-  isNewerThan(other: { stateVersion: number; timestamp: number; counter: number }): boolean {
+  isNewerThan(other: VersionFields): boolean {
     return (
       (this.stateVersion - other.stateVersion || this.counter - other.counter || this.timestamp - other.timestamp) > 0
     );
   }
 
-  fields(): { counter: number; stateVersion: number; timestamp: number } {
+  fields(): VersionFields {
     return { counter: this.counter, stateVersion: this.stateVersion, timestamp: this.timestamp };
   }
 }

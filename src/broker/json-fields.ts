@@ -3,6 +3,7 @@
 // one.
 
 import { FieldError, type JsonObject, toJson } from '../common/index.ts';
+import type { VersionFields } from './data-version.ts';
 
 /** Returns an object, or undefined if missing. @throws GantryError CONFIG_FILE if it has another type. */
 export function readObject(json: JsonObject, name: string): JsonObject | undefined {
@@ -118,9 +119,7 @@ export function readIntegerMap(json: JsonObject, name: string): Map<number, numb
   return map;
 }
 
-export function readDataVersion(
-  json: JsonObject,
-): { stateVersion: number; timestamp: number; counter: number } | undefined {
+export function readDataVersion(json: JsonObject): VersionFields | undefined {
   const version = readObject(json, 'dataVersion');
   if (version === undefined) return undefined;
   return {

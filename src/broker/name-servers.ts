@@ -10,7 +10,8 @@ import {
   RequestCode,
   ResponseCode,
 } from '../remoting/index.ts';
-import { readList, readStringMap, readText } from './json-fields.ts';
+import { readInteger, readList, readStringMap, readText } from './json-fields.ts';
+import { MAX_QUEUES, type TopicConfig } from './topic/topic-config.ts';
 
 /** Sends a request to `host:port`. Rejects with GantryError REMOTING_... */
 export type Invoke = (
@@ -29,8 +30,6 @@ export interface NameServers {
 
 /** RocketMQ uses the same timeout for a route. */
 const ROUTE_TIMEOUT_MS = 3000;
-/** A route may give one broker at most this many queues. */
-export const MAX_QUEUES = 65_536;
 
 /**
  * Returns the TopicRouteData of a topic, or undefined if the first name server that answers has none. @throws
@@ -88,4 +87,19 @@ export function refused({ code, remark }: RemotingResponse, who = ''): GantryErr
   return new GantryError('RESPONSE', `${who}code ${code}${remark ? `, ${remark}` : ''}`, {
     responseCode: ResponseCode.SYSTEM_ERROR,
   });
+}
+
+/** The queues that one broker group has of a topic. */
+export type RouteQueues = Pick<TopicConfig, 'perm' | 'readQueueNums' | 'writeQueueNums'> & {
+  readonly brokerName: string;
+};
+
+/** Returns the `queueDatas` of a route. Their counts are limited, because callers make an entry for each queue. */
+export function routeQueues(route: JsonObject): RouteQueues[] {
+  return ((readList(route, 'queueDatas') ?? []) as JsonObject[]).map((data) => ({
+    brokerName: readText(data, 'brokerName') ?? '',
+    perm: readInteger(data, 'perm') ?? 0,
+    readQueueNums: Math.min(MAX_QUEUES, readInteger(data, 'readQueueNums') ?? 0),
+    writeQueueNums: Math.min(MAX_QUEUES, readInteger(data, 'writeQueueNums') ?? 0),
+  }));
 }

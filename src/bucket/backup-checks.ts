@@ -1,7 +1,7 @@
 // Reads the backup only to see that it is intact: a file's pieces before the file leaves the disk, and everything else
 // slowly in the background. backup-repair.ts handles what they find.
 
-import { type Clock, errorText, type Logger, type Random, reportBroken, type Timer, within } from '../common/index.ts';
+import { type BaseDependencies, errorText, type Random, reportBroken, type Timer, within } from '../common/index.ts';
 import type { MessageStore, Removal, RetentionFloor } from '../store/index.ts';
 import { type BackupRepair, checkPiece } from './backup-repair.ts';
 import { type Catalog, checkSection, sectionKeys } from './cold/index.ts';
@@ -18,13 +18,11 @@ const CHECK_LASTS_MS = HOUR_MS;
 /** The scrub reads at least this many objects between two listings of the whole backup. */
 const MIN_READS_PER_LISTING = 30;
 
-export interface BackupChecksDependencies {
+export interface BackupChecksDependencies extends BaseDependencies {
   readonly store: MessageStore;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter'>;
   readonly repair: BackupRepair;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   /** Returns the catalog, if one is known. */
   catalog(): Catalog | undefined;
   /** Returns the reader of the log in the bucket, after looking for a newer manifest if its own ends before `end`. */

@@ -9,12 +9,11 @@
 // Pieces and pages get their old names and contents again. So any broker may store them, whoever is the writer.
 
 import {
-  type Clock,
+  type BaseDependencies,
   clearFinding,
   countOf,
   crc32,
   errorText,
-  type Logger,
   listText,
   nextTurn,
   raiseFinding,
@@ -41,11 +40,9 @@ const FINDING = 'backup-damaged';
 /** Beyond this many objects, damage is left to the next scrub. */
 const MAX_DAMAGED = 1000;
 
-export interface BackupRepairDependencies {
+export interface BackupRepairDependencies extends BaseDependencies {
   readonly store: UploadDependencies['store'];
   readonly uploader: Pick<Uploader, 'storeFullManifest'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** Returns the reader of the log in the bucket. It rejects if the bucket has no manifest. */
   log(): Promise<BucketLog>;
 }

@@ -6,10 +6,9 @@
 // some unused objects, which are removed later.
 
 import {
-  type Clock,
+  type BaseDependencies,
   clearFinding,
   errorText,
-  type Logger,
   nextTurn,
   type Random,
   raiseFinding,
@@ -56,14 +55,12 @@ const MAX_UNINDEXED_BYTES = 16 * 1024 ** 3;
 /** If a step has read this much before it failed, the next attempt waits longer. */
 const MIN_COSTLY_BYTES = 256 * 1024;
 
-export interface ColdUpkeepDependencies {
+export interface ColdUpkeepDependencies extends BaseDependencies {
   readonly bucket: Bucket;
   readonly store: MessageStore;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'expireBelow' | 'storeFullManifest'>;
   readonly repair: BackupRepair;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly view: ColdView;
   readonly sections: SectionDependencies;
   /** Returns the reader of the log in the bucket. It rejects if the bucket has no manifest. */

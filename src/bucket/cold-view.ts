@@ -1,8 +1,8 @@
 // What this broker knows of the cold tier: the newest catalog that it has loaded or saved, and how far that catalog
 // describes this store's log. The bucket may hold the log of another store, or messages that an election has dropped.
 
-import { type Clock, clearFinding, GantryError, type Logger, raiseFinding } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import { clearFinding, GantryError, raiseFinding } from '../common/index.ts';
+import type { DiskDependencies } from '../io/index.ts';
 import { hasBytes } from '../replication/history/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { Catalog, forkIn } from './cold/index.ts';
@@ -15,13 +15,10 @@ export const MIN_REFRESH_MS = 1000;
 /** These bytes of a record include its timestamps and its sender, which is enough to distinguish two logs. */
 const COMPARED_BYTES = 64;
 
-export interface ColdViewDependencies extends Pick<UploadDependencies, 'elections'> {
+export interface ColdViewDependencies extends DiskDependencies, Pick<UploadDependencies, 'elections'> {
   readonly bucket: Bucket;
   readonly store: MessageStore;
-  readonly fs: FileSystem;
   readonly uploader: Pick<Uploader, 'manifest' | 'isWriter'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
   log(): Promise<BucketLog | undefined>;
   isMaster(): boolean;

@@ -1,4 +1,3 @@
-export { ErrorCode, GantryError, silentLogger } from '../common/index.ts';
 export {
   AdminClient,
   type TopicSettings,
@@ -27,15 +26,9 @@ export type { MessageContent, OutgoingMessage } from './message/outgoing.ts';
 export type { MessageQueue } from './message/queues.ts';
 export { MessageSelector } from './message/subscription.ts';
 export { BrokerFaults } from './producer/broker-faults.ts';
-export {
-  Producer,
-  type ProducerOptions,
-  selectByShardingKey,
-} from './producer/producer.ts';
-export { parseRecallHandle } from './producer/recall-handle.ts';
+export { Producer, type ProducerOptions } from './producer/producer.ts';
 export {
   type LocalTransactionState,
   TransactionProducer,
 } from './producer/transaction-producer.ts';
-export { allocateAveragely } from './rebalance/allocate-averagely.ts';
 export { stderrLogger } from './stderr-logger.ts';

@@ -1,5 +1,5 @@
 export { checkArgument, checkFields, is, isRecord, type Rule, type Rules, shown, type Warn } from './arguments.ts';
-export { assert, type FailStop, guarded, guardedClock, InvariantError, reportBroken, withFailStop } from './assert.ts';
+export { assert, guarded, guardedClock, InvariantError, reportBroken, withFailStop } from './assert.ts';
 export { ByteTable } from './byte-table.ts';
 export {
   bufferOf,
@@ -17,6 +17,7 @@ export {
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
 export { getOrCreate, groupBy, innerList, innerMap, innerSet } from './collections.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
+export type { BaseDependencies } from './dependencies.ts';
 export { ErrorCode, errorText, GantryError } from './errors.ts';
 export { Fifo } from './fifo.ts';
 export { clearFinding, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
@@ -44,7 +45,7 @@ export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './lo
 export { loopShare, spareTime } from './loop-share.ts';
 export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from './name-server-entry.ts';
 export { nearestName } from './nearest.ts';
-export { advance, type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
+export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
 export { withRunbook } from './runbooks.ts';

@@ -1,2 +1,2 @@
 export { type LookupNetwork, nodeLookupNetwork } from './lookup-network.ts';
-export { NameServerList, type NameServerListDependencies, type NameServerSource } from './name-server-list.ts';
+export { NameServerList, type NameServerSource } from './name-server-list.ts';

@@ -6,11 +6,10 @@
 // name servers when their DNS name fails once, and treats any text from an address server as a list of addresses.
 
 import {
-  type Clock,
+  type BaseDependencies,
   clearFinding,
   errorText,
   GantryError,
-  type Logger,
   lookupOf,
   type NameServerLookup,
   raiseFinding,
@@ -19,9 +18,7 @@ import {
 import { lookUp } from './look-up.ts';
 import { type LookupNetwork, nodeLookupNetwork } from './lookup-network.ts';
 
-export interface NameServerListDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface NameServerListDependencies extends BaseDependencies {
   /** The default is the real network. */
   readonly network?: LookupNetwork | undefined;
   /** Returns the ms between two look-ups. The default is 120,000, as in RocketMQ's clients. */

@@ -1,4 +1,4 @@
 export { BloomFilter, type BloomFilterData, hasBits, setBits } from './bloom-filter.ts';
-export { Sql92Filter, Verdict } from './sql92-filter.ts';
+export { Sql92Filter } from './sql92-filter.ts';
 export { buildSubscription, isTagType, type SubscriptionData } from './subscription-data.ts';
 export { MATCH_ALL, type RecordFilter, type TagFilter, tagFilterOf } from './tag-filter.ts';

@@ -7,7 +7,7 @@
 //   - `truncate` to a larger length gives zeros and uses no blocks (sparse).
 // Failures are GantryError: DISK_FULL when there is no space, IO for all else; both name the path.
 
-import type { GantryError, Logger } from '../common/index.ts';
+import type { BaseDependencies, GantryError, Logger } from '../common/index.ts';
 import type { DatabaseOptions, Engine } from '../database/index.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { NameRules } from './name-rules.ts';
@@ -147,4 +147,9 @@ export interface FileSystem {
    * such method. `fs` is the disk as the caller sees it, with any wrappers around this one.
    */
   readonly openDatabase?: ((fs: FileSystem, path: string, options: DatabaseOptions) => Engine) | undefined;
+}
+
+/** What a part is given that works on files. */
+export interface DiskDependencies extends BaseDependencies {
+  readonly fs: FileSystem;
 }

@@ -1,8 +1,8 @@
 export { syncFile, syncFolder, writeAt } from './async-file.ts';
 export type { FileMapper, Mapping } from './file-mapper.ts';
-export type { Done, DoneBytes, FileHandle, FileStat, FileSystem, SyncLane } from './file-system.ts';
+export type { DiskDependencies, Done, DoneBytes, FileHandle, FileStat, FileSystem, SyncLane } from './file-system.ts';
 export { withHomeFolder } from './home-path.ts';
-export { findSaved, type Loaded, loadSaved } from './json-file.ts';
+export { findSaved, loadSaved } from './json-file.ts';
 export { SimulatedEngine } from './memory-database/simulated-engine.ts';
 export type { FaultRule, Hold, InjectedFault, Operation } from './memory-faults.ts';
 export { MemoryFileSystem } from './memory-file-system.ts';

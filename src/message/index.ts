@@ -56,7 +56,7 @@ export {
 } from './properties.ts';
 export { PropertyName, RESERVED_PROPERTIES } from './property-names.ts';
 export { decodeRecallHandle, encodeRecallHandle, type RecallHandle, recallHandleOf } from './recall-handle.ts';
-export { describeRecord, type RecordField } from './record-fields.ts';
+export { describeRecord } from './record-fields.ts';
 export { RecordOutcome, RecordView, readRecord, Verify } from './record-reader.ts';
 export {
   copy,

@@ -2,8 +2,8 @@
 
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
-import { type Clock, errorText, guardedClock, type Logger, type Timer, withFailStop } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import { type Clock, errorText, guardedClock, type Timer, withFailStop } from '../common/index.ts';
+import type { DiskDependencies } from '../io/index.ts';
 import {
   addressText,
   clientOptionsOf,
@@ -23,10 +23,7 @@ import { ProductRoutes } from './product-routes.ts';
 import { RouteInfo } from './route-info.ts';
 
 /** A name server is given its disk, its clock and its logger. */
-export interface NameServerDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface NameServerDependencies extends DiskDependencies {
   /** @internal */
   readonly network?: Network | undefined;
 }

@@ -7,7 +7,7 @@
 // Unlike RocketMQ, we answer a request that lacks its broker or topic with SYSTEM_ERROR and the name of the missing
 // field. RocketMQ answers some such requests with success, although nothing was done.
 
-import { type Clock, crc32, type Logger } from '../common/index.ts';
+import { type BaseDependencies, crc32 } from '../common/index.ts';
 import { ZONE_MODE, ZONE_NAME } from '../protocol/index.ts';
 import {
   type Channel,
@@ -40,14 +40,12 @@ const CONTROLLER_REQUESTS: ReadonlyMap<number, string> = new Map(
     .map(([name, code]) => [code, name]),
 );
 
-export interface ProcessorDependencies {
+export interface ProcessorDependencies extends BaseDependencies {
   readonly routes: RouteInfo;
   readonly kvConfig: KvConfig;
   /** Present only with clusterTest. It is closed together with the processor. */
   readonly productRoutes?: ProductRoutes | undefined;
   readonly settings: NamesrvSettings;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** Sends NOTIFY_MIN_BROKER_ID_CHANGE to a broker, one-way. It must not throw. */
   readonly notifyBroker: (address: string, ext: ExtFields) => void;
 }

@@ -5,7 +5,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
 import {
-  type Clock,
+  type BaseDependencies,
   errorText,
   GantryError,
   guardedClock,
@@ -20,7 +20,7 @@ import { defaultProxyConfig, type ProxyConfig } from './proxy-config.ts';
 import type { Service } from './service.ts';
 
 /** The options of `GrpcProxy.start`. */
-export interface ProxyOptions {
+export interface ProxyOptions extends BaseDependencies {
   /** The settings of the proxy, by RocketMQ's names. Those that are left out keep their defaults. */
   readonly config?: Partial<ProxyConfig>;
   /** The address to listen on. */
@@ -40,9 +40,7 @@ export interface ProxyOptions {
    * Returns the brokers to serve, from `localBrokers` or `clusterBrokers`. It is called when the first client connects.
    */
   readonly brokers: () => Promise<Brokers>;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
 }
 
 /** A remoting frame is shorter than 32 MiB, so its first byte is at most this. HTTP/2 begins with a letter. */

@@ -1,7 +1,7 @@
 // Builds the services behind the proxy's port. They are created when the first client connects.
 
 import type { Socket } from 'node:net';
-import { type Clock, errorText, type Logger, type Random } from '../common/index.ts';
+import { type BaseDependencies, errorText, type Random } from '../common/index.ts';
 import type { Brokers, RemotingService } from './brokers/brokers.ts';
 import { AutoRenewal } from './clients/auto-renewal.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
@@ -11,11 +11,9 @@ import type { ProxyConfig } from './proxy-config.ts';
 import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 
-export interface ServiceDependencies {
+export interface ServiceDependencies extends BaseDependencies {
   readonly config: ProxyConfig;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly brokers: Brokers;
   readonly pushPollMs: number;
 }

@@ -3,7 +3,7 @@
 import { X509Certificate } from 'node:crypto';
 import type * as tls from 'node:tls';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
-import { type Clock, errorText, GantryError, type Logger, timeText } from '../common/index.ts';
+import { type BaseDependencies, errorText, GantryError, timeText } from '../common/index.ts';
 import { readableKey } from './tls-keys.ts';
 
 /** The paths of PEM files. */
@@ -15,9 +15,7 @@ export interface TlsPaths {
   readonly trustCertPath?: string | undefined;
 }
 
-export interface TlsDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface TlsDependencies extends BaseDependencies {
   /** Returns the text of a file, or throws. It is needed only if paths are given. */
   readonly read?: (path: string) => string;
 }

@@ -56,7 +56,7 @@ export { GapFinder, type LostUnit } from './recovery/queue-gaps.ts';
 export { openQueueKinds } from './recovery/recover-kinds.ts';
 export { continueExpiredQueues } from './recovery/recover-queues.ts';
 export type { RecoveryReport } from './recovery/report.ts';
-export { type FindSources, type LogSource, type RepairFigures, sumsFolder, writeFirstSums } from './repair/index.ts';
+export { type LogSource, sumsFolder, writeFirstSums } from './repair/index.ts';
 export { markAsCopy } from './replication/origin-file.ts';
 export type { QueueEnd } from './replication/queue-state.ts';
 export type { Standing, Trust } from './replication/standing.ts';

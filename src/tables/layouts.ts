@@ -1,7 +1,7 @@
 // Describes the four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
 
-import type { Clock, JsonObject, JsonValue, Logger } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import type { JsonObject, JsonValue } from '../common/index.ts';
+import type { DiskDependencies, FileSystem } from '../io/index.ts';
 import { isLightQueue } from '../store/index.ts';
 
 /**
@@ -22,11 +22,7 @@ export const ENTRY_FIELDS: Readonly<Record<TableName, readonly [string, ...strin
   consumerOffsets: ['offsetTable'],
 };
 
-export interface TableDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+export type TableDependencies = DiskDependencies;
 
 export interface TableSettings {
   readonly layout: TableLayout;

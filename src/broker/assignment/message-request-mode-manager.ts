@@ -76,16 +76,9 @@ export class MessageRequestModeManager extends KeyedManager {
 
   protected override decode(json: JsonObject, alone = false): void {
     const table = readObject(json, 'messageRequestModeMap') ?? {};
-    const loaded: Array<[string, string, RequestModeSetting]> = [];
-    for (const topic of Object.keys(table)) {
-      const groups = readObject(table, topic) ?? {};
-      for (const group of Object.keys(groups)) {
-        const setting = readObject(groups, group);
-        if (setting !== undefined) loaded.push([topic, group, readRequestMode(setting)]);
-      }
-    }
+    const loaded = Object.keys(table).map((topic) => [topic, readTable(table, topic, readRequestMode)] as const);
     if (alone) this.#modes.clear();
-    for (const [topic, group, setting] of loaded) this.#put(topic, group, setting);
+    for (const [topic, settings] of loaded) for (const [group, setting] of settings) this.#put(topic, group, setting);
   }
 
   #put(topic: string, group: string, setting: RequestModeSetting): void {

@@ -2,21 +2,17 @@
 // asks for its share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking.
 // RocketMQ calls this TopicRouteInfoManager.
 
-import { type Clock, errorText, getOrCreate, type Logger, SeldomWarning, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, errorText, getOrCreate, SeldomWarning, type Timer } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
-import { readInteger, readList, readText } from '../json-fields.ts';
-import { MAX_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
+import { type NameServers, routeQueues, topicRoute } from '../name-servers.ts';
 import { isReadable } from '../topic/topic-config.ts';
 
 /** After this many rounds without a request, a topic is no longer looked up. */
 const UNUSED_ROUNDS = 4;
 
-export interface TopicRoutesDependencies extends NameServers {
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
+export interface TopicRoutesDependencies extends BaseDependencies, NameServers {}
 
 interface KnownTopic {
   queues: readonly MessageQueue[];
@@ -107,11 +103,9 @@ export class TopicRoutes {
  */
 function readableQueues(topic: string, route: JsonObject): MessageQueue[] {
   const queues: MessageQueue[] = [];
-  for (const queue of (readList(route, 'queueDatas') ?? []) as readonly JsonObject[]) {
-    if (!isReadable(readInteger(queue, 'perm') ?? 0)) continue;
-    const brokerName = readText(queue, 'brokerName') ?? '';
-    const count = Math.min(MAX_QUEUES, readInteger(queue, 'readQueueNums') ?? 0);
-    for (let queueId = 0; queueId < count; queueId++) queues.push({ brokerName, queueId, topic });
+  for (const { brokerName, perm, readQueueNums } of routeQueues(route)) {
+    if (!isReadable(perm)) continue;
+    for (let queueId = 0; queueId < readQueueNums; queueId++) queues.push({ brokerName, queueId, topic });
   }
   return queues;
 }

@@ -1,11 +1,10 @@
 // Answers the requests of `gantry cluster drain` (docs/formats/replica-requests.md).
 
-import { GantryError, type JsonObject } from '../../common/index.ts';
+import { GantryError } from '../../common/index.ts';
 import { isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { readInteger, readList, readText } from '../json-fields.ts';
-import { topicRoute } from '../name-servers.ts';
+import { routeQueues, topicRoute } from '../name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import { type Remainder, type RemainsSource, remainsOf } from './remains.ts';
@@ -67,12 +66,9 @@ async function topicsOnlyHere({ config, mappings, reach, topics }: Dependencies)
     .filter((name) => !topics.systemTopics.isSystem(name) && !isRetryOrDeadLetterTopic(name));
   const isOnlyHere = async (name: string): Promise<boolean> => {
     if (mappings.find(name) !== undefined || reach.nameServers().length === 0) return true;
-    const queues = (readList((await topicRoute(reach, name)) ?? {}, 'queueDatas') ?? []) as JsonObject[];
-    return !queues.some(
-      (data) =>
-        readText(data, 'brokerName') !== config.brokerName &&
-        isWriteable(readInteger(data, 'perm') ?? 0) &&
-        readInteger(data, 'writeQueueNums') !== 0,
+    return !routeQueues((await topicRoute(reach, name)) ?? {}).some(
+      ({ brokerName, perm, writeQueueNums }) =>
+        brokerName !== config.brokerName && isWriteable(perm) && writeQueueNums !== 0,
     );
   };
   const found: string[] = [];

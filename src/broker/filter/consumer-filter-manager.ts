@@ -25,7 +25,7 @@ import {
 import { isRetryTopic, RETRY_GROUP_TOPIC_PREFIX } from '../../protocol/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
-import { readInteger, readList, readObject, readText, toInteger } from '../json-fields.ts';
+import { readInteger, readList, readObject, readTable, readText, toInteger } from '../json-fields.ts';
 import { compileExpression, ExpressionFilter, type Prepared, preparedKey, RetryFilter } from './expression-filter.ts';
 
 /**
@@ -244,14 +244,8 @@ export class ConsumerFilterManager extends ConfigManager {
 
   protected override decode(json: JsonObject): void {
     const topics = new Map<string, Map<string, ConsumerFilterData>>();
-    const byTopic = readObject(json, 'filterDataByTopic') ?? {};
-    for (const topic of Object.keys(byTopic)) {
-      const byGroup = readObject(readObject(byTopic, topic) ?? {}, 'groupFilterData') ?? {};
-      const groups = new Map<string, ConsumerFilterData>();
-      for (const group of Object.keys(byGroup)) {
-        const entry = readObject(byGroup, group);
-        if (entry !== undefined) groups.set(group, this.#read(topic, group, entry));
-      }
+    for (const [topic, ofTopic] of readTable(json, 'filterDataByTopic', (found) => found)) {
+      const groups = new Map(readTable(ofTopic, 'groupFilterData', (entry, group) => this.#read(topic, group, entry)));
       if (groups.size > 0) topics.set(topic, groups);
     }
     const all = [...topics.values()].flatMap((groups) => [...groups.values()]);

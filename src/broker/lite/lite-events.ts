@@ -11,7 +11,7 @@
 // unread messages. Each planned full dispatch has its own timer, whereas RocketMQ's LiteEventDispatcher looks for due
 // ones every liteEventCheckInterval.
 
-import type { Clock, Logger, Random, Timer } from '../../common/index.ts';
+import type { BaseDependencies, Random, Timer } from '../../common/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import { bindTopicOf, isWildcardGroup, maxEvents } from './lite-metadata.ts';
@@ -45,10 +45,8 @@ interface ClientEvents {
   accessedAt: number;
 }
 
-export interface LiteEventsOptions {
+export interface LiteEventsOptions extends BaseDependencies {
   readonly config: LiteSettings;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly random: Random;
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;

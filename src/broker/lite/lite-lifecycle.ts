@@ -4,7 +4,7 @@
 // Unlike RocketMQ's AbstractLiteLifecycleManager, this class loses no message that arrives between the check and the
 // deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
-import { type Clock, errorText, type Logger, nextTurn } from '../../common/index.ts';
+import { type BaseDependencies, errorText, nextTurn } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -26,10 +26,8 @@ const MINUTE_MS = 60_000;
 /** After this many queues are checked, other work gets a turn. */
 const QUEUES_PER_TURN = 2000;
 
-export interface LiteLifecycleOptions {
+export interface LiteLifecycleOptions extends BaseDependencies {
   readonly config: LiteSettings & Pick<BrokerConfig, 'disappearTimeAfterStart'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly groups: SubscriptionGroupManager;

@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
+import { consistentHash } from '../../protocol/index.ts';
 import { isLiteQueue, isLiteQueueOf, liteParts, liteTopicFault } from './lite-names.ts';
-import { consistentHash, LiteSharding } from './lite-sharding.ts';
+import { LiteSharding } from './lite-sharding.ts';
 import { brokersOfQueues } from './write-queues.ts';
 
 test('the queue of a lite topic says its parent and its name; anything else says none', () => {

@@ -6,7 +6,7 @@
 //   LiteEvents          which client must read what         LiteLifecycle   deletes expired lite topics
 //   LiteHold            pops that wait for messages         LiteLags        unread messages
 
-import { type Clock, everyLive, type Logger, type Random, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, type Clock, everyLive, type Random, type Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { PollingLimits } from '../longpolling/waiting-request.ts';
@@ -28,12 +28,10 @@ import { writeQueues } from './write-queues.ts';
 /** The time in ms between two cleanups of `order`. */
 const ORDER_CLEAN_MS = 5 * 60_000;
 
-export interface LiteServiceOptions {
+export interface LiteServiceOptions extends BaseDependencies {
   readonly config: LiteSettings & PollingLimits & Pick<BrokerConfig, 'brokerName' | 'disappearTimeAfterStart'>;
-  readonly clock: Clock;
   /** Measures how long clients wait. */
   readonly peerClock: Clock;
-  readonly logger: Logger;
   readonly random: Random;
   readonly reach: NameServers;
   readonly store: MessageStore;

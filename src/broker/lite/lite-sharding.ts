@@ -3,6 +3,7 @@
 // which it has messages. RocketMQ calls this LiteShardingImpl, and takes the hash from Guava.
 
 import { type Clock, errorText, getOrCreate, javaStringHash, type Logger, SeldomWarning } from '../../common/index.ts';
+import { consistentHash } from '../../protocol/index.ts';
 import { liteParts } from './lite-names.ts';
 
 /**
@@ -71,20 +72,5 @@ export class LiteSharding {
     }
     if (this.#routes.size >= MAX_ROUTES && !this.#routes.has(parent)) this.#routes.clear();
     this.#routes.set(parent, { at, brokers });
-  }
-}
-
-const MULTIPLIER = 2862933555777941757n;
-
-/** Guava's consistent hash: selects one of `buckets` for `input`. */
-export function consistentHash(input: number | bigint, buckets: number): number {
-  let state = BigInt.asIntN(64, BigInt(input));
-  let candidate = 0;
-  for (;;) {
-    state = BigInt.asIntN(64, MULTIPLIER * state + 1n);
-    const top = Number(BigInt.asIntN(32, BigInt.asUintN(64, state) >> 33n));
-    const next = Math.trunc((candidate + 1) / ((top + 1) / 2 ** 31));
-    if (next < 0 || next >= buckets) return candidate;
-    candidate = next;
   }
 }

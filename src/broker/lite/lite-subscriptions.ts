@@ -6,7 +6,7 @@
 // A wildcard group consumes all lite topics of its parent. Its clients are listed under the made-up queue name
 // <topic>@<group>. RocketMQ calls this class LiteSubscriptionRegistryImpl.
 
-import { type Clock, groupBy, innerMap, type Logger } from '../../common/index.ts';
+import { type BaseDependencies, groupBy, innerMap } from '../../common/index.ts';
 import { type Channel, RequestCode } from '../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
@@ -51,10 +51,8 @@ export interface SubscriptionListener {
   gone(clientId: string): void;
 }
 
-export interface LiteSubscriptionsOptions {
+export interface LiteSubscriptionsOptions extends BaseDependencies {
   readonly config: LiteSettings;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly groups: SubscriptionGroupManager;
   readonly offsets: ConsumerOffsetManager;
   readonly order: LiteOrder;

@@ -8,13 +8,13 @@
 
 import { errorText, reportBroken } from '../../common/index.ts';
 import { POP_ORDER_REVIVE_QUEUE } from '../../message/index.ts';
-import { type Channel, type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
 import { byBrokerPermission, byTopicPermission, suspendedGroup, tooManyWait } from '../refusal-remarks.ts';
-import { sendAnswer } from '../requests/connection-answers.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { TakenRequest } from '../requests/taken-request.ts';
 import { copyLater, isYoungQueue, selectLater } from '../store-reads.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import type { HeldPop } from './lite-hold.ts';
@@ -313,18 +313,13 @@ function isElsewhere(status: GetMessageStatus): boolean {
 }
 
 /** One pop request. */
-class Pop implements HeldPop {
+class Pop extends TakenRequest implements HeldPop {
   readonly wants: Wants;
-  readonly channel: Channel;
   readonly #processor: PopLiteProcessor;
-  readonly opaque: number;
-  readonly #oneway: boolean;
 
   constructor(processor: PopLiteProcessor, request: Request, wants: Wants) {
+    super(request);
     this.#processor = processor;
-    this.channel = request.channel;
-    this.opaque = request.opaque;
-    this.#oneway = request.oneway;
     this.wants = wants;
   }
 
@@ -336,24 +331,11 @@ class Pop implements HeldPop {
     return this.wants.bornTime + this.wants.pollTime;
   }
 
-  get isWanted(): boolean {
-    return this.channel.isOpen;
-  }
-
   resume(): void {
     if (!this.isWanted) {
       this.forget();
       return;
     }
     this.#processor.step(this).catch((error: unknown) => this.answer(ResponseCode.SYSTEM_ERROR, errorText(error), {}));
-  }
-
-  forget(): void {
-    this.channel.drop(1);
-  }
-
-  answer(code: number, remark: string, fields: ExtFields, body?: Uint8Array): void {
-    if (this.#oneway) this.channel.drop(1);
-    else sendAnswer(this.channel, code, this.opaque, remark, fields, body);
   }
 }

@@ -2,9 +2,9 @@
 // TopicRouteInfoManager and MQClientInstance#topicRouteData2TopicPublishInfo.
 
 import type { JsonObject } from '../../remoting/index.ts';
-import { readInteger, readList, readObject, readText } from '../json-fields.ts';
-import { MAX_QUEUES, type NameServers, topicRoute } from '../name-servers.ts';
-import { isWriteable } from '../topic/topic-config.ts';
+import { readText } from '../json-fields.ts';
+import { brokerAddresses, type NameServers, routeQueues, topicRoute } from '../name-servers.ts';
+import { isWriteable, MAX_QUEUES } from '../topic/topic-config.ts';
 import type { WriteQueues } from './lite-sharding.ts';
 
 /**
@@ -35,17 +35,11 @@ export function brokersOfQueues(route: JsonObject): string[] {
     }
     return brokers;
   }
-  const masters = new Set<string>();
-  for (const broker of (readList(route, 'brokerDatas') ?? []) as readonly JsonObject[]) {
-    const isMaster = readText(readObject(broker, 'brokerAddrs') ?? {}, '0') !== undefined;
-    if (isMaster) masters.add(readText(broker, 'brokerName') ?? '');
+  const queues = routeQueues(route).sort((a, b) =>
+    a.brokerName < b.brokerName ? -1 : Number(a.brokerName > b.brokerName),
+  );
+  for (const { brokerName, perm, writeQueueNums } of queues) {
+    if (isWriteable(perm) && brokerAddresses(route, brokerName).has(0)) add(brokerName, writeQueueNums);
   }
-  const queues = ((readList(route, 'queueDatas') ?? []) as readonly JsonObject[]).map((queue) => ({
-    name: readText(queue, 'brokerName') ?? '',
-    count: readInteger(queue, 'writeQueueNums') ?? 0,
-    perm: readInteger(queue, 'perm') ?? 0,
-  }));
-  queues.sort((a, b) => (a.name < b.name ? -1 : Number(a.name > b.name)));
-  for (const { name, count, perm } of queues) if (isWriteable(perm) && masters.has(name)) add(name, count);
   return brokers;
 }

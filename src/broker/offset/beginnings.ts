@@ -5,7 +5,7 @@
 // This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
-import { type Clock, errorText, type JsonObject, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, errorText, type JsonObject, SeldomWarning } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -26,10 +26,8 @@ export const BEGAN_MS_AGO = 'gantryBeganMsAgo';
  */
 const MAX_ASK_MS = 1500;
 
-export interface BeginningDependencies {
+export interface BeginningDependencies extends BaseDependencies {
   readonly config: BrokerConfig;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly store: MessageStore;
   readonly reach: NameServers;
   readonly topics: TopicConfigManager;

@@ -7,24 +7,16 @@
 
 import type { GantryError } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
-import {
-  type Channel,
-  type ExtFields,
-  FrameWriter,
-  type Request,
-  RequestCode,
-  ResponseCode,
-} from '../../remoting/index.ts';
+import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetResult, type TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { reportFailure } from '../longpolling/failed-request.ts';
 import { Polling, sentAt } from '../longpolling/waiting-request.ts';
-import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { TakenRequest } from '../requests/taken-request.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
-import { isReadable } from '../topic/topic-config.ts';
-import { illegalQueue, type PopRefusal } from './pop-checks.ts';
+import { PopChecks } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
@@ -39,11 +31,13 @@ const NOTHING: ExtFields = { hasMsg: false, pollingFull: false };
 
 export class NotificationProcessor {
   readonly #context: Context;
+  readonly #checks: PopChecks;
   readonly #filters: PopFilters;
   readonly #result = new GetResult();
 
   constructor(context: Context) {
     this.#context = context;
+    this.#checks = new PopChecks(context);
     this.#filters = new PopFilters(context.clock);
   }
 
@@ -60,7 +54,7 @@ export class NotificationProcessor {
     const queueId = Math.max(-1, header.int('queueId'));
     const pollTimeMs = header.long('pollTime');
     const bornTime = sentAt(header.long('bornTime'), peerClock.now());
-    const refusal = this.#refusalOf(topic, group, queueId, request.channel);
+    const refusal = this.#checks.refusalOfLook({ topic, group, queueId, channel: request.channel }, true);
     if (refusal !== undefined) {
       request.respond(refusal.code, refusal.remark, NOTHING);
       return;
@@ -84,7 +78,7 @@ export class NotificationProcessor {
     const topic = request.header.required('topic');
     const group = request.header.required('consumerGroup');
     const queueId = request.header.int('queueId');
-    const refusal = this.#refusalOf(topic, group, queueId, request.channel);
+    const refusal = this.#checks.refusalOfLook({ topic, group, queueId, channel: request.channel }, true);
     if (refusal !== undefined) {
       request.respond(refusal.code, refusal.remark, { pollingNum: 0 });
       return;
@@ -93,42 +87,10 @@ export class NotificationProcessor {
     request.respond(ResponseCode.SUCCESS, NO_REMARK_SET, { pollingNum });
   }
 
-  #refusalOf(topic: string, group: string, queueId: number, channel: Channel): PopRefusal | undefined {
-    const { config, groups, topics } = this.#context;
-    const { NO_PERMISSION, SUBSCRIPTION_GROUP_NOT_EXIST, TOPIC_NOT_EXIST, INVALID_PARAMETER } = ResponseCode;
-    if (!isReadable(config.brokerPermission)) {
-      return {
-        code: NO_PERMISSION,
-        remark: byBrokerPermission(`the broker[${config.brokerIP1}] peeking message is forbidden`, config),
-      };
-    }
-    const topicConfig = topics.select(topic);
-    if (topicConfig === undefined) {
-      return { code: TOPIC_NOT_EXIST, remark: `topic[${topic}] not exist, apply first please!` };
-    }
-    if (!isReadable(topicConfig.perm)) {
-      return {
-        code: NO_PERMISSION,
-        remark: byTopicPermission(`the topic[${topic}] peeking message is forbidden`, topicConfig),
-      };
-    }
-    if (queueId >= topicConfig.readQueueNums) {
-      return { code: INVALID_PARAMETER, remark: illegalQueue(queueId, topicConfig, channel.remoteAddress) };
-    }
-    const groupConfig = groups.findOrCreate(group);
-    if (groupConfig === undefined) {
-      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(group, groups.diskFault(group)) };
-    }
-    if (!groupConfig.consumeEnable) {
-      return { code: NO_PERMISSION, remark: suspendedGroup(group) };
-    }
-    return undefined;
-  }
-
   /** Resumes a waiting notification. Permissions are checked again. */
   resume(notification: Notification): void {
-    const { topic, group, queueId, channel } = notification;
-    const refusal = deletedGroup(this.#context.groups, group) ?? this.#refusalOf(topic, group, queueId, channel);
+    const refusal =
+      deletedGroup(this.#context.groups, notification.group) ?? this.#checks.refusalOfLook(notification, true);
     if (refusal !== undefined) notification.answer(refusal.code, refusal.remark, NOTHING);
     else this.look(notification);
   }
@@ -248,7 +210,7 @@ interface Wants {
 }
 
 /** A notification under way. */
-class Notification implements WaitingPop {
+class Notification extends TakenRequest implements WaitingPop {
   readonly topic: string;
   readonly group: string;
   readonly queueId: number;
@@ -261,16 +223,11 @@ class Notification implements WaitingPop {
   places: readonly Place[] = [];
   at = 0;
   hasWaited = false;
-  readonly channel: Channel;
   readonly #processor: NotificationProcessor;
-  readonly opaque: number;
-  readonly #oneway: boolean;
 
   constructor(processor: NotificationProcessor, request: Request, wants: Wants) {
+    super(request);
     this.#processor = processor;
-    this.channel = request.channel;
-    this.opaque = request.opaque;
-    this.#oneway = request.oneway;
     this.topic = wants.topic;
     this.group = wants.group;
     this.queueId = wants.queueId;
@@ -281,25 +238,7 @@ class Notification implements WaitingPop {
     this.pollTimeMs = wants.pollTimeMs;
   }
 
-  get isWanted(): boolean {
-    return this.channel.isOpen;
-  }
-
   resume(): void {
     this.#processor.resume(this);
-  }
-
-  forget(): void {
-    this.channel.drop(1);
-  }
-
-  answer(code: number, remark: string, fields: ExtFields = {}): void {
-    if (this.#oneway) {
-      this.channel.drop(1);
-      return;
-    }
-    const writer = new FrameWriter();
-    writer.response(code, this.opaque, remark, fields);
-    this.channel.send(writer.take().bytes, 1);
   }
 }

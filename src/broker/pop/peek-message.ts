@@ -2,18 +2,19 @@
 // RocketMQ calls this PeekMessageProcessor.
 
 import { MATCH_ALL } from '../../filter/index.ts';
-import { type ExtFields, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { copyLater, selectLater } from '../store-reads.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
-import { isReadable } from '../topic/topic-config.ts';
-import { illegalQueue, type PopRefusal } from './pop-checks.ts';
+import { PopChecks } from './pop-checks.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
-type Context = Pick<BrokerContext, 'config' | 'groups' | 'logger' | 'pop' | 'random' | 'store' | 'topics'>;
+type Context = Pick<
+  BrokerContext,
+  'config' | 'groups' | 'logger' | 'peerClock' | 'pop' | 'random' | 'store' | 'topics'
+>;
 
 /** This limit holds for all queues together. The last message may exceed it. */
 const MAX_BYTES = 4 * 1024 * 1024;
@@ -31,6 +32,7 @@ interface Peek {
 }
 
 export function registerPeekMessage(registry: HandlerRegistry, context: Context): void {
+  const checks = new PopChecks(context);
   registry.register(RequestCode.PEEK_MESSAGE, (request) => {
     const { header } = request;
     const peek: Peek = {
@@ -39,7 +41,7 @@ export function registerPeekMessage(registry: HandlerRegistry, context: Context)
       queueId: header.intOr('queueId', 0),
       maxMessages: header.intOr('maxMsgNums', 0),
     };
-    const refusal = refusalOf(context, request, peek);
+    const refusal = checks.refusalOfLook({ ...peek, channel: request.channel }, false);
     if (refusal !== undefined) {
       request.respond(refusal.code, refusal.remark, NO_FIELDS);
       return;
@@ -51,42 +53,6 @@ export function registerPeekMessage(registry: HandlerRegistry, context: Context)
       else responder.respond(ResponseCode.PULL_NOT_FOUND, 'NO_MESSAGE_IN_QUEUE', fields);
     });
   });
-}
-
-function refusalOf(context: Context, request: Request, peek: Peek): PopRefusal | undefined {
-  const { config, groups, topics } = context;
-  if (!isReadable(config.brokerPermission)) {
-    return {
-      code: ResponseCode.NO_PERMISSION,
-      remark: byBrokerPermission(`the broker[${config.brokerIP1}] peeking message is forbidden`, config),
-    };
-  }
-  const topic = topics.select(peek.topic);
-  if (topic === undefined) {
-    return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `topic[${peek.topic}] not exist, apply first please!` };
-  }
-  if (!isReadable(topic.perm)) {
-    return {
-      code: ResponseCode.NO_PERMISSION,
-      remark: byTopicPermission(`the topic[${peek.topic}] peeking message is forbidden`, topic),
-    };
-  }
-  if (peek.queueId >= topic.readQueueNums) {
-    const remark = illegalQueue(peek.queueId, topic, request.channel.remoteAddress);
-    return { code: ResponseCode.INVALID_PARAMETER, remark };
-  }
-  // Unlike in RocketMQ, a peek does not create the group.
-  const group = groups.findOrDefault(peek.group);
-  if (group === undefined) {
-    return {
-      code: ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-      remark: missingGroup(peek.group),
-    };
-  }
-  if (!group.consumeEnable) {
-    return { code: ResponseCode.NO_PERMISSION, remark: suspendedGroup(peek.group) };
-  }
-  return undefined;
 }
 
 /** Returns the queues in the order in which they are read. */

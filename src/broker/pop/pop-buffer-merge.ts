@@ -10,7 +10,7 @@
 // is looked at only when it gets an acknowledgement or its time is up. This is unlike RocketMQ's PopBufferMergeService,
 // which checks every entry every 5 ms.
 
-import { type Clock, innerList, type Logger, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, innerList, type Timer } from '../../common/index.ts';
 import {
   type AckMsg,
   indexOfAck,
@@ -25,10 +25,8 @@ import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
 
-export interface PopBufferMergeDependencies {
+export interface PopBufferMergeDependencies extends BaseDependencies {
   readonly config: BrokerConfig;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly queues: PopQueues;
   readonly revive: RevivePut;
   readonly stats: BrokerStats;

@@ -13,20 +13,26 @@ type Context = Pick<BrokerContext, 'config' | 'groups' | 'peerClock' | 'topics'>
 /** As in RocketMQ, a pop may still arrive this long after its deadline. */
 const LATE_MS = 500;
 
+const { INVALID_PARAMETER, NO_PERMISSION, POLLING_TIMEOUT, SUBSCRIPTION_GROUP_NOT_EXIST } = ResponseCode;
+
 export interface PopRefusal {
   readonly code: number;
   readonly remark: string;
 }
 
-/** The checks look at these fields of a pop. */
-export interface PopToCheck {
+/** The queue that a pop, a peek or a notification wants to read, and who asks. */
+export interface ReadToCheck {
   readonly group: string;
   readonly topic: string;
   readonly queueId: number;
+  readonly channel: { readonly remoteAddress: string };
+}
+
+/** The checks look at these fields of a pop. */
+export interface PopToCheck extends ReadToCheck {
   readonly maxMessages: number;
   readonly bornTime: number;
   readonly pollTimeMs: number;
-  readonly channel: { readonly remoteAddress: string };
 }
 
 /**
@@ -44,8 +50,7 @@ export class PopChecks {
 
   /** Checks in RocketMQ's order. Returns undefined if the pop is allowed. */
   refusalOf(pop: PopToCheck): PopRefusal | undefined {
-    const { config, groups, peerClock, topics } = this.#context;
-    const { INVALID_PARAMETER, NO_PERMISSION, POLLING_TIMEOUT, SUBSCRIPTION_GROUP_NOT_EXIST } = ResponseCode;
+    const { config, peerClock } = this.#context;
     const broker = `the broker[${config.brokerIP1}] pop message`;
     const late = peerClock.now() - pop.bornTime - pop.pollTimeMs;
     if (late > LATE_MS) {
@@ -63,6 +68,19 @@ export class PopChecks {
       const remark = `${broker} is forbidden because timerWheelEnable is false`;
       return { code: ResponseCode.SYSTEM_ERROR, remark };
     }
+    return this.#refusalOfQueue(pop, true);
+  }
+
+  /** Checks a request that takes no messages: a notification, or a peek, which does not create its group. */
+  refusalOfLook(look: ReadToCheck, createsGroup: boolean): PopRefusal | undefined {
+    const { config } = this.#context;
+    if (isReadable(config.brokerPermission)) return this.#refusalOfQueue(look, createsGroup);
+    const remark = byBrokerPermission(`the broker[${config.brokerIP1}] peeking message is forbidden`, config);
+    return { code: NO_PERMISSION, remark };
+  }
+
+  #refusalOfQueue(pop: ReadToCheck, createsGroup: boolean): PopRefusal | undefined {
+    const { groups, topics } = this.#context;
     const topic = topics.select(pop.topic);
     if (topic === undefined) {
       return { code: ResponseCode.TOPIC_NOT_EXIST, remark: `topic[${pop.topic}] not exist, apply first please!` };
@@ -76,9 +94,10 @@ export class PopChecks {
     if (pop.queueId >= topic.readQueueNums) {
       return { code: INVALID_PARAMETER, remark: illegalQueue(pop.queueId, topic, pop.channel.remoteAddress) };
     }
-    const group = groups.findOrCreate(pop.group);
+    const group = createsGroup ? groups.findOrCreate(pop.group) : groups.findOrDefault(pop.group);
     if (group === undefined) {
-      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark: missingGroup(pop.group, groups.diskFault(pop.group)) };
+      const remark = missingGroup(pop.group, createsGroup ? groups.diskFault(pop.group) : undefined);
+      return { code: SUBSCRIPTION_GROUP_NOT_EXIST, remark };
     }
     if (!group.consumeEnable) {
       return { code: NO_PERMISSION, remark: suspendedGroup(pop.group) };

@@ -94,7 +94,7 @@ export class PopMessageProcessor implements PopRunner, VisitDependencies {
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const filter = this.#filters.of(topic, header.get('exp'), header.get('expType'), request.channel);
-    const pop = new Pop(this, request.channel, request.opaque, request.oneway, {
+    const pop = new Pop(this, request, {
       group,
       topic,
       // As in RocketMQ, a number that the request lacks counts as 0.

@@ -1,7 +1,7 @@
 // Holds the pop state of all queues, by topic, group and queue. RocketMQ keeps this in the tables of
 // PopBufferMergeService, PopInflightMessageCounter and QueueLockManager.
 
-import { assert, type Clock, innerList, innerMap, type Logger, type Timer } from '../../common/index.ts';
+import { assert, type BaseDependencies, type Clock, innerList, innerMap, type Timer } from '../../common/index.ts';
 import type { PopCheckPoint } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
@@ -17,9 +17,7 @@ const SWEEP_MS = 30_000;
 /** Each time a queue's number of unsaved pops reaches a multiple of this, it forgets those that are already synced. */
 const MANY_PENDING = 256;
 
-export interface PopQueuesOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface PopQueuesOptions extends BaseDependencies {
   readonly store: MessageStore;
   /** Where check points are stored. */
   readonly log: OwnLog;

@@ -1,9 +1,9 @@
 // One pop request: what it asks for, and what it has found so far. A pop visits queues one by one, and may wait and run
 // again.
 
-import type { Channel, ExtFields } from '../../remoting/index.ts';
+import type { Request } from '../../remoting/index.ts';
 import type { TagFilter } from '../../store/index.ts';
-import { sendAnswer } from '../requests/connection-answers.ts';
+import { TakenRequest } from '../requests/taken-request.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
 
 /** The fields of the request. */
@@ -45,10 +45,7 @@ export interface PopRunner {
  */
 export const INIT_MIN = 0;
 
-export class Pop implements WaitingPop {
-  readonly channel: Channel;
-  readonly opaque: number;
-  readonly oneway: boolean;
+export class Pop extends TakenRequest implements WaitingPop {
   readonly wants: PopWants;
   readonly #runner: PopRunner;
 
@@ -81,11 +78,9 @@ export class Pop implements WaitingPop {
   /** Why a check point could not be stored. */
   refused: string | undefined;
 
-  constructor(runner: PopRunner, channel: Channel, opaque: number, oneway: boolean, wants: PopWants) {
+  constructor(runner: PopRunner, request: Request, wants: PopWants) {
+    super(request);
     this.#runner = runner;
-    this.channel = channel;
-    this.opaque = opaque;
-    this.oneway = oneway;
     this.wants = wants;
   }
 
@@ -112,9 +107,6 @@ export class Pop implements WaitingPop {
   }
   get deadline(): number {
     return this.wants.bornTime + this.wants.pollTimeMs;
-  }
-  get isWanted(): boolean {
-    return this.channel.isOpen;
   }
   get isFull(): boolean {
     return this.count >= this.wants.maxMessages;
@@ -144,10 +136,6 @@ export class Pop implements WaitingPop {
     this.#runner.resume(this);
   }
 
-  forget(): void {
-    this.channel.drop(1);
-  }
-
   /** Makes room for `bytes` more in the body. Returns their position. */
   reserve(bytes: number): number {
     const needed = this.bodyBytes + bytes;
@@ -157,18 +145,6 @@ export class Pop implements WaitingPop {
       this.body = grown;
     }
     return this.bodyBytes;
-  }
-
-  /** Sends the response. One-way requests get none. */
-  answer(code: number, remark: string, fields: ExtFields, body?: Uint8Array): void {
-    if (this.oneway) this.channel.drop(1);
-    else sendAnswer(this.channel, code, this.opaque, remark, fields, body);
-  }
-
-  /** Sends a response that is encoded already, as `answer` does. */
-  send(frame: Uint8Array, slab?: Buffer): void {
-    if (this.oneway) this.channel.drop(1);
-    else this.channel.send(frame, 1, slab);
   }
 }
 

@@ -7,7 +7,8 @@
 
 import { getOrCreate, type JsonObject, type PrettyDocument, PrettyTable, type Timer } from '../../common/index.ts';
 import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../message/index.ts';
-import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
+import type { ConfigDependencies } from '../config-manager.ts';
+import { KeyedManager } from '../entry-table.ts';
 import { readObject, toInteger } from '../json-fields.ts';
 import { Acknowledged, OrderInfo } from './order-info.ts';
 
@@ -46,12 +47,11 @@ interface GroupOrder {
 
 type OrderBeans = Map<number, ReturnType<OrderInfo['toBean']>>;
 
-export class QueueLevelConsumerManager extends ConfigManager {
+export class QueueLevelConsumerManager extends KeyedManager {
   readonly #tables: OrderTables;
   /** The keys are `topic@group`. */
   readonly #table = new Map<string, GroupOrder>();
   readonly #freeListeners: QueueFree[] = [];
-  readonly #changeListeners: Array<(key: string) => void> = [];
   #running = false;
 
   constructor(deps: ConfigDependencies, tables: OrderTables) {
@@ -62,15 +62,6 @@ export class QueueLevelConsumerManager extends ConfigManager {
   /** Calls `free` whenever a blocked queue becomes free. */
   whenFree(free: QueueFree): void {
     this.#freeListeners.push(free);
-  }
-
-  /** Calls `changed` with `topic@group` whenever that entry changes or is removed. */
-  whenChanged(changed: (key: string) => void): void {
-    this.#changeListeners.push(changed);
-  }
-
-  #reportChange(key: string): void {
-    for (const changed of this.#changeListeners) changed(key);
   }
 
   /** Starts reporting queues that become free, including those that were blocked before the start. */
@@ -145,7 +136,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
   clearBlock(topic: string, group: string, queueId: number): void {
     const queues = this.#table.get(keyOf(topic, group))?.queues;
     queues?.get(queueId)?.timer?.cancel();
-    if (queues?.delete(queueId)) this.#changedEntry(keyOf(topic, group));
+    if (queues?.delete(queueId)) this.entryChanged(keyOf(topic, group));
   }
 
   /** Records an acknowledgement. Returns the offset to commit, or a value of `Acknowledged`. */
@@ -195,7 +186,7 @@ export class QueueLevelConsumerManager extends ConfigManager {
         if (queueId < count && now - order.info.lastConsumeMs <= KEPT_MS) continue;
         order.timer?.cancel();
         queues.delete(queueId);
-        this.#changedEntry(key);
+        this.entryChanged(key);
       }
       if (queues.size === 0) this.#table.delete(key);
     }
@@ -249,16 +240,11 @@ export class QueueLevelConsumerManager extends ConfigManager {
 
   #remove(key: string): void {
     for (const { timer } of this.#table.get(key)?.queues.values() ?? []) timer?.cancel();
-    if (this.#table.delete(key)) this.#changedEntry(key);
-  }
-
-  #changedEntry(key: string): void {
-    this.markChanged();
-    this.#reportChange(key);
+    if (this.#table.delete(key)) this.entryChanged(key);
   }
 
   #changed(topic: string, group: string, queueId: number, order: QueueOrder, callerWakes = false): void {
-    this.#changedEntry(keyOf(topic, group));
+    this.entryChanged(keyOf(topic, group));
     this.#retime(topic, group, queueId, order, callerWakes);
   }
 

@@ -1,12 +1,12 @@
-// A pull between its request and its answer. The server reuses the request object, so a pull keeps its own copy of all
-// that it needs after a wait for messages or for the disk.
+// A pull between its request and its answer.
 
-import { type Channel, type ExtFields, FrameWriter, type Request } from '../../remoting/index.ts';
+import type { Request } from '../../remoting/index.ts';
 import type { GetRequest, TagFilter } from '../../store/index.ts';
 import type { ColdPull } from '../colddata/cold-data-control.ts';
 import type { GuardedRead } from '../filter/guarded-read.ts';
 import { MATCH_NONE } from '../filter/member-filters.ts';
 import type { HeldPull } from '../longpolling/pull-request-hold.ts';
+import { TakenRequest } from '../requests/taken-request.ts';
 import type { MappedPull } from '../statictopic/mapped-pull.ts';
 
 /** What a pull asks for. `topic` names the queue in the store, which may be a light queue. */
@@ -43,7 +43,7 @@ interface PullRunner {
   resume(pull: Pull): void;
 }
 
-export class Pull implements HeldPull, ColdPull {
+export class Pull extends TakenRequest implements HeldPull, ColdPull {
   /** True if the pull was already delayed because its group read too much old data. */
   hasBeenCold = false;
   /** Whether its queue's first message is recent, once that has been looked up. */
@@ -51,18 +51,13 @@ export class Pull implements HeldPull, ColdPull {
   /** It is set while the members of the pull's group differ in their subscriptions. */
   guard: GuardedRead | undefined = undefined;
   readonly requestCode: number;
-  readonly channel: Channel;
-  readonly opaque: number;
   readonly wants: PullWants;
   readonly #processor: PullRunner;
-  readonly oneway: boolean;
 
   constructor(processor: PullRunner, request: Request, wants: PullWants) {
+    super(request);
     this.#processor = processor;
     this.requestCode = request.code;
-    this.channel = request.channel;
-    this.opaque = request.opaque;
-    this.oneway = request.oneway;
     this.wants = wants;
   }
 
@@ -85,9 +80,6 @@ export class Pull implements HeldPull, ColdPull {
   get deadline(): number {
     return this.wants.deadline;
   }
-  get isWanted(): boolean {
-    return this.channel.isOpen;
-  }
 
   run(mayHold: boolean): void {
     this.#processor.step(this, mayHold);
@@ -95,21 +87,5 @@ export class Pull implements HeldPull, ColdPull {
 
   resume(): void {
     this.#processor.resume(this);
-  }
-
-  forget(): void {
-    this.channel.drop(1);
-  }
-
-  answer(code: number, remark: string, fields: ExtFields = {}): void {
-    const writer = new FrameWriter();
-    writer.response(code, this.opaque, remark, fields);
-    this.send(writer.take().bytes);
-  }
-
-  /** Sends the response, unless the request was one-way. */
-  send(frame: Uint8Array, slab?: Buffer): void {
-    if (this.oneway) this.channel.drop(1);
-    else this.channel.send(frame, 1, slab);
   }
 }

@@ -4,7 +4,7 @@
 // The first request on a new connection always contains all topics, because a name server forgets a broker when the
 // connection ends or after its own restart.
 
-import { type Clock, endsWithin, errorText, GantryError, type Logger, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, endsWithin, errorText, GantryError, type Timer } from '../../common/index.ts';
 import { ZONE_NAME } from '../../protocol/index.ts';
 import {
   type Channel,
@@ -31,7 +31,7 @@ export interface BrokerIdentity {
   readonly zone?: string | undefined;
 }
 
-export interface PeerOptions {
+export interface PeerOptions extends BaseDependencies {
   readonly identity: BrokerIdentity;
   readonly term: () => number | undefined;
   /** If this returns a promise, registrations wait for it. */
@@ -39,8 +39,6 @@ export interface PeerOptions {
   readonly bodies: RegistrationBodies;
   /** Opens a connection. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly requestTimeoutMs: number;
   /** Whether changed topics are sent one by one, with REGISTER_TOPIC_IN_NAMESRV. */
   readonly singleTopics: boolean;

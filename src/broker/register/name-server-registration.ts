@@ -6,7 +6,7 @@
 // no route. Gantry registers again immediately when a connection ends. It retries every second while the name server is
 // down, and after 1, 2, 4 and then every 5 s while the name server refuses.
 
-import { type Clock, endsWithin, errorText, type Logger, splitEntries, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, endsWithin, errorText, splitEntries, type Timer } from '../../common/index.ts';
 import { type Channel, parseJson, type RemotingResponse } from '../../remoting/index.ts';
 import { type BrokerIdentity, NameServerPeer, type PeerOptions } from './name-server-peer.ts';
 import { type MappingTable, RegistrationBodies, type TopicTable } from './registration-body.ts';
@@ -14,9 +14,7 @@ import { type MappingTable, RegistrationBodies, type TopicTable } from './regist
 export type { BrokerIdentity } from './name-server-peer.ts';
 export type { TopicTable } from './registration-body.ts';
 
-export interface RegistrationDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface RegistrationDependencies extends BaseDependencies {
   /** Opens a connection to `host:port`. Rejects with GantryError REMOTING_CONNECT. */
   readonly connect: (address: string) => Promise<Channel>;
 }

@@ -12,8 +12,8 @@
 import { errorText, getOrCreate, SeldomWarning } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
-import { readInteger, readList, readObject, readText } from '../json-fields.ts';
-import { topicRoute } from '../name-servers.ts';
+import { readList, readObject, readText } from '../json-fields.ts';
+import { routeQueues, topicRoute } from '../name-servers.ts';
 import { isWriteable, type TopicConfig } from '../topic/topic-config.ts';
 import { type SpreadDependencies, SpreadPeer, type TopicNow } from './spread-peer.ts';
 import { MAX_WAITING, TwoTries } from './two-tries.ts';
@@ -99,10 +99,7 @@ export class TopicSpread {
  * @throws GantryError CONFIG_FILE if the route is invalid.
  */
 function writableMasters(route: JsonObject, clusterName: string): Map<string, string> {
-  const writable = new Set<string>();
-  for (const queue of (readList(route, 'queueDatas') ?? []) as readonly JsonObject[]) {
-    if (isWriteable(readInteger(queue, 'perm') ?? 0)) writable.add(readText(queue, 'brokerName') ?? '');
-  }
+  const writable = new Set(routeQueues(route).flatMap(({ brokerName, perm }) => (isWriteable(perm) ? brokerName : [])));
   const masters = new Map<string, string>();
   for (const broker of (readList(route, 'brokerDatas') ?? []) as readonly JsonObject[]) {
     const name = readText(broker, 'brokerName') ?? '';

@@ -3,7 +3,7 @@
 // files are deleted (deleteWhen). It asks the brokers concerned; if one doesn't answer, nothing is removed. RocketMQ
 // calls this TopicQueueMappingCleanService.
 
-import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, errorText, type Timer } from '../../common/index.ts';
 import {
   type JsonObject,
   type JsonValue,
@@ -26,10 +26,8 @@ import type { TopicQueueMappingManager } from './topic-queue-mapping-manager.ts'
 
 const PERIOD_MS = 5 * 60_000;
 
-export interface MappingCleanDependencies {
+export interface MappingCleanDependencies extends BaseDependencies {
   readonly config: BrokerConfig;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly mappings: TopicQueueMappingManager;
   readonly peers: BrokerPeers;
   /** The object with the setting deleteWhen. The setting is read at each check, because it may change at run time. */

@@ -13,7 +13,7 @@ import {
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { unexpected } from './broker-peers.ts';
-import { MappedRequest } from './mapped-request.ts';
+import { type AnswerChange, MappedRequest } from './mapped-request.ts';
 import { itemAt, type LogicQueue, logicQueueOf, notLeaderText, staticTopicOf } from './mapping-context.ts';
 import {
   hasEnd,
@@ -63,45 +63,29 @@ class StaticOffsets {
       request.respond(ResponseCode.NOT_LEADER_FOR_QUEUE, notLeaderText(queue));
       return;
     }
+    const pass = (item: LogicQueueMappingItem, change: AnswerChange, fields = {}): void =>
+      this.#pass(request, handler, queue, item, fields, change);
     switch (request.code) {
       case RequestCode.QUERY_CONSUMER_OFFSET:
-        this.#query(request, handler, queue);
-        return;
+        if (queue.items.length > 1 || queue.leader.logicOffset !== 0) return this.#query(request, queue);
+        return pass(queue.leader, offsetBy(logicOffsetOf, queue.leader));
       case RequestCode.UPDATE_CONSUMER_OFFSET: {
         const offset = header.long('commitOffset');
         const item = itemAt(queue, offset);
-        this.#pass(request, handler, queue, item, { commitOffset: String(queueOffsetOf(item, offset)) }, same);
-        return;
+        return pass(item, same, { commitOffset: String(queueOffsetOf(item, offset)) });
       }
       case RequestCode.GET_MAX_OFFSET: {
         // Unlike Gantry, RocketMQ asks for the newest part's queue, even if the offset is in another part.
         const item = itemAt(queue, Number.MAX_SAFE_INTEGER);
-        this.#pass(
-          request,
-          handler,
-          queue,
-          item,
-          {},
-          offsetBy((offset) => logicOffsetOf(item, offset)),
-        );
-        return;
+        return pass(item, offsetBy(logicOffsetOf, item));
       }
       case RequestCode.GET_MIN_OFFSET: {
         const item = itemAt(queue, 0);
-        this.#pass(
-          request,
-          handler,
-          queue,
-          item,
-          {},
-          offsetBy((offset) => looseLogicOffset(item, offset)),
-        );
-        return;
+        return pass(item, offsetBy(looseLogicOffset, item));
       }
       case RequestCode.GET_EARLIEST_MSG_STORETIME:
         // Unlike Gantry, RocketMQ forwards the logic queue id, even to itself.
-        this.#pass(request, handler, queue, itemAt(queue, 0), {}, same);
-        return;
+        return pass(itemAt(queue, 0), same);
       default:
         this.#search(request, queue);
     }
@@ -136,23 +120,11 @@ class StaticOffsets {
   }
 
   /** Returns the group's offset, from the newest part that has one. */
-  #query(request: Request, handler: RequestHandler, queue: LogicQueue): void {
-    const { items, leader } = queue;
-    if (items.length === 1 && leader!.logicOffset === 0) {
-      this.#pass(
-        request,
-        handler,
-        queue,
-        leader!,
-        {},
-        offsetBy((offset) => logicOffsetOf(leader!, offset)),
-      );
-      return;
-    }
+  #query(request: Request, queue: LogicQueue): void {
     const fields = request.header.toObject();
     const group = request.header.required('consumerGroup');
     answerLater(request, async (responder) => {
-      for (const item of items.toReversed()) {
+      for (const item of queue.items.toReversed()) {
         // The first offset of this part isn't decided yet, and is -1. Unlike Gantry, RocketMQ uses that -1 as if it
         // were an offset.
         if (item.logicOffset < 0) continue;
@@ -220,6 +192,6 @@ class StaticOffsets {
 
 const same = (ext: ExtFields): ExtFields => ext;
 
-function offsetBy(change: (offset: number) => number): (ext: ExtFields) => ExtFields {
-  return (ext) => (ext['offset'] === undefined ? ext : { ...ext, offset: change(Number(ext['offset'])) });
+function offsetBy(change: typeof logicOffsetOf, item: LogicQueueMappingItem): AnswerChange {
+  return (ext) => (ext['offset'] === undefined ? ext : { ...ext, offset: change(item, Number(ext['offset'])) });
 }

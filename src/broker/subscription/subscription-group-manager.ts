@@ -21,7 +21,7 @@ import type { BrokerConfig } from '../broker-config.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { DataVersion } from '../data-version.ts';
 import { KeyedManager } from '../entry-table.ts';
-import { readDataVersion, readInteger, readObject, readTable } from '../json-fields.ts';
+import { readDataVersion, readInteger, readTable } from '../json-fields.ts';
 import { alterAttributes, GROUP_ATTRIBUTES } from '../topic/attributes.ts';
 import {
   defaultGroupConfig,
@@ -307,11 +307,8 @@ function readGroups(json: JsonObject) {
 
 function readForbidden(json: JsonObject): Map<string, Map<string, number>> {
   const table = new Map<string, Map<string, number>>();
-  const groups = readObject(json, 'forbiddenTable') ?? {};
-  for (const group of Object.keys(groups)) {
-    const topics = readObject(groups, group) ?? {};
-    const bits = new Map<string, number>();
-    for (const topic of Object.keys(topics)) bits.set(topic, readInteger(topics, topic) ?? 0);
+  for (const [group, topics] of readTable(json, 'forbiddenTable', (found) => found)) {
+    const bits = new Map(Object.keys(topics).map((topic) => [topic, readInteger(topics, topic) ?? 0]));
     if (bits.size > 0) table.set(group, bits);
   }
   return table;

@@ -2,7 +2,7 @@
 // of the group, not of the topic. A group that was created automatically for its first consumer is not orderly, so
 // messages that should be handled one after the other may reach it simultaneously. RocketMQ gives no warning.
 
-import { type Clock, clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
+import { type BaseDependencies, clearFinding, raiseFinding } from '../../common/index.ts';
 import { topicTypeOf } from '../../message/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
@@ -18,9 +18,7 @@ const FINDING_MS = 300_000;
 const RENEW_MS = 30_000;
 const MAX_READERS = 1000;
 
-interface Dependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+interface Dependencies extends BaseDependencies {
   readonly consumers: ConsumerManager;
   readonly locks: RebalanceLockManager;
 }

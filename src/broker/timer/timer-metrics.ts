@@ -1,58 +1,32 @@
 // How many timed messages wait for each topic (config/timermetrics, in Java's JSON format). These are statistics;
 // delivery doesn't depend on them. RocketMQ calls this TimerMetrics.
 
-import { type JsonObject, javaStringHash, type PrettyDocument, toJson } from '../../common/index.ts';
-import { type ConfigDependencies, ConfigManager } from '../config-manager.ts';
-import { DataVersion } from '../data-version.ts';
+import { type JsonObject, javaStringHash, type PrettyDocument } from '../../common/index.ts';
+import type { ConfigDependencies } from '../config-manager.ts';
 import { readDataVersion } from '../json-fields.ts';
-
-interface Metric {
-  count: number;
-  timeStamp: number;
-}
+import { type TopicCount, TopicCounts } from '../topic-counts.ts';
 
 /** RocketMQ writes the topics in the order of a Java hash map with this many buckets. */
 const JAVA_TABLE = 2048;
 
-export class TimerMetrics extends ConfigManager {
-  readonly dataVersion: DataVersion;
-  readonly #counts = new Map<string, Metric>();
-
+export class TimerMetrics extends TopicCounts {
   constructor(deps: ConfigDependencies) {
     super(deps, 'timermetrics');
-    this.dataVersion = new DataVersion(deps.clock.now());
-  }
-
-  add(topic: string, value: number): void {
-    const now = this.deps.clock.now();
-    const metric = this.#counts.get(topic);
-    if (metric === undefined) this.#counts.set(topic, { count: value, timeStamp: now });
-    else {
-      metric.count += value;
-      metric.timeStamp = now;
-    }
-    this.dataVersion.next(now);
-    this.markChanged();
-  }
-
-  /** Returns the number of messages that wait for a topic. */
-  count(topic: string): number {
-    return this.#counts.get(topic)?.count ?? 0;
   }
 
   get topics(): Iterable<string> {
-    return this.#counts.keys();
+    return this.counts.keys();
   }
 
   /** Sets the result of a recount. */
   set(topic: string, count: number): void {
     if (this.count(topic) === count) return;
-    this.#counts.set(topic, { count, timeStamp: this.deps.clock.now() });
+    this.counts.set(topic, { count, timeStamp: this.deps.clock.now() });
     this.markChanged();
   }
 
   remove(topic: string): void {
-    if (this.#counts.delete(topic)) this.markChanged();
+    if (this.counts.delete(topic)) this.markChanged();
   }
 
   protected override document(): PrettyDocument {
@@ -60,24 +34,20 @@ export class TimerMetrics extends ConfigManager {
       const hash = javaStringHash(topic);
       return (hash ^ (hash >>> 16)) & (JAVA_TABLE - 1);
     };
-    const sorted = [...this.#counts].sort((a, b) => slot(a[0]) - slot(b[0]));
+    const sorted = [...this.counts].sort((a, b) => slot(a[0]) - slot(b[0]));
     const timingCount = new Map(sorted.map(([topic, metric]) => [topic, { ...metric }]));
     return { dataVersion: this.dataVersion.fields(), timingCount };
-  }
-
-  protected override format(document: PrettyDocument): Iterable<string> {
-    return [toJson(document)];
   }
 
   protected override decode(json: JsonObject, alone = false): void {
     const counts = json['timingCount'];
     const version = readDataVersion(json);
-    if (alone) this.#counts.clear();
+    if (alone) this.counts.clear();
     if (counts !== null && typeof counts === 'object' && !Array.isArray(counts)) {
       for (const [topic, value] of Object.entries(counts)) {
-        const metric = value as Partial<Metric> | null;
+        const metric = value as Partial<TopicCount> | null;
         if (typeof metric?.count !== 'number' || typeof metric.timeStamp !== 'number') continue;
-        this.#counts.set(topic, { count: metric.count, timeStamp: metric.timeStamp });
+        this.counts.set(topic, { count: metric.count, timeStamp: metric.timeStamp });
       }
     }
     if (version !== undefined) this.dataVersion.assign(version);

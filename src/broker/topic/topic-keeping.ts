@@ -4,10 +4,9 @@
 // itself, and saves nothing. The service also drives the grace period of the disk's own limits.
 
 import {
-  type Clock,
+  type BaseDependencies,
   clearFinding,
   errorText,
-  type Logger,
   raiseFinding,
   reportBroken,
   SeldomWarning,
@@ -26,9 +25,7 @@ const LOOK_MS = 10_000;
  */
 const RENEWED_PART = 1 / 1000;
 
-export interface TopicKeepingDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface TopicKeepingDependencies extends BaseDependencies {
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly config: { readonly gantryBucket: string };

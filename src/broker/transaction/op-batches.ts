@@ -6,7 +6,7 @@
 // RocketMQ calls this TransactionalOpBatchService. Its thread runs in a busy loop after the first end, whereas this
 // class uses a timer.
 
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import type { BaseDependencies, Timer } from '../../common/index.ts';
 import { PropertyName, propertiesTextInJavaOrder } from '../../message/index.ts';
 import { TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { type MessageStore, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
@@ -28,11 +28,9 @@ interface Gathered {
   lastWriteMs: number;
 }
 
-export interface OpDependencies {
+export interface OpDependencies extends BaseDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly storeHost: Uint8Array;
 }
 

@@ -4,7 +4,7 @@
 //
 // RocketMQ has no such state, since its appends go directly into the mapped file.
 
-import type { Clock, Logger } from '../../common/index.ts';
+import type { BaseDependencies } from '../../common/index.ts';
 import { type AckTarget, isStored, type MessageStore, PutMessageStatus, putStatusName } from '../../store/index.ts';
 
 /** At most this many Group objects are kept for reuse. */
@@ -20,10 +20,8 @@ export interface EndedTransactions {
   reopen(queueId: number, newest: number): void;
 }
 
-export interface PendingDependencies {
+export interface PendingDependencies extends BaseDependencies {
   readonly store: MessageStore;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly transactions: EndedTransactions;
 }
 

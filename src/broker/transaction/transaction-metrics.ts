@@ -2,29 +2,20 @@
 // counts, and are not checked against the log at a start, so a crash may leave them slightly wrong. If the file is
 // unreadable, they restart at 0. RocketMQ calls this TransactionMetrics and TransactionMetricsFlushService.
 
-import { errorText, type JsonObject, type PrettyDocument, type Timer, toJson } from '../../common/index.ts';
+import { errorText, type JsonObject, type PrettyDocument, type Timer } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { type ConfigDependencies, ConfigManager, type ConfigSource } from '../config-manager.ts';
-import { DataVersion } from '../data-version.ts';
-import { readDataVersion, readInteger, readObject } from '../json-fields.ts';
+import type { ConfigDependencies, ConfigSource } from '../config-manager.ts';
+import { readDataVersion, readInteger, readTable } from '../json-fields.ts';
+import { TopicCounts } from '../topic-counts.ts';
 
-interface Count {
-  count: number;
-  /** The time of the last change, in ms since 1970. */
-  timeStamp: number;
-}
-
-export class TransactionMetrics extends ConfigManager {
-  readonly dataVersion: DataVersion;
+export class TransactionMetrics extends TopicCounts {
   readonly #config: BrokerConfig;
-  readonly #counts = new Map<string, Count>();
   #timer: Timer | undefined;
   #stopped = false;
 
   constructor(deps: ConfigDependencies, config: BrokerConfig) {
     super(deps, 'transactionMetrics');
     this.#config = config;
-    this.dataVersion = new DataVersion(deps.clock.now());
   }
 
   override load(): ConfigSource {
@@ -36,25 +27,12 @@ export class TransactionMetrics extends ConfigManager {
     }
   }
 
-  /** Returns the number of open half messages of a topic. */
-  count(topic: string): number {
-    return this.#counts.get(topic)?.count ?? 0;
-  }
-
   topics(): IterableIterator<string> {
-    return this.#counts.keys();
+    return this.counts.keys();
   }
 
-  add(topic: string, change: number): void {
-    const now = this.deps.clock.now();
-    const entry = this.#counts.get(topic);
-    if (entry === undefined) this.#counts.set(topic, { count: change, timeStamp: now });
-    else {
-      entry.count += change;
-      entry.timeStamp = now;
-    }
-    this.dataVersion.next(now);
-    this.markChanged();
+  override add(topic: string, change: number): void {
+    super.add(topic, change);
     this.#saveLater();
   }
 
@@ -81,21 +59,14 @@ export class TransactionMetrics extends ConfigManager {
   }
 
   protected override document(): PrettyDocument {
-    const transactionCount = new Map([...this.#counts].map(([topic, count]) => [topic, { ...count }]));
+    const transactionCount = new Map([...this.counts].map(([topic, count]) => [topic, { ...count }]));
     return { dataVersion: this.dataVersion.fields(), transactionCount };
   }
 
-  protected override format(document: PrettyDocument): Iterable<string> {
-    return [toJson(document)];
-  }
-
   protected override decode(json: JsonObject): void {
-    const table = readObject(json, 'transactionCount') ?? {};
     const version = readDataVersion(json);
-    for (const topic of Object.keys(table)) {
-      const entry = readObject(table, topic);
-      if (entry === undefined) continue;
-      this.#counts.set(topic, {
+    for (const [topic, entry] of readTable(json, 'transactionCount', (found) => found)) {
+      this.counts.set(topic, {
         count: readInteger(entry, 'count') ?? 0,
         timeStamp: readInteger(entry, 'timeStamp') ?? 0,
       });

@@ -8,7 +8,6 @@ export {
   LOG_FOLDER,
   PACK_FOLDERS,
   packFolder,
-  sectionKey,
   sectionKeys,
 } from './catalog.ts';
 export { type ForkDependencies, followFork, forkIn } from './forks.ts';

@@ -9,7 +9,6 @@ export {
   decodeDocument,
   type Entry,
   encodeDocument,
-  type Fork,
   isEntryList,
   isPiece,
   type Manifest,
@@ -26,7 +25,6 @@ export {
   endOfKey,
   epochOf,
   MANIFESTS,
-  type ManifestName,
   manifestKey,
   PAGES,
   PIECES,
@@ -39,14 +37,4 @@ export {
 } from './names.ts';
 export { atOnce, type Steps, withPauses } from './steps.ts';
 export { adoptStoreNote, readStoreNote, type StoreNote, saveStoreNote } from './store-note.ts';
-export {
-  decodeRows,
-  encodeRow,
-  openSealed,
-  QUEUE_ENDS,
-  ROWS,
-  readTable,
-  SEALED,
-  SMALL_TABLE_BYTES,
-  USERS,
-} from './tables.ts';
+export { decodeRows, openSealed, QUEUE_ENDS, ROWS, readTable, SEALED, SMALL_TABLE_BYTES, USERS } from './tables.ts';

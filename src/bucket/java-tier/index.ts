@@ -1,2 +1,2 @@
 export { JavaTier } from './java-tier.ts';
-export { lackingFiles, readsTier, readTierList, type TierSettings } from './tier-list.ts';
+export { lackingFiles, readsTier, readTierList } from './tier-list.ts';

@@ -7,20 +7,18 @@
 // finds them there.
 
 import {
-  type Clock,
   clearFinding,
   countOf,
   errorText,
   GantryError,
   isRecord,
   type JsonObject,
-  type Logger,
   raiseFinding,
   reportBroken,
   type Timer,
   toJson,
 } from '../../common/index.ts';
-import { type FileSystem, findSaved, saveDurably } from '../../io/index.ts';
+import { type DiskDependencies, findSaved, saveDurably } from '../../io/index.ts';
 import {
   type GetRequest,
   hasKey,
@@ -50,10 +48,7 @@ const INDEX_ROUNDING_MS = 1000;
 /** A look-up by key reads at most this many records. */
 const MAX_CANDIDATES = 1024;
 
-export interface JavaTierDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface JavaTierDependencies extends DiskDependencies {
   readonly config: TierSettings;
   readonly store: Pick<MessageStore, 'config' | 'older' | 'watchLog'>;
   /** Returns the attribute reserve.time of a topic, if it has one. */

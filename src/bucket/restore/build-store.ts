@@ -1,8 +1,8 @@
 // Turns the restored log and tables into an ordinary store. Queues, index and checkpoint are built by a start of the
 // store itself, which saves its progress. A Java broker could not build the timer's files, so they are built here too.
 
-import { type Clock, GantryError, type Logger, listText, silentLogger, viewOf } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { GantryError, type Logger, listText, silentLogger, viewOf } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { BLANK_BYTES, isFillerAt, Verify } from '../../message/index.ts';
 import { buildTimerInPlace, continueBatchQueues, StoreDirectory, type StoreSettings } from '../../offline/index.ts';
 import { isInternalTopic } from '../../protocol/index.ts';
@@ -11,12 +11,6 @@ import type { RestorePlan } from './plan.ts';
 import { KEEPS_JAVA_OUT } from './work-directory.ts';
 import { hasAllKeys } from './write-compacted.ts';
 import { queueEndsOf } from './write-tables.ts';
-
-interface BuildDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
-}
 
 export interface BuiltStore {
   readonly topics: number;
@@ -35,7 +29,7 @@ const EXPECTED = ['messages are gone from the log', 'they are built from the log
  * @throws GantryError STORE_DAMAGED, IO, DISK_FULL, CONFIG_UNSUPPORTED
  */
 export async function buildStore(
-  deps: BuildDependencies,
+  deps: DiskDependencies,
   settings: StoreSettings,
   plan: RestorePlan,
   summed: number,

@@ -7,7 +7,6 @@ export {
   type ByteRange,
   exists,
   faultOf,
-  type ListedObject,
   listAll,
   MAX_PAGE_OBJECTS,
   type ScanOptions,
@@ -16,6 +15,6 @@ export {
 export { type BucketCheck, checkBucket } from './check-bucket.ts';
 export { alignedBytes } from './direct-io.ts';
 export { DirectoryBucket, directoryOfBucket, noBackupText } from './directory-bucket.ts';
-export { type BucketDependencies, openBucket } from './open-bucket.ts';
+export { openBucket } from './open-bucket.ts';
 export { accessOf, type BucketAccess } from './s3-address.ts';
 export { SecretsKey } from './secrets-key.ts';

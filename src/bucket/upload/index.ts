@@ -8,5 +8,5 @@ export {
   type UploadDependencies,
   type UploadSizes,
 } from './source.ts';
-export type { UploadState, UploadStatus } from './status.ts';
+export type { UploadStatus } from './status.ts';
 export { Uploader } from './uploader.ts';

@@ -1,7 +1,7 @@
 // What the uploader needs of a broker.
 
-import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { GantryError, type Random } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { type Epoch, readLog } from '../../replication/history/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { Bucket } from '../target/index.ts';
@@ -45,13 +45,10 @@ export const DEFAULT_SIZES: UploadSizes = {
   pageEntries: 64,
 };
 
-export interface UploadDependencies {
+export interface UploadDependencies extends DiskDependencies {
   readonly bucket: Bucket;
   readonly store: Pick<MessageStore, 'config' | 'watermarks' | 'readRaw' | 'flushLog' | 'watchLog'>;
-  readonly fs: FileSystem;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   /** The settings are read at each use. */
   readonly config: {
     readonly brokerClusterName: string;

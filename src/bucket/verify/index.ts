@@ -1,1 +1,1 @@
-export { type BucketReport, type VerifyOptions, verifyBucket } from './verify.ts';
+export { verifyBucket } from './verify.ts';

@@ -9,7 +9,7 @@
 //
 // An idle client asks nothing, and neither does a client of a healthy broker without replicas.
 
-import { type Clock, errorText, type Logger, type Timer, Waiter } from '../../common/index.ts';
+import { type BaseDependencies, errorText, type Timer, Waiter } from '../../common/index.ts';
 import type { Connections } from './connections.ts';
 import type { NameServers } from './name-servers.ts';
 import type { RouteTable } from './route-table.ts';
@@ -24,12 +24,10 @@ const FAILING_MS = 2000;
  */
 const MAX_WAITING = 1000;
 
-export interface MasterWatchDependencies {
+export interface MasterWatchDependencies extends BaseDependencies {
   readonly routes: RouteTable;
   readonly nameServers: NameServers;
   readonly connections: Connections;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** Whether the broker at this address answers promptly. It must not reject. */
   readonly answers: (address: string) => Promise<boolean>;
 }

@@ -1,7 +1,7 @@
 // Calls the listener, with many calls running concurrently, and sends back the messages that it could not consume.
 // RocketMQ calls this ConsumeMessageConcurrentlyService.
 
-import { type Clock, errorText, type Logger } from '../../common/index.ts';
+import { type BaseDependencies, errorText } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -42,7 +42,7 @@ const MAX_EXPIRED_AT_ONCE = 16;
  */
 const EXPIRED_DELAY_LEVEL = 3;
 
-export interface ConsumeServiceOptions {
+export interface ConsumeServiceOptions extends BaseDependencies {
   listener: MessageListener;
   /** At most this many listener calls run at the same time. */
   concurrency: number;
@@ -55,8 +55,6 @@ export interface ConsumeServiceOptions {
   offsets: OffsetStore;
   sendBack: (message: ReceivedMessage, delayLevel: number) => Promise<void>;
   trace: MessageTrace | undefined;
-  clock: Clock;
-  logger: Logger;
 }
 
 interface Task {

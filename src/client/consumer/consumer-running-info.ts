@@ -2,6 +2,7 @@
 
 import { wallTimeOf } from '../../common/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
+import type { ConsumerData } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { queueMap } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
@@ -9,18 +10,23 @@ import type { SubscriptionData } from '../message/subscription.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
 import type { PopQueue } from './pop-service.ts';
 
-export interface RunningInfoInput {
-  client: ClientInstance;
-  consumeType: 'CONSUME_ACTIVELY' | 'CONSUME_PASSIVELY';
+/** What differs between the kinds of consumers. */
+export interface RunningState {
   concurrency: number;
   orderly: boolean;
-  startedAt: number;
-  subscriptions: SubscriptionData[];
   queues: readonly ProcessQueue[];
   popQueues: readonly PopQueue[];
+  /** Returns the offset of one of `queues`, or -1. */
   committed: (queue: MessageQueue) => number;
   /** The numbers of consumed and failed messages for each topic. */
   consumed: ReadonlyMap<string, ConsumeCounts>;
+}
+
+export interface RunningInfoInput extends RunningState {
+  client: ClientInstance;
+  consumeType: ConsumerData['consumeType'];
+  startedAt: number;
+  subscriptions: SubscriptionData[];
 }
 
 /** The name of the version number in our requests. */

@@ -4,11 +4,12 @@ import { GantryError, shown, Waiter } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { GroupConsumer } from '../connection/group-consumer.ts';
-import type { ConsumerData } from '../connection/heartbeat.ts';
+import type { ConsumeFromWhere, ConsumerData, MessageModel } from '../connection/heartbeat.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { type MessageSelector, parseSubscription, type SubscriptionData } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';
 import { checkSubscription } from './check-subscription.ts';
+import { consumerRunningInfo, type RunningState } from './consumer-running-info.ts';
 import { Subscriptions } from './subscriptions.ts';
 
 export abstract class Member implements GroupConsumer {
@@ -28,12 +29,38 @@ export abstract class Member implements GroupConsumer {
     this.waiter = new Waiter(client.clock);
   }
 
-  abstract heartbeatData(): ConsumerData;
+  protected abstract readonly consumeType: ConsumerData['consumeType'];
+  protected abstract readonly from: ConsumeFromWhere;
+  abstract readonly messageModel: MessageModel;
+
   abstract rebalance(): Promise<boolean>;
   abstract persistOffsets(confirm: boolean): Promise<void>;
   abstract resetOffsets(topic: string, offsets: Array<[MessageQueue, number]>): Promise<void>;
   abstract offsets(topic: string): Array<[MessageQueue, number]>;
-  abstract runningInfo(): object;
+  /** Returns what this kind of consumer adds to its running info. */
+  protected abstract runningState(): RunningState;
+
+  heartbeatData(): ConsumerData {
+    return {
+      groupName: this.group,
+      consumeType: this.consumeType,
+      messageModel: this.messageModel,
+      consumeFromWhere: this.from,
+      unitMode: false,
+      subscriptionDataSet: this.subscriptions.list(),
+    };
+  }
+
+  runningInfo(): object {
+    const { client, consumeType, startedAt } = this;
+    return consumerRunningInfo({
+      client,
+      consumeType,
+      startedAt,
+      subscriptions: this.subscriptions.list(),
+      ...this.runningState(),
+    });
+  }
 
   consumeDirectly(_message: StoredMessage, _brokerName: string): Promise<object> | undefined {
     return undefined;

@@ -6,7 +6,7 @@
 // forgets the lock, and another member may consume from the queue. So this member then drops the messages that it
 // holds, and takes the queue again from the saved offset.
 
-import { type Clock, errorText, type Logger, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, type Clock, errorText, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { RepeatedLog } from '../connection/repeated-log.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
@@ -50,7 +50,7 @@ const RELOCK_FAILED_MS = 500;
 const MIN_SUSPEND_MS = 10;
 const MAX_SUSPEND_MS = 30_000;
 
-export interface OrderlyServiceOptions {
+export interface OrderlyServiceOptions extends BaseDependencies {
   listener: OrderlyListener;
   /** At most this many listener calls run at the same time, each for a different queue. */
   concurrency: number;
@@ -72,8 +72,6 @@ export interface OrderlyServiceOptions {
   lost: (taken: ProcessQueue) => void;
   sendBack: (message: ReceivedMessage) => Promise<void>;
   trace: MessageTrace | undefined;
-  clock: Clock;
-  logger: Logger;
   repeated: RepeatedLog;
 }
 

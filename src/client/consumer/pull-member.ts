@@ -17,7 +17,7 @@ import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { type MessageSelector, parseSubscription } from '../message/subscription.ts';
 import { checkTopic } from '../message/validators.ts';
 import { BrokerOffsetStore } from '../offsets/broker-offset-store.ts';
-import { consumerRunningInfo } from './consumer-running-info.ts';
+import type { RunningState } from './consumer-running-info.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
 import type { PullConsumerOptions } from './pull-consumer.ts';
 import { QueueMember } from './queue-member.ts';
@@ -27,6 +27,7 @@ const SUSPEND_MS = 20_000;
 
 /** Does the work behind a PullConsumer. */
 export class PullMember extends QueueMember {
+  protected readonly consumeType = 'CONSUME_ACTIVELY';
   readonly #autoCommit: boolean;
   readonly #thresholdForAll: number;
   /** The queues that `assign` has chosen. It is undefined if the group shares the queues. */
@@ -141,16 +142,9 @@ export class PullMember extends QueueMember {
     return this.#fixed?.filter((queue) => queue.topic === topic);
   }
 
-  heartbeatData(): ConsumerData {
-    return {
-      groupName: this.group,
-      consumeType: 'CONSUME_ACTIVELY',
-      messageModel: this.messageModel,
-      consumeFromWhere: this.from,
-      unitMode: false,
-      // Chosen queues are not shared, so brokers need not know the subscription.
-      subscriptionDataSet: this.#fixed === undefined ? this.subscriptions.list() : [],
-    };
+  override heartbeatData(): ConsumerData {
+    // Chosen queues are not shared, so brokers need not know the subscription.
+    return this.#fixed === undefined ? super.heartbeatData() : { ...super.heartbeatData(), subscriptionDataSet: [] };
   }
 
   async queueRemoved(taken: ProcessQueue): Promise<boolean> {
@@ -210,19 +204,15 @@ export class PullMember extends QueueMember {
     await this.persistOffsets(true);
   }
 
-  runningInfo(): object {
-    return consumerRunningInfo({
-      client: this.client,
-      consumeType: 'CONSUME_ACTIVELY',
+  protected runningState(): RunningState {
+    return {
       concurrency: 1,
       orderly: false,
-      startedAt: this.startedAt,
-      subscriptions: this.subscriptions.list(),
       queues: this.rebalancer.queues(),
       popQueues: [],
       committed: (queue) => this.store.peek(queue) ?? -1,
       consumed: this.#consumed,
-    });
+    };
   }
 
   #commitPositions(): void {

@@ -8,7 +8,6 @@ import { type Clock, endsWithin, errorText, type Timer } from '../../common/inde
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, retryTopic } from '../../protocol/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import type { ConsumerData } from '../connection/heartbeat.ts';
 import { errorWithStack } from '../error-stack.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { originalTopic } from '../fetch/pull-loop.ts';
@@ -20,7 +19,7 @@ import { queryAssignment } from '../rebalance/assignment.ts';
 import { QueueLocks } from '../rebalance/queue-locks.ts';
 import { checkSubscription } from './check-subscription.ts';
 import { ConsumeService, type ConsumeStatus } from './consume-service.ts';
-import { consumerRunningInfo } from './consumer-running-info.ts';
+import type { RunningState } from './consumer-running-info.ts';
 import { type OrderlyListener, OrderlyService, type OrderlyStatus } from './orderly-service.ts';
 import { PopService } from './pop-service.ts';
 import type { PushConsumerOptions } from './push-consumer.ts';
@@ -39,6 +38,7 @@ const DEFAULT_SUSPEND_MS = 1000;
 const RELEASE_WAIT_MS = 500;
 
 export class PushMember extends QueueMember {
+  protected readonly consumeType = 'CONSUME_PASSIVELY';
   readonly #clock: Clock;
   readonly #concurrency: number;
   readonly #closeTimeoutMs: number;
@@ -144,17 +144,6 @@ export class PushMember extends QueueMember {
     await this.#trace?.close();
   }
 
-  heartbeatData(): ConsumerData {
-    return {
-      groupName: this.group,
-      consumeType: 'CONSUME_PASSIVELY',
-      messageModel: this.messageModel,
-      consumeFromWhere: this.from,
-      unitMode: false,
-      subscriptionDataSet: this.subscriptions.list(),
-    };
-  }
-
   override async rebalance(): Promise<boolean> {
     // Unlike in RocketMQ, a paused member takes part. Otherwise it would keep queues that belong to others now, and
     // overwrite their progress with its old offsets.
@@ -220,19 +209,15 @@ export class PushMember extends QueueMember {
     await this.client.rebalanceNow();
   }
 
-  runningInfo(): object {
-    return consumerRunningInfo({
-      client: this.client,
-      consumeType: 'CONSUME_PASSIVELY',
+  protected runningState(): RunningState {
+    return {
       concurrency: this.#concurrency,
       orderly: this.#orderly !== undefined,
-      startedAt: this.startedAt,
-      subscriptions: this.subscriptions.list(),
       queues: this.rebalancer.queues(),
       popQueues: this.#pop?.queues() ?? [],
       committed: (queue) => this.store.peek(queue) ?? -1,
       consumed: new Map([...(this.#pop?.counts ?? []), ...(this.#consume ?? this.#orderly!).counts]),
-    });
+    };
   }
 
   override async consumeDirectly(stored: StoredMessage, brokerName: string): Promise<object> {

@@ -7,11 +7,11 @@ import { ResponseCode } from '../../remoting/index.ts';
 import { abortable, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isMasterAway, isResponse, isSuspended } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import type { ConsumerData } from '../connection/heartbeat.ts';
+import type { ConsumeFromWhere } from '../connection/heartbeat.ts';
 import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetch/pop-kernel.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import { consumerRunningInfo } from './consumer-running-info.ts';
+import type { RunningState } from './consumer-running-info.ts';
 import { Member } from './member.ts';
 import type { ReceiveOptions, SimpleConsumerOptions } from './simple-consumer.ts';
 
@@ -32,11 +32,13 @@ const PASSING_CODES = [
 
 /** Does the work behind a SimpleConsumer. */
 export class SimpleMember extends Member {
+  protected readonly consumeType = 'CONSUME_ACTIVELY';
+  readonly messageModel = 'CLUSTERING';
+  protected readonly from: ConsumeFromWhere;
   readonly #clock: Clock;
   readonly #kernel: PopKernel;
   readonly #awaitMs: number;
   readonly #invisibleMs: number;
-  readonly #initMode: 0 | 1;
   readonly #fifo: boolean;
   readonly #consumed = new Map<string, { ok: number; failed: number }>();
   #turn = 0;
@@ -45,7 +47,8 @@ export class SimpleMember extends Member {
     super(client, options.group);
     this.#awaitMs = options.awaitDurationMs ?? DEFAULT_AWAIT_MS;
     this.#invisibleMs = options.invisibleDurationMs ?? DEFAULT_INVISIBLE_MS;
-    this.#initMode = options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1;
+    this.from =
+      options.consumeFromWhere === 'CONSUME_FROM_FIRST_OFFSET' ? options.consumeFromWhere : 'CONSUME_FROM_LAST_OFFSET';
     this.#fifo = options.fifo ?? false;
     this.#clock = client.clock;
     this.#kernel = new PopKernel(client, this.group);
@@ -177,17 +180,6 @@ export class SimpleMember extends Member {
     await this.#kernel.changeInvisibleTime(message, invisibleDurationMs);
   }
 
-  heartbeatData(): ConsumerData {
-    return {
-      groupName: this.group,
-      consumeType: 'CONSUME_ACTIVELY',
-      messageModel: 'CLUSTERING',
-      consumeFromWhere: this.#initMode === 0 ? 'CONSUME_FROM_FIRST_OFFSET' : 'CONSUME_FROM_LAST_OFFSET',
-      unitMode: false,
-      subscriptionDataSet: this.subscriptions.list(),
-    };
-  }
-
   async rebalance(): Promise<boolean> {
     return true;
   }
@@ -200,19 +192,15 @@ export class SimpleMember extends Member {
     return [];
   }
 
-  runningInfo(): object {
-    return consumerRunningInfo({
-      client: this.client,
-      consumeType: 'CONSUME_ACTIVELY',
+  protected runningState(): RunningState {
+    return {
       concurrency: 1,
       orderly: this.#fifo,
-      startedAt: this.startedAt,
-      subscriptions: this.subscriptions.list(),
       queues: [],
       popQueues: [],
       committed: () => -1,
       consumed: this.#consumed,
-    });
+    };
   }
 
   /**
@@ -269,7 +257,7 @@ export class SimpleMember extends Member {
         maxMessages,
         invisibleMs,
         pollMs,
-        initMode: this.#initMode,
+        initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
         inOrder: this.#fifo,
       });
       const answer = await this.waiter.orWoken(popped);

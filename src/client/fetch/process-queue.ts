@@ -24,8 +24,6 @@ export class ProcessQueue {
   lastPullAt: number;
   /** The time of the last consumption, on the wall clock. */
   lastConsumeAt: number;
-  /** Where the queue ended at the broker, according to the last pull, or 0 before the first pull. */
-  brokerMaxOffset = 0;
   /**
    * For ordered consumers, these say whether the broker holds a lock for us, and the monotonic time at which it last
    * said so.

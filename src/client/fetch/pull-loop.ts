@@ -238,7 +238,6 @@ export class PullLoop {
   }
 
   async #pulled(taken: ProcessQueue, result: PullResult): Promise<void> {
-    taken.brokerMaxOffset = result.maxOffset;
     if (result.status === 'OFFSET_ILLEGAL') {
       this.#client.logger.warn(
         `${queueText(taken.queue)} has the offsets ${result.minOffset} to ${result.maxOffset}; ` +

@@ -5,8 +5,7 @@ import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
-import type { OffsetStore } from './offset-store.ts';
-import { OffsetTable } from './offset-table.ts';
+import { OffsetStore } from './offset-store.ts';
 
 /**
  * An offset that has changed is sent after this time, so that few messages are delivered again after a failure.
@@ -14,34 +13,27 @@ import { OffsetTable } from './offset-table.ts';
  */
 const SAVE_CHANGES_MS = 200;
 
-export class BrokerOffsetStore implements OffsetStore {
+export class BrokerOffsetStore extends OffsetStore {
   readonly #client: ClientInstance;
   readonly #group: string;
-  readonly #table = new OffsetTable();
   /** The queues whose offsets have changed since they were last sent. The timer runs while there are any. */
   readonly #changed = new Map<string, MessageQueue>();
   #timer: Timer | undefined;
 
   constructor(client: ClientInstance, group: string) {
+    super();
     this.#client = client;
     this.#group = group;
   }
 
-  update(queue: MessageQueue, offset: number, increaseOnly: boolean): void {
-    if (!this.#table.update(queue, offset, increaseOnly)) return;
+  override update(queue: MessageQueue, offset: number, increaseOnly: boolean): boolean {
+    if (!super.update(queue, offset, increaseOnly)) return false;
     this.#changed.set(queueKey(queue), queue);
     this.#timer ??= this.#client.clock.after(
       SAVE_CHANGES_MS,
       () => void this.persist([...this.#changed.values()], false),
     );
-  }
-
-  updateAndFreeze(queue: MessageQueue, offset: number): void {
-    this.#table.freeze(queue, offset);
-  }
-
-  peek(queue: MessageQueue): number | undefined {
-    return this.#table.get(queue);
+    return true;
   }
 
   async fetch(queue: MessageQueue): Promise<number | undefined> {
@@ -54,7 +46,7 @@ export class BrokerOffsetStore implements OffsetStore {
     const offset = Number(response.ext['offset']);
     if (!Number.isSafeInteger(offset)) throw new GantryError('HEADER', `no offset in the answer of ${address}`);
     if (offset < 0) return undefined;
-    this.#table.update(queue, offset, false);
+    super.update(queue, offset, false);
     return offset;
   }
 
@@ -63,19 +55,15 @@ export class BrokerOffsetStore implements OffsetStore {
     const saves: Array<Promise<void>> = [];
     for (const queue of queues) {
       this.#forgetChange(queue);
-      const offset = this.#table.get(queue);
+      const offset = this.peek(queue);
       if (offset !== undefined) saves.push(this.#save(queue, offset, confirm));
     }
     await Promise.all(saves);
   }
 
-  remove(queue: MessageQueue): void {
+  override remove(queue: MessageQueue): void {
     this.#forgetChange(queue);
-    this.#table.remove(queue);
-  }
-
-  entries(topic?: string): Array<[MessageQueue, number]> {
-    return this.#table.entries(topic);
+    super.remove(queue);
   }
 
   #forgetChange(queue: MessageQueue): void {

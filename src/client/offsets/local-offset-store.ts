@@ -8,11 +8,11 @@ import { errorText, isRecord, type JsonObject, type Logger, toJsonBytes } from '
 import { type FileSystem, loadSaved, saveDurably } from '../../io/index.ts';
 import { jsonNumber, queueEntries, queueMap } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
-import type { OffsetStore } from './offset-store.ts';
+import { OffsetStore } from './offset-store.ts';
 import { OffsetTable } from './offset-table.ts';
 import { takeWorkerSlot, type WorkerSlot } from './worker-slot.ts';
 
-export class LocalOffsetStore implements OffsetStore {
+export class LocalOffsetStore extends OffsetStore {
   readonly #fs: FileSystem;
   readonly #logger: Logger;
   readonly #folder: string;
@@ -20,13 +20,13 @@ export class LocalOffsetStore implements OffsetStore {
   readonly #saved = new OffsetTable();
   /** Fields of the file that a newer RocketMQ has written. */
   #others: JsonObject = {};
-  readonly #table = new OffsetTable();
   readonly #since = new Map<string, number>();
   #slot: WorkerSlot | undefined;
   #loaded = false;
   #dirty = false;
 
   constructor(fs: FileSystem, logger: Logger, folder: string) {
+    super();
     this.#fs = fs;
     this.#logger = logger;
     this.#folder = folder;
@@ -72,22 +72,10 @@ export class LocalOffsetStore implements OffsetStore {
     return { atMs: now, isNew: true };
   }
 
-  update(queue: MessageQueue, offset: number, increaseOnly: boolean): void {
-    this.#table.update(queue, offset, increaseOnly);
-  }
-
-  updateAndFreeze(queue: MessageQueue, offset: number): void {
-    this.#table.freeze(queue, offset);
-  }
-
-  peek(queue: MessageQueue): number | undefined {
-    return this.#table.get(queue);
-  }
-
   async fetch(queue: MessageQueue): Promise<number | undefined> {
     this.#load();
-    const offset = this.#saved.get(queue);
-    if (offset !== undefined) this.#table.update(queue, offset, false);
+    const offset = this.#saved.peek(queue);
+    if (offset !== undefined) this.update(queue, offset, false);
     return offset;
   }
 
@@ -96,7 +84,7 @@ export class LocalOffsetStore implements OffsetStore {
     try {
       this.#load();
       for (const queue of queues) {
-        const offset = this.#table.get(queue);
+        const offset = this.peek(queue);
         if (offset !== undefined && this.#saved.update(queue, offset, false)) this.#dirty = true;
       }
       if (!this.#dirty) return;
@@ -111,14 +99,6 @@ export class LocalOffsetStore implements OffsetStore {
     } catch (error) {
       this.#logger.error(`the offsets in ${this.path} could not be saved: ${errorText(error)}`);
     }
-  }
-
-  remove(queue: MessageQueue): void {
-    this.#table.remove(queue);
-  }
-
-  entries(topic?: string): Array<[MessageQueue, number]> {
-    return this.#table.entries(topic);
   }
 
   /** @throws GantryError CONFIG_FILE when the file or its `.bak` exists, but neither can be read. */

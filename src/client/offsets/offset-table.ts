@@ -11,7 +11,7 @@ interface Entry {
 export class OffsetTable {
   readonly #entries = new Map<string, Entry>();
 
-  /** Returns whether the offset has changed. */
+  /** With `increaseOnly` a lower value is ignored. Returns whether the offset has changed. */
   update(queue: MessageQueue, offset: number, increaseOnly: boolean): boolean {
     const key = queueKey(queue);
     const entry = this.#entries.get(key);
@@ -24,12 +24,12 @@ export class OffsetTable {
     return true;
   }
 
-  /** Sets an offset that `update` can't change until the queue is removed. */
-  freeze(queue: MessageQueue, offset: number): void {
+  /** Sets an offset that `update` can't change until the queue is removed. A late listener must not undo a reset. */
+  updateAndFreeze(queue: MessageQueue, offset: number): void {
     this.#entries.set(queueKey(queue), { queue, offset, frozen: true });
   }
 
-  get(queue: MessageQueue): number | undefined {
+  peek(queue: MessageQueue): number | undefined {
     return this.#entries.get(queueKey(queue))?.offset;
   }
 
@@ -37,6 +37,7 @@ export class OffsetTable {
     this.#entries.delete(queueKey(queue));
   }
 
+  /** Returns the offsets of one topic, or of all. */
   entries(topic?: string): Array<[MessageQueue, number]> {
     const list: Array<[MessageQueue, number]> = [];
     for (const { queue, offset } of this.#entries.values()) {

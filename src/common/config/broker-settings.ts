@@ -3,7 +3,7 @@
 import { BASICS } from './broker-basic-settings.ts';
 import { SENDS_AND_PULLS } from './broker-client-settings.ts';
 import { LITE_TOPICS } from './broker-lite-settings.ts';
-import { STATISTICS } from './broker-metrics-settings.ts';
+import { METRICS_EXPORT, STATISTICS } from './broker-metrics-settings.ts';
 import { POP } from './broker-pop-settings.ts';
 import { ROLES } from './broker-role-settings.ts';
 import { TRANSACTIONS } from './broker-transaction-settings.ts';
@@ -302,8 +302,22 @@ export const BROKER_SETTINGS: SettingTable<
     typeof TRANSACTIONS,
     typeof LITE_TOPICS,
     typeof STATISTICS,
+    typeof METRICS_EXPORT,
     typeof BUCKET,
     typeof TIER,
     typeof OTHERS,
   ]
-> = table('broker', BASICS, SENDS_AND_PULLS, ROLES, POP, TRANSACTIONS, LITE_TOPICS, STATISTICS, BUCKET, TIER, OTHERS);
+> = table(
+  'broker',
+  BASICS,
+  SENDS_AND_PULLS,
+  ROLES,
+  POP,
+  TRANSACTIONS,
+  LITE_TOPICS,
+  STATISTICS,
+  METRICS_EXPORT,
+  BUCKET,
+  TIER,
+  OTHERS,
+);

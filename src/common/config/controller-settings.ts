@@ -1,9 +1,10 @@
 // The settings of a controller. They may also appear in a name server's file. RocketMQ calls them ControllerConfig and
 // JraftConfig.
 
+import { METRICS_EXPORT } from './broker-metrics-settings.ts';
 import { type Guard, must, type SettingTable, table } from './setting.ts';
 
-export const CONTROLLER_SETTINGS: SettingTable = table('controller', {
+const CONTROLLER = {
   controllerType: {
     type: 'text',
     default: 'DLedger',
@@ -73,60 +74,6 @@ export const CONTROLLER_SETTINGS: SettingTable = table('controller', {
     unneeded: true,
     text: 'Time between two searches for groups of brokers without a master.',
   },
-  metricsExporterType: {
-    type: ['DISABLE', 'OTLP_GRPC', 'PROM', 'LOG'],
-    default: 'DISABLE',
-    text: 'Metrics: how they are published. DISABLE publishes none.',
-  },
-  metricsGrpcExporterTarget: {
-    type: 'text',
-    default: '',
-    text: 'Metrics: address of the OpenTelemetry collector.',
-  },
-  metricsGrpcExporterHeader: {
-    type: 'text',
-    default: '',
-    text: 'Metrics: headers that are sent to the OpenTelemetry collector.',
-  },
-  metricGrpcExporterTimeOutInMills: {
-    type: 'long',
-    default: 3000,
-    unit: 'ms',
-    text: 'Metrics: how long a report to the collector waits for its answer.',
-  },
-  metricGrpcExporterIntervalInMills: {
-    type: 'long',
-    default: 60_000,
-    unit: 'ms',
-    text: 'Metrics: time between two reports to the collector.',
-  },
-  metricLoggingExporterIntervalInMills: {
-    type: 'long',
-    default: 10_000,
-    unit: 'ms',
-    text: 'Metrics: time between two reports in the log.',
-  },
-  metricsPromExporterPort: {
-    type: 'int',
-    default: 5557,
-    unit: 'port',
-    text: 'Metrics: port from which Prometheus fetches them.',
-  },
-  metricsPromExporterHost: {
-    type: 'text',
-    default: '',
-    text: 'Metrics: address on which the port for Prometheus listens.',
-  },
-  metricsLabel: {
-    type: 'text',
-    default: '',
-    text: 'Metrics: labels that are added to every value.',
-  },
-  metricsInDelta: {
-    type: 'bool',
-    default: false,
-    text: 'Metrics: whether counters are reported as the difference since the last report.',
-  },
   jRaftElectionTimeoutMs: {
     type: 'int',
     default: 1000,
@@ -185,4 +132,6 @@ export const CONTROLLER_SETTINGS: SettingTable = table('controller', {
     unneeded: true,
     text: 'How many requests to a controller may wait for a thread in RocketMQ.',
   },
-});
+} as const;
+
+export const CONTROLLER_SETTINGS: SettingTable = table('controller', CONTROLLER, METRICS_EXPORT);

@@ -9,10 +9,10 @@ export type { Change, ChangePlan } from './change.ts';
 export { type ConfigOf, defaultsOf, type FieldsOf } from './config-of.ts';
 export { NAMESRV_SETTINGS } from './namesrv-settings.ts';
 export { parsePeers } from './peers.ts';
-export { decodeProperties, editProperties, escapeValue, type PropertyEntry, parseProperties } from './properties.ts';
+export { decodeProperties, editProperties, escapeValue, parseProperties } from './properties.ts';
 export { PROXY_SETTINGS } from './proxy-settings.ts';
 export { TLS_SETTINGS } from './remoting-settings.ts';
-export { type ReplicaSettings, replicaSettings, type SettingTexts, weakenedSettings } from './replica-settings.ts';
+export { replicaSettings, type SettingTexts, weakenedSettings } from './replica-settings.ts';
 export {
   BROKER_TABLES,
   CONTAINER_TABLES,
@@ -24,7 +24,7 @@ export {
   readNamesrvSettings,
   readProxySettings,
 } from './roles.ts';
-export type { Guard, Setting, SettingState, SettingTable, SettingType, SettingValue } from './setting.ts';
-export { type Override, Settings, type SettingsFile, type SettingsInput, type Verdict } from './settings.ts';
+export type { Setting, SettingTable, SettingValue } from './setting.ts';
+export { type Override, Settings, type SettingsFile, type Verdict } from './settings.ts';
 export { STORE_SETTINGS } from './store-settings.ts';
 export { allowedValues, parseValue } from './value.ts';

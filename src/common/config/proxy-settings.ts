@@ -1,5 +1,6 @@
 // The settings of a proxy, in the file rmq-proxy.json. RocketMQ calls them ProxyConfig.
 
+import { METRICS_EXPORT } from './broker-metrics-settings.ts';
 import { type SettingTable, table } from './setting.ts';
 
 const PROXY = {
@@ -302,45 +303,6 @@ const PROXY = {
     default: '',
     text: 'The OpenTelemetry collector for metricCollectorMode=on, as host:port.',
   },
-  metricsExporterType: {
-    type: ['DISABLE', 'OTLP_GRPC', 'PROM', 'LOG'],
-    default: 'DISABLE',
-    config: 'none',
-    text: 'Metrics: where they go.',
-  },
-  metricsGrpcExporterTarget: { type: 'text', default: '', config: 'none', text: 'Metrics: address of the collector.' },
-  metricsGrpcExporterHeader: { type: 'text', default: '', config: 'none', text: 'Metrics: headers for the collector.' },
-  metricGrpcExporterTimeOutInMills: {
-    type: 'long',
-    default: 3000,
-    unit: 'ms',
-    config: 'none',
-    text: 'Metrics: how long a report waits.',
-  },
-  metricGrpcExporterIntervalInMills: {
-    type: 'long',
-    default: 60_000,
-    unit: 'ms',
-    config: 'none',
-    text: 'Metrics: time between two reports.',
-  },
-  metricLoggingExporterIntervalInMills: {
-    type: 'long',
-    default: 10_000,
-    unit: 'ms',
-    config: 'none',
-    text: 'Metrics: time between two log lines.',
-  },
-  metricsPromExporterPort: {
-    type: 'int',
-    default: 5557,
-    unit: 'port',
-    config: 'none',
-    text: 'Metrics: port for Prometheus.',
-  },
-  metricsPromExporterHost: { type: 'text', default: '', config: 'none', text: 'Metrics: address for Prometheus.' },
-  metricsLabel: { type: 'text', default: '', config: 'none', text: 'Metrics: labels of every figure.' },
-  metricsInDelta: { type: 'bool', default: false, config: 'none', text: 'Metrics: whether they are differences.' },
   regionId: {
     type: 'text',
     default: '',
@@ -831,4 +793,8 @@ const PROXY = {
   },
 } as const;
 
-export const PROXY_SETTINGS: SettingTable<[typeof PROXY]> = table('proxy', PROXY);
+export const PROXY_SETTINGS: SettingTable<[typeof PROXY, typeof METRICS_EXPORT]> = table(
+  'proxy',
+  PROXY,
+  METRICS_EXPORT,
+);

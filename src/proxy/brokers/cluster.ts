@@ -5,7 +5,7 @@
 // so a new master is used moments after it has registered. RocketMQ's proxy waits for its next poll of the routes.
 
 import { ClientInstance, type SecurityOptions } from '../../client/index.ts';
-import { type Clock, GantryError, type Logger, type Random } from '../../common/index.ts';
+import { type BaseDependencies, type Clock, GantryError, type Random } from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
 import { type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
@@ -13,7 +13,7 @@ import { ProxyError } from '../protocol/proxy-error.ts';
 import { briefly } from './briefly.ts';
 import type { Presence, Queue } from './brokers.ts';
 
-export interface ClusterReach extends SecurityOptions {
+export interface ClusterReach extends BaseDependencies, SecurityOptions {
   readonly namesrvAddr: string;
   /** If this list is given, it is used instead of `namesrvAddr`. The caller is responsible for stopping it. */
   readonly nameServers?: NameServerSource | undefined;
@@ -21,9 +21,7 @@ export interface ClusterReach extends SecurityOptions {
   readonly clusterName: string;
   /** Cached topics and groups are refreshed after this many ms. */
   readonly refreshMs: number;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
 }
 
 /** Where a request goes. The topic's route gives the broker's addresses. */

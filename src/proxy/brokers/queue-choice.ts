@@ -2,7 +2,7 @@
 // MessageQueueSelector.
 
 import { javaStringHash, type Random } from '../../common/index.ts';
-import { Perm } from '../../protocol/index.ts';
+import { consistentHash, Perm } from '../../protocol/index.ts';
 import type { Brokers, Presence, Queue, TopicQueues } from './brokers.ts';
 
 export function readable({ perm }: TopicQueues): boolean {
@@ -60,19 +60,4 @@ function preferred(
 /** Returns the brokers that a topic can be received from. */
 export function brokersToRead(queues: readonly TopicQueues[]): string[] {
   return queues.filter((data) => readable(data) && data.readQueueNums > 0).map(({ brokerName }) => brokerName);
-}
-
-const MULTIPLIER = 2862933555777941757n;
-const TWO_31 = 2 ** 31;
-
-/** This is Guava's jump hash, as in Java's proxy. So a message group gets the same queue through either proxy. */
-export function consistentHash(key: number, buckets: number): number {
-  let state = BigInt.asIntN(64, BigInt(key));
-  for (let candidate = 0; ; ) {
-    state = BigInt.asIntN(64, MULTIPLIER * state + 1n);
-    const fraction = (Number(BigInt.asUintN(64, state) >> 33n) + 1) / TWO_31;
-    const next = Math.trunc((candidate + 1) / fraction);
-    if (next < 0 || next >= buckets) return candidate;
-    candidate = next;
-  }
 }

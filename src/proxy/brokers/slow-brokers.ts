@@ -3,17 +3,15 @@
 // is used to find out whether it is back. In RocketMQ, see TopicRouteService and MQFaultStrategy.
 
 import { BrokerFaults } from '../../client/index.ts';
-import type { Clock, Logger, Timer } from '../../common/index.ts';
+import type { BaseDependencies, Timer } from '../../common/index.ts';
 import { type RemotingResponse, RequestCode } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { Presence } from './brokers.ts';
 import { type Cluster, REFUSALS, type Target } from './cluster.ts';
 
-export interface SlowBrokersDependencies {
+export interface SlowBrokersDependencies extends BaseDependencies {
   readonly config: Pick<ProxyConfig, 'detectInterval' | 'detectTimeout' | 'startDetectorEnable'>;
   readonly cluster: Pick<Cluster, 'masterOf'> & { readonly client: Pick<Cluster['client'], 'invokeBroker'> };
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 export class SlowBrokers {

@@ -3,7 +3,7 @@
 // queues are served even when no name server answers. RocketMQ calls this TopicRouteService.
 
 import type { TopicRoute } from '../../client/index.ts';
-import { type Clock, errorText, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, errorText, GantryError, SeldomWarning } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import type { TopicInfo, TopicQueues } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
@@ -12,15 +12,13 @@ import type { OwnBroker, TopicConfig } from './own-broker.ts';
 import { writable } from './queue-choice.ts';
 import { Remembered } from './remembered.ts';
 
-export interface TopicsDependencies {
+export interface TopicsDependencies extends BaseDependencies {
   readonly own: OwnBroker | undefined;
   /** Undefined for a broker that has no name server. */
   readonly others: { readonly cluster: Cluster; readonly tables: ClusterTables } | undefined;
   /** The setting gantryCreateTopics. */
   readonly createsTopics: boolean;
   readonly refreshMs: number;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 /** The cache entry of a topic that exists. */

@@ -1,6 +1,6 @@
 // Defines what the handlers of calls are given.
 
-import type { Clock, Logger, Random } from '../../common/index.ts';
+import type { BaseDependencies, Random } from '../../common/index.ts';
 import type { Brokers } from '../brokers/brokers.ts';
 import type { AutoRenewal } from '../clients/auto-renewal.ts';
 import type { ClientSession } from '../clients/client-session.ts';
@@ -10,11 +10,9 @@ import type { ProxyConfig } from '../proxy-config.ts';
 import type { RateLimit } from '../rate-limit.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
-export interface ProxyDependencies {
+export interface ProxyDependencies extends BaseDependencies {
   readonly config: ProxyConfig;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly brokers: Brokers;
   /** See `ProxyOptions.pushPollMs`. */
   readonly pushPollMs: number;

@@ -19,7 +19,7 @@
 // as a broken header block, is a ConnectionFault and ends the connection with GOAWAY.
 
 import type { Duplex } from 'node:stream';
-import { type Clock, guarded, IdTable, type Logger } from '../../common/index.ts';
+import { type BaseDependencies, guarded, IdTable } from '../../common/index.ts';
 import type { MemoryBudget } from '../../remoting/index.ts';
 import { GrpcStatus } from '../protocol/grpc-status.ts';
 import { RateLimit } from '../rate-limit.ts';
@@ -43,9 +43,7 @@ import {
 import { InputWindows } from './input-windows.ts';
 import { HTTP1_REFUSAL, isGrpc, refuseAsText } from './not-grpc.ts';
 
-export interface ConnectionOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface ConnectionOptions extends BaseDependencies {
   readonly budget: MemoryBudget;
   readonly messageLimit: number;
   readonly callLimit: number;

@@ -1,17 +1,8 @@
 // One member of a DLedger group, without sockets. Raft's Election decides the role; Leader and Follower replicate the
 // log.
 
-import {
-  assert,
-  type Clock,
-  errorText,
-  type Logger,
-  type Random,
-  reportBroken,
-  SeldomWarning,
-  type Timer,
-} from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { assert, errorText, type Random, reportBroken, SeldomWarning, type Timer } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { Election, type Members, type VoteRequest } from '../../raft/index.ts';
 import type { Ledger, MessageStore, Standing } from '../../store/index.ts';
 import { BallotFile } from './ballot-file.ts';
@@ -29,12 +20,9 @@ import {
 } from './protocol.ts';
 import { castVote, votePacket, voteReply } from './votes.ts';
 
-export interface MemberOptions {
+export interface MemberOptions extends DiskDependencies {
   /** The store must be opened with enableDLegerCommitLog. */
   readonly store: MessageStore;
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly random: Random;
   /** `isMaster` or `leaderId` may have changed. */
   changed(): void;

@@ -6,7 +6,7 @@
 // be the master's. If the first record differs, the next connection asks for an earlier place. That works with a Java
 // master, too.
 
-import { type Clock, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, GantryError, SeldomWarning } from '../../common/index.ts';
 import { bornHostBytes, FIXED_BYTES, SYS_FLAG_AT, storeHostBytes } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { commonEnd, type Epoch, follows, LogComparer, withEnds } from '../history/index.ts';
@@ -27,10 +27,8 @@ export interface Objection {
   readonly advice: string;
 }
 
-export interface FollowerOptions {
+export interface FollowerOptions extends BaseDependencies {
   store: MessageStore;
-  clock: Clock;
-  logger: Logger;
   network: HANetwork;
   /**
    * Returns why the log must not be truncated at `offset` to follow this master, or undefined if the truncation is

@@ -1,7 +1,7 @@
 // The parts that are common to replication with and without elections: the port for slaves, the connection to a master,
 // and the timer.
 
-import { type Clock, type Logger, SeldomWarning, type Timer, wallTimeOf } from '../../common/index.ts';
+import { type BaseDependencies, SeldomWarning, type Timer, wallTimeOf } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { Follower, type FollowerOptions, type Objection } from './follower.ts';
@@ -12,11 +12,9 @@ import { type ReadOlder, SlaveFeed } from './slave-feed.ts';
 const TICK_MS = 100;
 const MAX_CONNECTIONS = 64;
 
-export interface HAOptions {
+export interface HAOptions extends BaseDependencies {
   /** The settings are read from its config. */
   store: MessageStore;
-  clock: Clock;
-  logger: Logger;
   /** The default is TCP. */
   network?: HANetwork | undefined;
   /** Without this, a slave gets only what the master has on disk. */

@@ -6,7 +6,7 @@
 // What has left the master's disk comes from the bucket, one read at a time, and is sent in the same frames. If the
 // bucket fails, the connection ends, and the slave connects again until it gets its bytes.
 
-import { type Clock, errorText, GantryError, type Logger, reportBroken, viewOf } from '../../common/index.ts';
+import { type BaseDependencies, errorText, GantryError, reportBroken, viewOf } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { EpochFile } from './epoch-file.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -36,10 +36,8 @@ const MAX_CREDIT_BYTES = 64 * 1024 * 1024;
  */
 export type ReadOlder = (offset: number) => Promise<Uint8Array | undefined>;
 
-export interface FeedOptions {
+export interface FeedOptions extends BaseDependencies {
   store: MessageStore;
-  clock: Clock;
-  logger: Logger;
   readOlder?: ReadOlder | undefined;
   /** This exists only with elections. */
   epochs: EpochFile | undefined;

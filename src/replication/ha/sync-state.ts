@@ -9,7 +9,7 @@
 // This is unlike RocketMQ, which stops waiting for a slave as soon as its connection ends, while the controller may
 // still elect it.
 
-import { type Clock, errorText, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, errorText, SeldomWarning } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { PASSING_TROUBLE_MS } from './passing-trouble.ts';
 import type { SlaveFeed } from './slave-feed.ts';
@@ -35,10 +35,8 @@ export type AlterSyncStateSet = (
   setEpoch: number,
 ) => Promise<SyncStateSet | undefined>;
 
-export interface SyncStateOptions {
+export interface SyncStateOptions extends BaseDependencies {
   store: MessageStore;
-  clock: Clock;
-  logger: Logger;
   alterSyncStateSet: AlterSyncStateSet;
   masterEpoch: number;
   brokerId: number;

@@ -8,7 +8,7 @@
 // This folder knows no store, so that the store can use it too.
 
 export { commonEnd, type Epoch, type EpochEntry, follows, withEnds } from './epochs.ts';
-export { hasBytes, type LocalLog, readLog } from './local-log.ts';
+export { hasBytes, readLog } from './local-log.ts';
 export { LogComparer } from './log-comparer.ts';
 export { contradicts, isSameRecord, WITNESS_BYTES } from './records.ts';
-export { type Comparison, findSharedEnd, type Probe } from './search.ts';
+export { type Comparison, findSharedEnd } from './search.ts';

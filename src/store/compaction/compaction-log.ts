@@ -9,10 +9,9 @@
 // CommitLogDispatcherCompaction.
 
 import {
-  type Clock,
+  type BaseDependencies,
   errorText,
   GantryError,
-  type Logger,
   nextTurn,
   SeldomWarning,
   viewOf,
@@ -57,9 +56,7 @@ export interface CompactionSource {
 }
 
 /** What all compaction logs of a store share. */
-export interface CompactionHost {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface CompactionHost extends BaseDependencies {
   readonly root: string;
   readonly config: MessageStoreConfig;
   readonly cache: ReadCache;

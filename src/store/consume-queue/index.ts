@@ -23,7 +23,7 @@ export * from './queue-database.ts';
 export { type AnyQueue, isOneLightName, QueueKinds } from './queue-kinds.ts';
 export * from './queue-layout.ts';
 export * from './queue-rows.ts';
-export type { QueueStore, TopicQueues } from './queue-store.ts';
+export type { QueueStore } from './queue-store.ts';
 export { canBeFolder, highestEnd } from './queue-table.ts';
 export { RocksDbQueues } from './rocksdb-queues.ts';
 export { STORE_TIME_HEAD_BYTES, storeTimeIn } from './store-times.ts';

@@ -9,5 +9,5 @@ export {
 export { folderNotePath, readFolderNote } from './folder-note.ts';
 export { type FolderUsage, usageOfFolders } from './folder-usage.ts';
 export { LogFolders } from './log-folders.ts';
-export { type FolderFindings, surveyFolders } from './missing-folder.ts';
+export { surveyFolders } from './missing-folder.ts';
 export { makeStoreDirectory, privacyFindings, protectNewStore } from './privacy.ts';

@@ -6,7 +6,7 @@
 // (`fault`) and rebuilt from the log.
 
 import { assert, type Clock, type GantryError, type Logger, type Timer, viewOf } from '../../common/index.ts';
-import { type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
+import { type DiskDependencies, type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
 import {
   HEADER_BYTES,
   type IndexHeader,
@@ -45,9 +45,7 @@ interface UnitBuffer {
 
 type Step = (done: Done) => void;
 
-export interface IndexWriterOptions {
-  fs: FileSystem;
-  clock: Clock;
+export interface IndexWriterOptions extends DiskDependencies {
   path: string;
   layout: IndexLayout;
   /** The writer owns the header from here on. */
@@ -58,7 +56,6 @@ export interface IndexWriterOptions {
   exists: boolean;
   /** The previous file's writer. That file must be created first, or a crash could leave a gap. */
   previous: IndexWriter | undefined;
-  logger: Logger;
 }
 
 export class IndexWriter {

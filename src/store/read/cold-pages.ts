@@ -4,17 +4,15 @@
 // The system is asked about a whole window of the log, and its answer is used for a minute. Asked at each read, it would
 // call nearly everything warm, because the read-ahead has just loaded it.
 
-import type { Clock, Logger } from '../../common/index.ts';
+import type { BaseDependencies } from '../../common/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 
 const WINDOW_BYTES = 64 * 1024 * 1024;
 const ANSWER_MS = 60_000;
 
-export interface ColdPagesDependencies {
+export interface ColdPagesDependencies extends BaseDependencies {
   readonly log: Pick<CommitLog, 'committed' | 'files'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 export class ColdPages {

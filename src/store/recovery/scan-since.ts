@@ -1,7 +1,7 @@
 // Reads the newest records of the log again. The broker uses this to remember which messages were sent shortly before a
 // restart.
 
-import type { Clock, Logger } from '../../common/index.ts';
+import type { BaseDependencies } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
@@ -9,7 +9,7 @@ import type { SegmentFile } from '../segment/index.ts';
 import { startByTime } from './claims.ts';
 import { topicOf } from './queue-gaps.ts';
 
-export interface ScanSinceOptions {
+export interface ScanSinceOptions extends BaseDependencies {
   files: readonly SegmentFile[];
   /** The end of the written part of the log. */
   end: number;
@@ -17,8 +17,6 @@ export interface ScanSinceOptions {
   since: number;
   visit: (bytes: Uint8Array, record: RecordView) => void;
   deleted: DeletedTopics;
-  clock: Clock;
-  logger: Logger;
 }
 
 /**

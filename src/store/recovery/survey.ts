@@ -1,7 +1,4 @@
-// The first step of a start: opens what is on disk without changing it, and sums it up as a plain value for plan.ts.
-
-import type { Clock, Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { type Durable, DurableMark, StoreCheckpoint } from '../checkpoint/index.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogFolders } from '../folders/index.ts';
@@ -17,11 +14,8 @@ import { type LoadedQueues, QueueLoader, type SideFindings } from './queue-loade
 import { openQueueKinds } from './recover-kinds.ts';
 
 /** What every step of a start is given. */
-export interface StartDependencies {
+export interface StartDependencies extends DiskDependencies {
   readonly config: MessageStoreConfig;
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly root: string;
   readonly folders: LogFolders;
   /** The threads that parse the log; undefined if the settings don't ask for them. */

@@ -10,8 +10,8 @@
 // time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
 // `lookAgain`, which returns the file, or throws OVERTAKEN if the log has changed.
 
-import { type Clock, errorText, GantryError, type Logger, sameBytes, viewOf } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { errorText, GantryError, sameBytes, viewOf } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
 import { contradicts, isSameRecord, WITNESS_BYTES } from '../../replication/history/index.ts';
 import { recordStarts } from '../scan/log-reader.ts';
@@ -36,10 +36,7 @@ const SLOW_FAILURE_MS = 1000;
 const MAX_WITNESSES = 4;
 const MAGIC_AT = 4;
 
-export interface MenderDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface MenderDependencies extends DiskDependencies {
   readonly root: string;
   /** The log's own list, which changes as it grows and shrinks. */
   readonly files: readonly SegmentFile[];

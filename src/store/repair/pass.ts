@@ -1,8 +1,8 @@
 // The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts), rests, and
 // begins again. Two limits keep it out of the way of sends: a rate in bytes, and a share of the time.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -24,10 +24,7 @@ const MAX_REVISITS = 1000;
 
 type Range = Pick<Place, 'start' | 'end'>;
 
-export interface PassDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface PassDependencies extends DiskDependencies {
   readonly config: MessageStoreConfig;
   readonly log: CommitLog;
   readonly check: LogCheck;

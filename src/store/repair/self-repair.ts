@@ -7,16 +7,8 @@
 //
 // The sums are made from memory, so they describe what was meant to be written, whatever the disk has actually stored.
 
-import {
-  type Clock,
-  errorText,
-  GantryError,
-  type Logger,
-  reportBroken,
-  SeldomWarning,
-  type Timer,
-} from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { errorText, GantryError, reportBroken, SeldomWarning, type Timer } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
@@ -39,10 +31,7 @@ import { BLOCK_BYTES, endsBy, fitsSum, Rest, sumOf } from './sum-table.ts';
 /** At this interval, new sums are saved and the pass is woken. */
 const TICK_MS = 1000;
 
-export interface SelfRepairDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface SelfRepairDependencies extends DiskDependencies {
   readonly config: MessageStoreConfig;
   readonly log: CommitLog;
   readonly logCache: ReadCache;

@@ -9,17 +9,14 @@
 // The state `waited` lets two of three members restart without the third. An empty store or a copy never reaches that
 // state by waiting.
 
-import { type Clock, clearFinding, errorText, GantryError, type Logger, raiseFinding } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { clearFinding, errorText, GantryError, raiseFinding } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { type Origin, OriginFile } from './origin-file.ts';
 
 export type Trust = 'waiting' | 'waited' | 'current';
 
-export interface StandingDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface StandingDependencies extends DiskDependencies {
   readonly config: MessageStoreConfig;
   readonly log: { readonly minimum: number; readonly wrote: number };
 }

@@ -1,8 +1,8 @@
 // A lower limit of retention takes effect only after a grace period, so that a typing mistake can be undone. The disk's
 // limits are saved in `gantry/retention.json`, so an edit of the settings before a restart gets that period too.
 
-import { bytesText, type Clock, clearFinding, type Logger, raiseFinding, timeText } from '../../common/index.ts';
-import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
+import { bytesText, clearFinding, raiseFinding, timeText } from '../../common/index.ts';
+import { type DiskDependencies, readWhole, saveDurably } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
 const HOUR_MS = 3_600_000;
@@ -25,10 +25,7 @@ export function nextLimit(old: Limit | undefined, wanted: number, nowMs: number,
 export type DiskLimits = Pick<MessageStoreConfig, 'fileReservedTime' | 'gantryLocalReservedBytes'>;
 type Saved = { hours?: Limit; bytes?: Limit };
 
-interface DiskGraceDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-  readonly logger: Logger;
+interface DiskGraceDependencies extends DiskDependencies {
   readonly config: MessageStoreConfig;
 }
 

@@ -2,7 +2,7 @@
 // Only synced records are read, so a power failure never leaves a row without its record. Each batch of rows also saves
 // how far the log was read. If a power failure loses rows, they are made again from that position.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
+import { type BaseDependencies, GantryError } from '../../common/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';
 import { type Database, WriteBatch } from '../../rocksdb/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -10,10 +10,8 @@ import { LogWindow, type Records } from '../dispatch/log-window.ts';
 import { Found, LogReader } from '../scan/log-reader.ts';
 
 /** The parts of the store that the rows of index, timer and transactions need. */
-export interface RowDependencies {
+export interface RowDependencies extends BaseDependencies {
   readonly db: Database;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly log: CommitLog;
   readonly dispatched: () => number;
   readonly recordAt: (offset: number) => Promise<Uint8Array | undefined>;

@@ -12,7 +12,7 @@
 // checked before each mapping and each second, and a short file stops the log. RocketMQ's counterpart is
 // DefaultMappedFile.
 
-import { type Clock, GantryError, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, GantryError, SeldomWarning } from '../../common/index.ts';
 import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
@@ -35,10 +35,8 @@ interface Pane {
   wanted: boolean;
 }
 
-export interface MappedMemoryDependencies {
+export interface MappedMemoryDependencies extends BaseDependencies {
   mapper: FileMapper;
-  clock: Clock;
-  logger: Logger;
   /** A file of the log has this many bytes. */
   fileSize: number;
   /** Whether pages are also prepared for writing, not just loaded. */

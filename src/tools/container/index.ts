@@ -11,6 +11,6 @@ export {
 } from './layout.ts';
 export { metricsOfMembers } from './member-metrics.ts';
 export { type Claims, checkBroker, checkMemory, memberSettings, memoryLimit } from './member-settings.ts';
-export type { MemberFacts, MemberSpec } from './messages.ts';
+export type { MemberSpec } from './messages.ts';
 export { planReplicas, startReplicas } from './replicas.ts';
 export { Supervisor } from './supervisor.ts';

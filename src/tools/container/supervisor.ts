@@ -4,15 +4,13 @@
 // A member that fails its first start is not tried again: whoever asked for it gets the reason. One that has served
 // before is tried for ever, with growing pauses, because its trouble may pass, as a full disk does.
 
-import { type Clock, errorText, GantryError, type Logger, type Timer, within } from '../../common/index.ts';
+import { type BaseDependencies, errorText, GantryError, type Timer, within } from '../../common/index.ts';
 import type { MemberLine } from '../banner.ts';
 import type { StopState } from '../stop-watch.ts';
 import { INTERRUPTED, type Launch, type MemberLife, MemberProcess } from './member-process.ts';
 import type { Household, LogLine, MemberFacts, MemberMetrics, MemberSpec } from './messages.ts';
 
-export interface SupervisorDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface SupervisorDependencies extends BaseDependencies {
   /** By default, each member is a child process. */
   readonly launch?: Launch;
 }

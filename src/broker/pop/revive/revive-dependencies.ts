@@ -1,7 +1,7 @@
 // The parts of the broker that reviving needs, and the counters of what it did. If a message was popped but not
 // acknowledged in time, reviving makes it available again.
 
-import type { Clock, Logger } from '../../../common/index.ts';
+import type { BaseDependencies } from '../../../common/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { BrokerStats } from '../../broker-stats.ts';
@@ -13,11 +13,9 @@ import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
 
-export interface ReviveDependencies {
+export interface ReviveDependencies extends BaseDependencies {
   readonly config: BrokerConfig;
   readonly store: MessageStore;
-  readonly clock: Clock;
-  readonly logger: Logger;
   readonly offsets: ConsumerOffsetManager;
   readonly topics: TopicConfigManager;
   readonly groups: SubscriptionGroupManager;

@@ -23,7 +23,7 @@ import {
   within,
   withWallTime,
 } from '../../../common/index.ts';
-import type { FileSystem } from '../../../io/index.ts';
+import type { DiskDependencies, FileSystem } from '../../../io/index.ts';
 import { keepOf } from '../../../protocol/index.ts';
 import { EpochFile, type ReadOlder } from '../../../replication/ha/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
@@ -38,16 +38,13 @@ import { RightsCheck } from './rights-check.ts';
 import { SlaveNote } from './slave-note.ts';
 import { tableSealer } from './table-sealer.ts';
 
-export interface BackupDependencies {
-  readonly fs: FileSystem;
+export interface BackupDependencies extends DiskDependencies {
   readonly peerClock: Clock;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly state: PrimaryState;
   readonly config: BrokerConfig;
-  readonly clock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
   readonly role: Role;
 }
 

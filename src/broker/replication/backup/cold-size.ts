@@ -2,12 +2,10 @@
 // No manifest names them, so they are listed, and only after the catalog has changed.
 
 import { type Bucket, listAll, MAX_PAGE_OBJECTS } from '../../../bucket/index.ts';
-import { type Clock, errorText, type Logger, reportBroken } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, reportBroken } from '../../../common/index.ts';
 
-export interface ColdSizeDependencies {
+export interface ColdSizeDependencies extends BaseDependencies {
   readonly bucket: Bucket;
-  readonly clock: Clock;
-  readonly logger: Logger;
   /** Returns the number of the cold tier's catalog, or undefined unless this broker writes the backup and knows it. */
   catalogNumber(): number | undefined;
 }

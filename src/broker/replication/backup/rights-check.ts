@@ -2,13 +2,11 @@
 // although nothing could be restored with these credentials, and nothing could expire.
 
 import { type Bucket, EPOCHS, faultOf, type Uploader } from '../../../bucket/index.ts';
-import { type Clock, clearFinding, errorText, type Logger, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, raiseFinding } from '../../../common/index.ts';
 
-export interface RightsCheckDependencies {
+export interface RightsCheckDependencies extends BaseDependencies {
   readonly bucket: Bucket;
   readonly uploader: Pick<Uploader, 'writer' | 'status'>;
-  readonly clock: Clock;
-  readonly logger: Logger;
 }
 
 interface Right {

@@ -13,9 +13,7 @@ import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic, TIMER_TOPIC, TRANS_HALF_TOPI
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { InternalMessage } from '../../internal-put.ts';
-import { readInteger, readList, readText } from '../../json-fields.ts';
-import type { NameServers } from '../../name-servers.ts';
-import { brokerAddresses, refused, topicRoute } from '../../name-servers.ts';
+import { brokerAddresses, type NameServers, refused, routeQueues, topicRoute } from '../../name-servers.ts';
 import { timerPrecision } from '../../timer/timer-put.ts';
 import { isWriteable } from '../../topic/topic-config.ts';
 
@@ -151,12 +149,10 @@ export class EscapeSender {
 
 function mastersIn(route: JsonObject, ownName: string): Target[] {
   const targets: Target[] = [];
-  for (const data of (readList(route, 'queueDatas') ?? []) as JsonObject[]) {
-    const brokerName = readText(data, 'brokerName') ?? ownName;
-    const queues = readInteger(data, 'writeQueueNums') ?? 0;
+  for (const { brokerName, perm, writeQueueNums: queues } of routeQueues(route)) {
     const address = brokerAddresses(route, brokerName).get(0);
     if (brokerName === ownName || address === undefined || queues <= 0) continue;
-    if (isWriteable(readInteger(data, 'perm') ?? 0)) targets.push({ brokerName, address, queues });
+    if (isWriteable(perm)) targets.push({ brokerName, address, queues });
   }
   return targets.sort((a, b) => (a.brokerName < b.brokerName ? -1 : 1));
 }

@@ -11,7 +11,7 @@
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
 // it is dropped with all that follows it, as in a truncation of the log.
 
-import { type Clock, clearFinding, errorText, type Logger, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, raiseFinding } from '../../../common/index.ts';
 import { parsePropertyBytes } from '../../../message/index.ts';
 import { type AckTarget, PutMessageStatus, type PutRequest, type PutResult } from '../../../store/index.ts';
 import type { MessageSink } from '../../own-log.ts';
@@ -33,9 +33,7 @@ const POP_PAUSE_MS = 10_000;
 const ENDED = 'this slave no longer acts as master';
 const FINDING = 'message-not-taken';
 
-export interface EscapeOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface EscapeOptions extends BaseDependencies {
   /** What the messages are, such as "timed messages". */
   readonly name: string;
   readonly send: (message: EscapedMessage) => Promise<void>;

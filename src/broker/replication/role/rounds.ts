@@ -1,10 +1,8 @@
 // Repeats background work that talks to other servers. Rounds never overlap, and a lasting failure is logged once.
 
-import { type Clock, errorText, type Logger, type Timer } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, type Timer } from '../../../common/index.ts';
 
-export interface RoundsOptions {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface RoundsOptions extends BaseDependencies {
   /** The warning about a failed round begins with this text. */
   readonly failure: string;
   /** The warning comes only when rounds have failed for this many ms without a success. The default is 0. */

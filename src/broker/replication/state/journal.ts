@@ -3,11 +3,10 @@
 
 import { createCipheriv, createDecipheriv, scryptSync } from 'node:crypto';
 import {
-  type Clock,
+  type BaseDependencies,
   errorText,
   GantryError,
   type JsonObject,
-  type Logger,
   parseJson,
   type Random,
   raiseFinding,
@@ -23,10 +22,8 @@ import type { CopyNote } from './copy-note.ts';
 import { wholePart } from './kind.ts';
 import type { StateRegistry } from './registry.ts';
 
-export interface JournalDependencies {
-  readonly clock: Clock;
+export interface JournalDependencies extends BaseDependencies {
   readonly random: Random;
-  readonly logger: Logger;
   readonly store: MessageStore;
   readonly storeHost: Uint8Array;
   readonly registry: StateRegistry;

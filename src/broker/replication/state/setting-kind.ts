@@ -2,16 +2,14 @@
 // once, and saves it in its own file like any other. So an operator who edits that file later is not overruled.
 
 import { editProperties } from '../../../common/config/index.ts';
-import { type Clock, clearFinding, errorText, type Logger, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, raiseFinding } from '../../../common/index.ts';
 import type { EntryTable } from '../../entry-table.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
 import type { RuntimeConfig } from '../../runtime-config.ts';
 import { SETTINGS_DIFFER } from './copy-status.ts';
 import type { Entries, Part, StateKind } from './kind.ts';
 
-export interface SettingDependencies {
-  readonly clock: Clock;
-  readonly logger: Logger;
+export interface SettingDependencies extends BaseDependencies {
   readonly settings: RuntimeConfig;
   readonly table: EntryTable;
   isMaster(): boolean;
