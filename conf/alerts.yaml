@@ -9,53 +9,53 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer. This rule expects the job to be called gantry."
-          runbook_url: docs/reference/servers.md#health-and-lag
+          runbook_url: docs/operate/runbooks.md#broker-down
       - alert: GantryError
         expr: gantry_findings{severity="error"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node_id }} reports {{ $labels.id }}, which stops messages. Run gantry doctor."
-          runbook_url: docs/operate/monitoring.md#gantry-doctor
+          runbook_url: docs/operate/runbooks.md#find-the-runbook
       - alert: GantryWarning
         expr: gantry_findings{severity="warning"} > 0
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.node_id }} reports {{ $labels.id }}, which delays or endangers messages. Run gantry doctor."
-          runbook_url: docs/operate/monitoring.md#gantry-doctor
+          runbook_url: docs/operate/runbooks.md#find-the-runbook
       - alert: GantrySendsRefused
         expr: rate(gantry_refused_sends_total[2m]) > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node_id }} refuses sends: {{ $labels.cause }}."
-          runbook_url: docs/operate/monitoring.md#store-and-access
+          runbook_url: docs/operate/runbooks.md#sends-refused
       - alert: GantryDiskFilling
         expr: gantry_disk_used_ratio > 0.8
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.node_id }} is {{ $value | humanizePercentage }} full."
-          runbook_url: docs/reference/servers.md#disk
+          runbook_url: docs/operate/runbooks.md#disk-full
       - alert: GantryDataCorrupt
         expr: gantry_damaged_places > 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.node_id }} has corrupt data in its {{ $labels.part }} that it could not repair."
-          runbook_url: docs/reference/self-repair.md#if-no-copy-has-the-bytes
+          runbook_url: docs/operate/runbooks.md#corrupt-store
       - alert: GantryBackupBehind
         expr: gantry_bucket_lag_milliseconds > 300000
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: "The backup of {{ $labels.node_id }} is more than five minutes behind."
-          runbook_url: docs/operate/backup.md#is-it-working
+          runbook_url: docs/operate/runbooks.md#backup-failing
       - alert: GantryConsumersBehind
         expr: max by (cluster, consumer_group, topic) (rocketmq_consumer_lag_latency_milliseconds) > 600000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.consumer_group }} is more than ten minutes behind in {{ $labels.topic }}."
-          runbook_url: docs/operate/monitoring.md#lag
+          runbook_url: docs/operate/runbooks.md#consumer-lag

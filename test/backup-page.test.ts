@@ -38,8 +38,9 @@ test('the commands of docs/operate/backup.md bring a lost store back', {
   writeFileSync(`${base}/broker.conf`, `${blocksOf('properties')[0]}gantryBucketMaxLagMillis=1000\n`);
   let server: Run | undefined;
   let namesrv = '';
-  const blocks = blocksOf('sh');
-  assert.equal(blocks.length, 3);
+  // The later blocks are templates.
+  const blocks = blocksOf('sh').slice(0, 3);
+  assert.match(blocks[2]!, /gantry restore/);
   for (const block of blocks) {
     for (const line of block.trim().split('\n')) {
       if (line.startsWith('gantry start')) {

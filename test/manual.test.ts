@@ -1,8 +1,8 @@
 // Checks the Markdown files against the repository: links, anchors, paths, commands, options, settings and codes.
 
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Command } from 'commander';
 import { ErrorCode } from '../src/common/index.ts';
@@ -10,28 +10,24 @@ import { Code } from '../src/proxy/protocol/codes.ts';
 import { ResponseCode } from '../src/remoting/index.ts';
 import { buildProgram } from '../src/tools/cli.ts';
 import { ExitCode } from '../src/tools/exit.ts';
+import {
+  anchorsOf,
+  codeLinesOf,
+  filesBelow,
+  linksOf,
+  matches,
+  pagesBelow,
+  proseOf,
+  read,
+  spansOf,
+  targetOf,
+} from './pages.test.support.ts';
 
-const read = (path: string): string => readFileSync(path, 'utf8');
-const matches = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), (match) => match[1]!);
-
-function filesBelow(folder: string): string[] {
-  return readdirSync(folder, { recursive: true, encoding: 'utf8' }).map((name) => join(folder, name));
-}
-
-const PAGES = [...readdirSync('.'), ...filesBelow('docs'), ...filesBelow('test')].filter((name) =>
-  name.endsWith('.md'),
-);
+const PAGES = [...readdirSync('.').filter((name) => name.endsWith('.md')), ...['docs', 'test'].flatMap(pagesBelow)];
 const SOURCES = filesBelow('src').filter((name) => name.endsWith('.ts') && !name.includes('.test.'));
-const FENCED = /^```\w*\n([\s\S]*?)^```/gm;
 
-const proseOf = (page: string): string => read(page).replace(FENCED, '');
-/** Returns the texts in backquotes. */
-const spansOf = (page: string): string[] => matches(proseOf(page), /`([^`]+)`/g);
 /** Returns the texts in backquotes, and the lines of all blocks of code. */
-const codeOf = (page: string): string[] => [
-  ...spansOf(page),
-  ...matches(read(page), FENCED).flatMap((block) => block.split('\n')),
-];
+const codeOf = (page: string): string[] => [...spansOf(page), ...codeLinesOf(page)];
 
 /** Fails with a list of all the things on all pages for which `isRight` is false. */
 function checkAll(find: (page: string) => string[], isRight: (found: string, page: string) => boolean): void {
@@ -42,24 +38,6 @@ function checkAll(find: (page: string) => string[], isRight: (found: string, pag
     wrong.map(({ page, found }) => `${page}: ${found}`),
     [],
   );
-}
-
-/** Returns the anchors of a page's headings, as GitHub makes them. */
-function anchorsOf(page: string): string[] {
-  return matches(proseOf(page), /^#+ (.*)/gm).map((heading) =>
-    heading
-      .toLowerCase()
-      .replace(/[^\w -]/g, '')
-      .replaceAll(' ', '-'),
-  );
-}
-
-const linksOf = (page: string): string[] =>
-  matches(proseOf(page), /\]\(([^)\s]+)\)/g).filter((link) => !/^https?:/.test(link));
-
-function targetOf(link: string, page: string): string {
-  const path = link.split('#')[0]!;
-  return path === '' ? page : join(dirname(page), path);
 }
 
 test('every link leads to a file, and to a heading that is there', () => {
@@ -80,6 +58,55 @@ test('every page of the manual can be reached from the README', () => {
   }
   assert.deepEqual(
     PAGES.filter((page) => page.startsWith('docs') && !reached.has(page)),
+    [],
+  );
+});
+
+test('the table of contents lists every page but those of the formats, which have their own', () => {
+  const listed = linksOf('docs/README.md').map((link) => targetOf(link, 'docs/README.md'));
+  const pages = pagesBelow('docs').filter((page) => page !== 'docs/README.md' && !page.startsWith('docs/formats/'));
+  assert.deepEqual(
+    pages.filter((page) => !listed.includes(page)),
+    [],
+  );
+});
+
+test('every page and heading of the manual that the code, the chart or conf/ names exists', () => {
+  const files = [
+    ...['src', 'test', 'bench', 'scripts', 'charts', 'conf', 'examples'].flatMap(filesBelow),
+    ...readdirSync('.'),
+  ]
+    .filter((file) => /\.(tsx?|js|yaml|conf|tpl|txt)$/.test(file))
+    // These read the manuals of earlier releases.
+    .filter((file) => !file.startsWith('test/promises/'));
+  const named = files.flatMap((file) =>
+    matches(read(file), /(?<![\w/])(docs\/[\w/-]+\.md(?:#[\w-]+)?)/g).map((link) => ({ file, link })),
+  );
+  assert.ok(named.length > 100);
+  const wrong = named.filter(({ link }) => {
+    const [page, anchor] = link.split('#');
+    return !existsSync(page!) || (anchor !== undefined && !anchorsOf(page!).includes(anchor));
+  });
+  assert.deepEqual(wrong, []);
+});
+
+const MAX_WORDS = 20_000;
+
+test(`Start, Concepts, Develop and Operate have at most ${MAX_WORDS} words, their code included`, (t) => {
+  const pages = ['start', 'concepts', 'develop', 'operate'].flatMap((part) => pagesBelow(`docs/${part}`));
+  // The bars of a table, and other punctuation that stands alone, are not words.
+  const words = pages.flatMap((page) => read(page).split(/\s+/)).filter((word) => /[\p{L}\p{N}]/u.test(word));
+  t.diagnostic(`${words.length} words`);
+  assert.ok(words.length <= MAX_WORDS, `${words.length} words: move details into Reference or Internals`);
+});
+
+test('the pages say truncate, repair, intact and graceful shutdown, which readers search for', () => {
+  const unusual = /\b(cuts?|cutting|mend(?:s|ed|ing)?|sound|orderly stops?|vouch\w*)\b/gi;
+  // Released names keep their words, and so do the titles of tests in footnotes.
+  const ownWords = (page: string): string => proseOf(page).replace(/`[^`]+`|\]\([^)]*\)|^\[\^.*/gm, '');
+  const pages = PAGES.filter((page) => !page.startsWith('test/'));
+  assert.deepEqual(
+    pages.flatMap((page) => matches(ownWords(page), unusual).map((word) => `${page}: ${word}`)),
     [],
   );
 });

@@ -8,7 +8,7 @@ import type { Clock } from './clock.ts';
 import { extendLogger, type Logger } from './logger.ts';
 
 export interface StandingFinding {
-  /** Names the kind of trouble, such as `table-not-copied`. docs/operate/monitoring.md lists them all. */
+  /** Names the kind of trouble, such as `table-not-copied`. runbooks.ts lists them all. */
   readonly id: string;
   /**
    * Names what it is about, such as a table, group or peer. There is at most one finding for each pair of id and

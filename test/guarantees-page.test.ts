@@ -1,0 +1,43 @@
+// Checks that each statement on the page of guarantees has a footnote, and that the footnotes name tests that exist.
+
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { matches, read } from './pages.test.support.ts';
+
+const page = read('docs/concepts/guarantees.md');
+const FOOTNOTE = /^\[\^([\w-]+)\]: (.*)/gm;
+const footnotes = new Map(Array.from(page.matchAll(FOOTNOTE), ([, name, text]) => [name!, text!]));
+const body = page.replace(FOOTNOTE, '');
+
+/** These footnotes describe open faults, and say that no test reproduces them. */
+const UNTESTED = ['java'];
+
+test('every item, every row, and every cell of the table of failures has a footnote', () => {
+  const rows = matches(body, /^(\| .*)\n(?!\|-)/gm);
+  const cells = rows.map((row) => row.split('|').slice(2, -1)).filter((cells) => cells.length > 1);
+  const statements = [...matches(body, /^- (.*)/gm), ...rows, ...cells.flat()];
+  assert.ok(cells.length > 5 && statements.length > 60);
+  assert.deepEqual(
+    statements.filter((statement) => !statement.includes('[^')),
+    [],
+  );
+});
+
+test('every footnote is defined and used', () => {
+  assert.deepEqual(new Set(matches(body, /\[\^([\w-]+)\]/g)), new Set(footnotes.keys()));
+});
+
+test('every footnote quotes the title of a test in the file that it names', () => {
+  const missing: string[] = [];
+  for (const [name, text] of footnotes) {
+    const cited = Array.from(text.matchAll(/`(\S+\.test\.ts)`: ([^;]+)/g));
+    assert.equal(cited.length === 0, UNTESTED.includes(name), name);
+    for (const [, file, quotes] of cited) {
+      const titles = matches(read(file!), /\b(?:test|it)\(\s*(['"`].*)/g);
+      const wanted = matches(quotes!, /"([^"]+)"/g);
+      assert.ok(wanted.length > 0, name);
+      for (const words of wanted) if (!titles.some((title) => title.includes(words))) missing.push(`${file}: ${words}`);
+    }
+  }
+  assert.deepEqual(missing, []);
+});

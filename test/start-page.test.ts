@@ -1,0 +1,35 @@
+// Runs the examples of the manual's first pages, on free ports.
+
+import assert from 'node:assert/strict';
+import { exec, execFile } from 'node:child_process';
+import { test } from 'node:test';
+import { promisify } from 'node:util';
+import { base, program, Run } from '../src/tools/run.test.support.ts';
+import { codeLinesOf } from './pages.test.support.ts';
+
+const FREE_PORTS = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
+
+for (const page of ['docs/start/first-message.md', 'docs/start/cluster.md']) {
+  test(`the commands of ${page} print what the page says`, { skip: process.platform === 'win32' }, async () => {
+    const [start, ...lines] = codeLinesOf(page, 'sh');
+    const server = new Run([...start!.split(' ').slice(1), ...FREE_PORTS]);
+    const [banner, namesrv] = await server.until(/name server +(\S+:\d+)[\s\S]*Ctrl-C stops it/);
+    const env = { PATH: process.env['PATH'], HOME: base, NAMESRV_ADDR: namesrv };
+    assert.ok(lines.length > 3);
+    for (const line of lines) {
+      const command = line.replace('MASTER_PID', () => /kill -9 (\d+)/.exec(banner)![1]!);
+      const script = `gantry() { "${process.execPath}" "${program}" "$@"; }; ${command}`;
+      const { stdout } = await promisify(exec)(script, { cwd: base, env, timeout: 60_000 });
+      assert.ok(stdout.includes(line.split('# → ')[1] ?? ''), `${line} has printed ${stdout}`);
+    }
+    assert.equal(await server.stop(), 0);
+  });
+}
+
+test('the test of docs/start/first-test.md passes', async () => {
+  const code = codeLinesOf('docs/start/first-test.md', 'js').join('\n');
+  // Within the package's folder, its own name leads to the bundle. The runner's variables would change the output.
+  const args = ['--test-reporter=tap', '--input-type=module', '-e', code];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { env: {} });
+  assert.match(stdout, /^# pass 1$/m);
+});
