@@ -1,6 +1,7 @@
 // The settings of access control. RocketMQ calls them AuthConfig. A broker keeps all users in memory, so the settings
 // of caches have no effect.
 
+import { JAVA_ONLY_AUTH } from './java-only-servers.ts';
 import { type SettingTable, table } from './setting.ts';
 
 const REPLICA_CERTIFICATES = {
@@ -38,7 +39,7 @@ export const SIGNATURE_SETTINGS: SettingTable = table('signatures', {
   ...REPLICA_CERTIFICATES,
 });
 
-export const AUTH_SETTINGS: SettingTable = table('access control', {
+export const AUTH_SETTINGS: SettingTable = table('access control', JAVA_ONLY_AUTH, {
   authenticationEnabled: { type: 'bool', default: false, text: 'Whether clients must prove who they are.' },
   authorizationEnabled: {
     type: 'bool',
@@ -131,24 +132,6 @@ export const AUTH_SETTINGS: SettingTable = table('access control', {
     text: "Not needed. Only RocketMQ's own classes are accepted.",
   },
   authorizationStrategy: { type: 'text', default: null, text: "Not needed. Only RocketMQ's own classes are accepted." },
-  authConfigPath: {
-    type: 'text',
-    default: null,
-    unneeded: true,
-    text: 'RocketMQ replaces it with the folder config of the store.',
-  },
-  configName: {
-    type: 'text',
-    default: null,
-    unneeded: true,
-    text: 'RocketMQ replaces it with the name of the broker.',
-  },
-  clusterName: {
-    type: 'text',
-    default: null,
-    unneeded: true,
-    text: 'RocketMQ replaces it with the name of the cluster.',
-  },
   userCacheMaxNum: {
     type: 'int',
     default: 1000,
@@ -156,40 +139,12 @@ export const AUTH_SETTINGS: SettingTable = table('access control', {
     unneeded: true,
     text: 'How many users are kept in memory.',
   },
-  userCacheExpiredSecond: {
-    type: 'int',
-    default: 600,
-    unit: 's',
-    unneeded: true,
-    text: 'How long an unused user is kept in memory.',
-  },
-  userCacheRefreshSecond: {
-    type: 'int',
-    default: 60,
-    unit: 's',
-    unneeded: true,
-    text: 'Time after which a user in memory is read again.',
-  },
   aclCacheMaxNum: {
     type: 'int',
     default: 1000,
     unit: 'users',
     unneeded: true,
     text: 'For how many users permissions are kept in memory.',
-  },
-  aclCacheExpiredSecond: {
-    type: 'int',
-    default: 600,
-    unit: 's',
-    unneeded: true,
-    text: 'How long unused permissions are kept in memory.',
-  },
-  aclCacheRefreshSecond: {
-    type: 'int',
-    default: 60,
-    unit: 's',
-    unneeded: true,
-    text: 'Time after which permissions in memory are read again.',
   },
   statefulAuthenticationCacheMaxNum: {
     type: 'int',
@@ -204,12 +159,5 @@ export const AUTH_SETTINGS: SettingTable = table('access control', {
     unit: 'connections',
     unneeded: true,
     text: 'For how many connections the result of the permission check is kept in memory.',
-  },
-  statefulAuthorizationCacheExpiredSecond: {
-    type: 'int',
-    default: 60,
-    unit: 's',
-    unneeded: true,
-    text: 'How long the result of the permission check of a connection is kept in memory.',
   },
 });

@@ -98,18 +98,6 @@ export const BASICS = {
     config: 'none',
     text: 'Whether a request may name a new address server, by a URL in namesrvAddr or by rmqAddressServerDomain or rmqAddressServerSubGroup. Whoever may change settings can then make the broker fetch any URL.',
   },
-  rocketmqHome: {
-    type: 'text',
-    default: null,
-    unneeded: true,
-    text: 'Directory in which RocketMQ is installed. Gantry needs no such directory.',
-  },
-  brokerConfigPath: {
-    type: 'text',
-    default: null,
-    unneeded: true,
-    text: 'Path of the configuration file. RocketMQ fills it in by itself.',
-  },
 
   // Registration.
   registerNameServerPeriod: {
@@ -157,13 +145,6 @@ export const BASICS = {
     unit: 'ms',
     min: 1,
     text: 'Time between two heartbeats to the controllers, and with enableSlaveActingMaster to the name servers.',
-  },
-  sendHeartbeatTimeoutMillis: {
-    type: 'int',
-    default: 1000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'How long a heartbeat may wait for a thread in RocketMQ.',
   },
   brokerNotActiveTimeoutMillis: {
     type: 'long',

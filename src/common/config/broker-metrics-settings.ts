@@ -15,24 +15,6 @@ export const STATISTICS = {
     live: true,
     text: 'How long statistics are kept after their last change. Less than 30 minutes counts as 30 minutes. -1 keeps them for ever.',
   },
-  accountStatsEnable: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether RocketMQ logs statistics for each account. Only Java plug-ins fill them.',
-  },
-  accountStatsPrintZeroValues: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether RocketMQ also logs account statistics that are 0. Only Java plug-ins fill them.',
-  },
-  commercialBaseCount: {
-    type: 'int',
-    default: 1,
-    unneeded: true,
-    text: 'How Java plug-ins count messages for billing.',
-  },
   commercialSizePerMsg: {
     type: 'int',
     default: 4096,

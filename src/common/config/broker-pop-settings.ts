@@ -17,13 +17,6 @@ export const POP = {
     min: 0,
     text: 'For how many queues pop requests may wait at the same time.',
   },
-  popPollingMapExpireTimeSeconds: {
-    type: 'int',
-    default: 600,
-    unit: 's',
-    unneeded: true,
-    text: 'How long RocketMQ remembers a queue for which no pop request waits. In Gantry it is always one second.',
-  },
   maxPopPollingSize: {
     type: 'long',
     default: 100_000,
@@ -80,19 +73,6 @@ export const POP = {
     min: 1,
     live: true,
     text: 'Longest duration of one search for unacknowledged pop messages.',
-  },
-  reviveAckWaitMs: {
-    type: 'long',
-    default: 180_000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'How long RocketMQ keeps an acknowledgement for which it does not find the fetched message. Gantry keeps it as long as the message can still turn up.',
-  },
-  enableSkipLongAwaitingAck: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ drops an acknowledgement for which it does not find the fetched message after reviveAckWaitMs. Gantry always drops it once the message can no longer turn up.',
   },
   enablePopLog: {
     type: 'bool',
@@ -265,17 +245,5 @@ export const POP = {
     default: false,
     live: true,
     text: 'Drop a pop message if 17 attempts to deliver it again have failed. With false the broker tries for ever.',
-  },
-  appendAckAsync: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether a thread of RocketMQ does other work while an acknowledgement is being stored. Gantry always does, and answers when it is stored.',
-  },
-  appendCkAsync: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ answers a pop request before the note of the fetched messages is stored. Gantry always stores the note first.',
   },
 } as const;

@@ -40,13 +40,6 @@ export const ROLES = {
     live: true,
     text: 'Time between two requests in which the broker asks which controller is the leader.',
   },
-  checkSyncStateSetPeriod: {
-    type: 'long',
-    default: 5000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'Time between two checks in which RocketMQ looks which replicas are up to date. Gantry does that all the time.',
-  },
   brokerElectionPriority: {
     type: 'int',
     default: 2_147_483_647,

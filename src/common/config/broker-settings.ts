@@ -8,6 +8,7 @@ import { POP } from './broker-pop-settings.ts';
 import { ROLES } from './broker-role-settings.ts';
 import { TRANSACTIONS } from './broker-transaction-settings.ts';
 import { BUCKET } from './bucket-settings.ts';
+import { JAVA_ONLY_BROKER } from './java-only-servers.ts';
 import { type SettingTable, table } from './setting.ts';
 import { TIER } from './tier-settings.ts';
 
@@ -87,210 +88,6 @@ const OTHERS = {
     live: true,
     text: 'Base the adjustment of coldCtrStrategyEnable on the last 50 seconds. With false only the last 5 seconds count.',
   },
-
-  // Settings for Java's threads and memory.
-  sendMessageThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for sends in RocketMQ.',
-  },
-  putMessageFutureThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for answers to sends in RocketMQ.',
-  },
-  pullMessageThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for pulls in RocketMQ.',
-  },
-  litePullMessageThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for lite pulls in RocketMQ.',
-  },
-  ackMessageThreadPoolNums: {
-    type: 'int',
-    default: 16,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for acknowledgements in RocketMQ.',
-  },
-  processReplyMessageThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for reply messages in RocketMQ.',
-  },
-  queryMessageThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for searches by key or id in RocketMQ.',
-  },
-  adminBrokerThreadPoolNums: {
-    type: 'int',
-    default: 16,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for admin commands in RocketMQ.',
-  },
-  clientManageThreadPoolNums: {
-    type: 'int',
-    default: 32,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for requests about clients in RocketMQ.',
-  },
-  consumerManageThreadPoolNums: {
-    type: 'int',
-    default: 32,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for requests about consumers and offsets in RocketMQ.',
-  },
-  loadBalanceProcessorThreadPoolNums: {
-    type: 'int',
-    default: 32,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that assign queues to consumers in RocketMQ.',
-  },
-  heartbeatThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for heartbeats of clients in RocketMQ.',
-  },
-  recoverThreadPoolNums: {
-    type: 'int',
-    default: 32,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that check the store at a start of RocketMQ.',
-  },
-  endTransactionThreadPoolNums: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that end transactions in RocketMQ.',
-  },
-  sendThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 10_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many sends may wait for a thread in RocketMQ.',
-  },
-  putThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 10_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many answers to sends may wait for a thread in RocketMQ.',
-  },
-  pullThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 100_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many pulls may wait for a thread in RocketMQ.',
-  },
-  litePullThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 100_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many lite pulls may wait for a thread in RocketMQ.',
-  },
-  ackThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 100_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many acknowledgements may wait for a thread in RocketMQ.',
-  },
-  replyThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 10_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many reply messages may wait for a thread in RocketMQ.',
-  },
-  queryThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 20_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many searches by key or id may wait for a thread in RocketMQ.',
-  },
-  clientManagerThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 1_000_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many requests about clients may wait for a thread in RocketMQ.',
-  },
-  consumerManagerThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 1_000_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many requests about consumers may wait for a thread in RocketMQ.',
-  },
-  heartbeatThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 50_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many heartbeats of clients may wait for a thread in RocketMQ.',
-  },
-  endTransactionPoolQueueCapacity: {
-    type: 'int',
-    default: 100_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many ends of transactions may wait for a thread in RocketMQ.',
-  },
-  adminBrokerThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 10_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many admin commands may wait for a thread in RocketMQ.',
-  },
-  loadBalanceThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 100_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many requests for queues may wait for a thread in RocketMQ.',
-  },
-  transferMsgByHeap: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: "Whether RocketMQ copies messages into Java's memory before it sends them to consumers.",
-  },
-  asyncSendEnable: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether a thread of RocketMQ does other work while a message is being stored. Gantry always does.',
-  },
-  highSpeedMode: { type: 'bool', default: false, unneeded: true, text: 'RocketMQ does not use this setting.' },
 } as const;
 
 export const BROKER_SETTINGS: SettingTable<
@@ -306,6 +103,7 @@ export const BROKER_SETTINGS: SettingTable<
     typeof BUCKET,
     typeof TIER,
     typeof OTHERS,
+    typeof JAVA_ONLY_BROKER,
   ]
 > = table(
   'broker',
@@ -320,4 +118,5 @@ export const BROKER_SETTINGS: SettingTable<
   BUCKET,
   TIER,
   OTHERS,
+  JAVA_ONLY_BROKER,
 );

@@ -52,20 +52,6 @@ export const TRANSACTIONS = {
     min: 1,
     text: 'How long the counts of open transactions may wait in memory before they are saved.',
   },
-  transactionCheckRocksdbCoreThreads: {
-    type: 'int',
-    default: 2,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Usual number of threads that ask about open transactions stored in RocksDB.',
-  },
-  transactionCheckRocksdbMaxThreads: {
-    type: 'int',
-    default: 5,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Largest number of threads that ask about open transactions stored in RocksDB.',
-  },
   transactionCheckRocksdbQueueCapacity: {
     type: 'int',
     default: 2000,

@@ -2,6 +2,7 @@
 // JraftConfig.
 
 import { METRICS_EXPORT } from './broker-metrics-settings.ts';
+import { JAVA_ONLY_CONTROLLER } from './java-only-servers.ts';
 import { type Guard, must, type SettingTable, table } from './setting.ts';
 
 const CONTROLLER = {
@@ -49,30 +50,11 @@ const CONTROLLER = {
     live: true,
     text: 'If no replica in sync is alive, elect one that is not in sync. This loses acknowledged messages.',
   },
-  isProcessReadEvent: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether the controller also puts read requests through its replicated log.',
-  },
-  processReadEvent: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether the controller also puts read requests through its replicated log. RocketMQ reads isProcessReadEvent under this name.',
-  },
   notifyBrokerRoleChanged: {
     type: 'bool',
     default: true,
     live: true,
     text: 'Tell brokers of a new master at once. Otherwise they learn of it at their next poll.',
-  },
-  scanInactiveMasterInterval: {
-    type: 'long',
-    default: 5000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'Time between two searches for groups of brokers without a master.',
   },
   jRaftElectionTimeoutMs: {
     type: 'int',
@@ -80,20 +62,6 @@ const CONTROLLER = {
     unit: 'ms',
     min: 100,
     text: 'How long controllers wait for a silent leader before they elect another. It applies to both types.',
-  },
-  jRaftScanWaitTimeoutMs: {
-    type: 'int',
-    default: 1000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'How long a controller with jRaft waits for a search for silent brokers.',
-  },
-  jRaftSnapshotIntervalSecs: {
-    type: 'int',
-    default: 3600,
-    unit: 's',
-    unneeded: true,
-    text: 'Time between two snapshots of a controller with jRaft.',
   },
   jRaftGroupId: {
     type: 'text',
@@ -118,20 +86,6 @@ const CONTROLLER = {
     default: 'localhost:9770,localhost:9771,localhost:9772',
     text: 'Addresses on which controllers with jRaft answer brokers.',
   },
-  controllerThreadPoolNums: {
-    type: 'int',
-    default: 16,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for requests to a controller in RocketMQ.',
-  },
-  controllerRequestThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 50_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many requests to a controller may wait for a thread in RocketMQ.',
-  },
 } as const;
 
-export const CONTROLLER_SETTINGS: SettingTable = table('controller', CONTROLLER, METRICS_EXPORT);
+export const CONTROLLER_SETTINGS: SettingTable = table('controller', CONTROLLER, METRICS_EXPORT, JAVA_ONLY_CONTROLLER);

@@ -1,5 +1,6 @@
 // The settings of a name server. RocketMQ calls them NamesrvConfig.
 
+import { JAVA_ONLY_NAMESRV } from './java-only-servers.ts';
 import { type SettingTable, table } from './setting.ts';
 
 const NAME_SERVER = {
@@ -121,40 +122,10 @@ const NAME_SERVER = {
     text: 'How many brokers may wait for the thread that removes them.',
     unneeded: 'A broker is removed at once, so none waits.',
   },
-  rocketmqHome: {
-    type: 'text',
-    default: null,
-    unneeded: true,
-    text: 'Directory in which RocketMQ is installed. Gantry needs no such directory.',
-  },
-  clientRequestThreadPoolNums: {
-    type: 'int',
-    default: 8,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for route requests in RocketMQ.',
-  },
-  defaultThreadPoolNums: {
-    type: 'int',
-    default: 16,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads for all other requests in RocketMQ.',
-  },
-  clientRequestThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 50_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many route requests may wait for a thread in RocketMQ.',
-  },
-  defaultThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 10_000,
-    unit: 'requests',
-    unneeded: true,
-    text: 'How many other requests may wait for a thread in RocketMQ.',
-  },
 } as const;
 
-export const NAMESRV_SETTINGS: SettingTable<[typeof NAME_SERVER]> = table('name server', NAME_SERVER);
+export const NAMESRV_SETTINGS: SettingTable<[typeof NAME_SERVER, typeof JAVA_ONLY_NAMESRV]> = table(
+  'name server',
+  NAME_SERVER,
+  JAVA_ONLY_NAMESRV,
+);

@@ -2,9 +2,10 @@
 // reads the tls.* keys from system properties or from tls.properties. In Gantry, the configuration file takes the place
 // of system properties.
 
+import { JAVA_ONLY_CLIENT, JAVA_ONLY_SERVER } from './java-only-servers.ts';
 import { type SettingTable, table } from './setting.ts';
 
-export const SERVER_SETTINGS: SettingTable = table('listening side', {
+export const SERVER_SETTINGS: SettingTable = table('listening side', JAVA_ONLY_SERVER, {
   bindAddress: {
     type: 'text',
     default: '0.0.0.0',
@@ -73,48 +74,9 @@ export const SERVER_SETTINGS: SettingTable = table('listening side', {
     unit: 'requests',
     text: 'How many requests of this server to clients may await their answers at once. Others wait their turn. 0 means no limit.',
   },
-  serverWorkerThreads: {
-    type: 'int',
-    default: 8,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that decode requests in RocketMQ.',
-  },
-  serverCallbackExecutorThreads: {
-    type: 'int',
-    default: 0,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that handle answers of clients in RocketMQ.',
-  },
-  serverSelectorThreads: {
-    type: 'int',
-    default: 3,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that read from and write to connections in RocketMQ.',
-  },
-  serverNettyWorkerGroupEnable: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether RocketMQ uses the threads of serverWorkerThreads.',
-  },
-  serverPooledByteBufAllocatorEnable: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether RocketMQ uses its network buffers again.',
-  },
-  useEpollNativeSelector: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: "Whether RocketMQ uses Linux's own way to watch connections.",
-  },
 });
 
-export const CLIENT_SETTINGS: SettingTable = table('connections to other servers', {
+export const CLIENT_SETTINGS: SettingTable = table('connections to other servers', JAVA_ONLY_CLIENT, {
   connectTimeoutMillis: {
     type: 'int',
     default: 3000,
@@ -127,18 +89,6 @@ export const CLIENT_SETTINGS: SettingTable = table('connections to other servers
     unit: 'ms',
     text: 'How long a name server may be silent before the connection to it is closed.',
     unneeded: 'RocketMQ 5.5.0 never runs the check that reads it.',
-  },
-  isScanAvailableNameSrv: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether RocketMQ regularly tries which name servers can be reached. Gantry keeps a connection to each, and so knows it.',
-  },
-  scanAvailableNameSrv: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'RocketMQ reads isScanAvailableNameSrv under this name.',
   },
   clientChannelMaxIdleTimeSeconds: {
     type: 'int',
@@ -196,38 +146,6 @@ export const CLIENT_SETTINGS: SettingTable = table('connections to other servers
     default: '{}',
     secret: true,
     text: 'SOCKS 5 proxies for requests to other servers, as JSON: {"10.0.0.0/8":{"addr":"HOST:1080","username":"NAME","password":"PASSWORD"}}. The range 0.0.0.0/0 also takes host names. As in RocketMQ, replication connects directly.',
-  },
-  clientWorkerThreads: {
-    type: 'int',
-    default: 4,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that decode answers of other servers in RocketMQ.',
-  },
-  clientCallbackExecutorThreads: {
-    type: 'int',
-    default: null,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Number of threads that handle answers of other servers in RocketMQ.',
-  },
-  clientPooledByteBufAllocatorEnable: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ uses the network buffers of connections to other servers again.',
-  },
-  disableCallbackExecutor: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ works without the threads of clientCallbackExecutorThreads.',
-  },
-  disableNettyWorkerGroup: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ works without the threads of clientWorkerThreads.',
   },
 });
 

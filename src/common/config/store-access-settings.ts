@@ -42,13 +42,6 @@ export const PUTS_AND_READS = {
     unneeded: true,
     text: 'RocketMQ does not use this setting any more.',
   },
-  putMsgIndexHightWater: { type: 'int', default: 600_000, unneeded: true, text: 'RocketMQ does not use this setting.' },
-  maxAsyncPutMessageRequests: {
-    type: 'int',
-    default: 5000,
-    unneeded: true,
-    text: 'RocketMQ does not use this setting.',
-  },
   gantryDiskFullRatio: {
     type: 'double',
     default: null,

@@ -153,13 +153,6 @@ export const FILES = {
     unneeded: true,
     text: 'Whether RocketMQ refuses further messages after a failed flush. Gantry always does.',
   },
-  putMessageTimeout: {
-    type: 'int',
-    default: 8000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'RocketMQ does not use this setting.',
-  },
 
   // How bytes get into the files.
   gantrySegments: {

@@ -37,12 +37,6 @@ export const QUEUES = {
       'use a multiple of 46',
     ) as Guard,
   },
-  searchBcqByCacheEnable: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether RocketMQ uses a cache to find messages in queues of topics with queue.type=BatchCQ.',
-  },
   enableLmq: {
     type: 'bool',
     default: false,

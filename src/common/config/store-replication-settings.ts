@@ -207,10 +207,4 @@ export const REPLICATION = {
     default: null,
     text: 'Members of the DLedger group that get the lead once they are up to date. Separate them with a semicolon.',
   },
-  enableBatchPush: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether DLedger sends several entries together. Gantry always does.',
-  },
 } as const;

@@ -7,19 +7,6 @@ export const RECOVERY_AND_RETENTION = {
     default: true,
     text: 'Compare the checksum of each message that a start checks. With false corruption inside a message goes unnoticed, and the start is a little faster.',
   },
-  checkCommitLogOffsetOnRecover: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether a start of RocketMQ checks that each message stands where it belongs. Gantry always does.',
-  },
-  commitLogRecoverMaxNum: {
-    type: 'int',
-    default: 10,
-    unit: 'files',
-    unneeded: true,
-    text: 'How many CommitLog files a start of RocketMQ checks at most. Gantry checks from the place where something may be missing.',
-  },
   enableAcceleratedRecovery: {
     type: 'bool',
     default: false,
@@ -31,25 +18,6 @@ export const RECOVERY_AND_RETENTION = {
     unit: 'queues',
     min: 0,
     text: 'If the store has more consume queues than this, a start does not read the files of queues that were saved safely. It makes the start faster with very many queues.',
-  },
-  recheckReputOffsetFromCq: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether a start of RocketMQ continues the consume queues where they end. Gantry always does.',
-  },
-  enableLogConsumeQueueRepeatedlyBuildWhenRecover: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ logs every queue entry that a start would write twice. Gantry reports their number.',
-  },
-  maxRecoveryCommitlogFiles: {
-    type: 'int',
-    default: 30,
-    unit: 'files',
-    unneeded: true,
-    text: 'RocketMQ does not use this setting.',
   },
 
   // Retention.
@@ -202,27 +170,6 @@ export const RECOVERY_AND_RETENTION = {
     min: 0,
     live: true,
     text: 'With replicasPerDiskPartition above 1: how full the share of this broker may be, from 0 to 1, before its oldest messages are deleted early.',
-  },
-  correctLogicMinOffsetSleepInterval: {
-    type: 'int',
-    default: 1,
-    unit: 'ms',
-    unneeded: true,
-    text: 'Pause between two queues when RocketMQ corrects their first offsets. Gantry corrects them whenever it deletes files.',
-  },
-  correctLogicMinOffsetForceInterval: {
-    type: 'int',
-    default: 300_000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'Longest time between two corrections of the first offsets of all queues in RocketMQ. Gantry corrects them whenever it deletes files.',
-  },
-  maxBatchDeleteFilesNum: {
-    type: 'int',
-    default: 50,
-    unit: 'files',
-    unneeded: true,
-    text: 'RocketMQ does not use this setting.',
   },
   enableCleanExpiredOffset: {
     type: 'bool',

@@ -35,13 +35,6 @@ export const MESSAGE_ROWS = {
     live: true,
     text: 'Leave new timer messages to the timer wheel even with timerRocksDBEnable. "gantry maintain timer-engine" sets it.',
   },
-  timerRocksDBPrecisionMs: {
-    type: 'long',
-    default: 1000,
-    unit: 'ms',
-    unneeded: true,
-    text: 'How exactly RocketMQ delivers timer messages from RocksDB. Here timerPrecisionMs applies to them too.',
-  },
   timerRocksDBRollMaxTps: {
     type: 'double',
     default: 8000,
@@ -81,20 +74,6 @@ export const MESSAGE_ROWS = {
     live: true,
     text: 'Remove recalled messages from RocksDB at once while new timer messages go to the timer wheel.',
   },
-  timerReputServiceCorePoolSize: {
-    type: 'int',
-    default: 6,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Usual number of threads for timer messages in RocksDB.',
-  },
-  timerReputServiceMaxPoolSize: {
-    type: 'int',
-    default: 6,
-    unit: 'threads',
-    unneeded: true,
-    text: 'Largest number of threads for timer messages in RocksDB.',
-  },
   timerReputServiceQueueCapacity: {
     type: 'int',
     default: 10_000,
@@ -126,12 +105,6 @@ export const MESSAGE_ROWS = {
     unit: 'ms',
     config: 'broker',
     text: 'Time between two flushes of topics, groups and offsets in RocksDB. A flush shortens the log that a start reads; changes are safe without it. Values below 1000 count as 1000.',
-  },
-  realTimePersistRocksDBConfig: {
-    type: 'bool',
-    default: true,
-    unneeded: true,
-    text: 'Whether changed topics and groups in RocksDB are saved at once. Gantry always does that.',
   },
   enableRocksDBLog: {
     type: 'bool',

@@ -167,18 +167,6 @@ export const TIER = {
     unneeded: 'Gantry has its own limits for reads of the tier.',
     text: 'Share of the heap for that cache.',
   },
-  recordGetMessageResult: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'Whether RocketMQ logs each read of the tier.',
-  },
-  tieredStoreCrcCheckEnable: {
-    type: 'bool',
-    default: false,
-    unneeded: true,
-    text: 'RocketMQ does not use this setting. Gantry always checks the CRC.',
-  },
   objectStoreEndpoint: {
     type: 'text',
     default: '',
