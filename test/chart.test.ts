@@ -19,7 +19,7 @@ after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 const PATH = process.env['PATH'] ?? '';
 /** No program sees the user's own cluster. */
 const env = { PATH, HOME: folder, KUBECONFIG: join(folder, 'kubeconfig') };
-const page = readFileSync('docs/reference/helm-chart.md', 'utf8');
+const page = readFileSync('docs/kubernetes.md', 'utf8');
 const blocks = Array.from(page.matchAll(/```\w+\n(.*?)```/gs), ([, code]) => code!);
 const alerts = readFileSync('conf/alerts.yaml', 'utf8');
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { ColdWorld } from '../src/broker/replication/backup/cold-world.test.support.ts';
 import { Group, stored } from '../src/broker/replication/role/group.test.support.ts';
 import { PullConsumer } from '../src/client/index.ts';
 import { until } from '../src/common/until.test.support.ts';
@@ -49,4 +50,17 @@ test('a crash repeats what was consumed since the last save, and a graceful shut
   await consume('not saved');
   await broker.restart('kill');
   assert.equal(broker.lag('G', 'T'), 1);
+});
+
+test('without its bucket a broker warns, and consumers skip the cold tier', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T');
+  await world.fill('T', 100);
+  await world.freeze();
+  assert.equal(await world.minOffset('T'), 0);
+
+  await world.restart({ config: { gantryBucket: '' } });
+  assert.equal((await world.pull('T', 0)).code, ResponseCode.PULL_OFFSET_MOVED);
+  assert.equal(await world.minOffset('T'), 100);
+  assert.ok(world.logged(/this store has had a bucket/));
 });

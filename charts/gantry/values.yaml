@@ -86,7 +86,7 @@ ports:
 storage:
   # The default is the cluster's default class.
   className: ""
-  # Kubernetes refuses a plain upgrade that changes a size. docs/reference/helm-chart.md has the steps.
+  # Kubernetes refuses a plain upgrade that changes a size. docs/kubernetes.md has the steps.
   broker: 50Gi
   controller: 1Gi
 
