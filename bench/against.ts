@@ -1,4 +1,6 @@
 // `npm run bench -- --against COMMIT` compares the broker's CPU time for a message with that of an earlier commit.
+// Both brokers are loaded at the same time. On a shared machine, the speed of a core can halve from one second to the
+// next, so only that gives both the same conditions. The times are higher than those of a broker that runs alone.
 
 import { join } from 'node:path';
 import { errorText } from '../src/common/index.ts';
@@ -7,13 +9,12 @@ import { Ports } from '../test/interop/ports.ts';
 import { build, RELEASES } from '../test/promises/releases.ts';
 import { spread } from './report.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
-import { costRatio, inTurns } from './turns.ts';
 import { type Effort, type Figures, type Workload, workloads } from './workloads.ts';
 
 export const AGAINST_ROWS: readonly string[] =
   '64x1 1000x1 1x1 4k 64k pull-4k send send-keys batch pull pop transactions sync-8x64 replica-sync'.split(' ');
 const MAX_RATIO = 1.05;
-const WARM_SECONDS = 3;
+const WARM_ROUNDS = 4;
 
 /** Prints a line for each row. Returns false if a row has failed, or has become more expensive. */
 export async function compareWith(
@@ -54,14 +55,21 @@ export async function compareWith(
   return failed === 0;
 }
 
-/** Returns the CPU time for a message in each turn of each broker. */
+/** Returns the CPU time for a message in each round of each broker. */
 async function measure(workload: Workload, brokers: readonly SharedBroker[], effort: Effort): Promise<number[][]> {
-  await inTurns(brokers, 1, async (broker) => {
-    await workload.prepare?.(broker, effort);
-    return workload.run(broker, { ...effort, seconds: WARM_SECONDS });
-  });
-  const turns = await inTurns(brokers, effort.rounds, (broker) => workload.run(broker, effort));
-  return turns.map((rounds) => rounds.map(cpuOf));
+  const onAll = <T>(work: (broker: SharedBroker) => Promise<T>): Promise<T[]> =>
+    Promise.all(brokers.map((broker) => broker.run(() => work(broker))));
+  await onAll(async (broker) => workload.prepare?.(broker, effort));
+  await onAll((broker) => workload.run(broker, { ...effort, seconds: WARM_ROUNDS * effort.seconds }));
+  const rounds: Figures[][] = [];
+  while (rounds.length < effort.rounds) rounds.push(await onAll((broker) => workload.run(broker, effort)));
+  return brokers.map((_, i) => rounds.map((round) => cpuOf(round[i]!)));
+}
+
+/** Compares two lists of costs round by round. Three rounds of four have a ratio of at least `mostRounds`. */
+export function costRatio(before: readonly number[], after: readonly number[]): { median: number; mostRounds: number } {
+  const ratios = after.map((cost, round) => cost / before[round]!).sort((a, b) => a - b);
+  return { median: spread(ratios)!.median, mostRounds: ratios[Math.floor(ratios.length / 4)]! };
 }
 
 function cpuOf(figures: Figures): number {

@@ -10,8 +10,7 @@ import { loadOn, type Security, withPeakMemory } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
 import type { RowDependencies } from './rows.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
-import { inTurns } from './turns.ts';
-import { SEND, sendFigures } from './workloads.ts';
+import { type Figures, SEND, sendFigures } from './workloads.ts';
 
 export interface Feature {
   name: string;
@@ -87,6 +86,24 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
     rmSync(dir, { recursive: true, force: true });
   }
   return results;
+}
+
+/**
+ * Returns the figures of each broker's turns. Every second round goes in the opposite order, so that a machine whose
+ * speed drifts treats them alike. A broker is paused outside its turns, so it pays for all of its background work.
+ */
+async function inTurns(
+  brokers: readonly SharedBroker[],
+  rounds: number,
+  turn: (broker: SharedBroker) => Promise<Figures>,
+): Promise<Figures[][]> {
+  const turns = new Map(brokers.map((broker) => [broker, [] as Figures[]]));
+  for (let round = 0; round < rounds; round++) {
+    for (const broker of round % 2 === 0 ? brokers : brokers.toReversed()) {
+      turns.get(broker)!.push(await broker.run(() => turn(broker)));
+    }
+  }
+  return [...turns.values()];
 }
 
 /** Creates topics, and with `hasAcl` the user SHOP. */

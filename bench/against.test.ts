@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { costRatio } from './turns.ts';
+import { costRatio } from './against.ts';
 
 test('a machine that drifts shows no difference, and neither do a few bad rounds; a steady cost does', () => {
   const before = [10, 20, 40, 10, 20, 40, 10, 20];
