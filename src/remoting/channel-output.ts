@@ -140,20 +140,11 @@ export class ChannelOutput {
     this.#pieces = [];
     this.#slabs = [];
     this.#piecesBytes = 0;
-    if (!isWanted) {
-      this.#recycle(slabs, bytes);
-      return false;
-    }
-    this.meter?.sent(pieces);
-    const written = pieces.length === 1 && this.unsent === 0 ? (this.#direct?.write(pieces[0]!, bytes) ?? 0) : 0;
-    if (written === bytes) {
-      this.#recycle(slabs, bytes);
-      this.#onTaken();
-    } else {
-      this.#count(-written);
-      this.#write(written === 0 ? pieces : [pieces[0]!.subarray(written)], slabs, bytes - written);
-    }
-    return true;
+    if (isWanted) {
+      this.meter?.sent(pieces);
+      this.#write(pieces, slabs, bytes);
+    } else this.#recycle(slabs, bytes);
+    return isWanted;
   }
 
   /** Discards an unfinished frame. */

@@ -415,13 +415,6 @@ export class SocketChannel implements ServedChannel, RequestChannel {
     } else if (slab !== undefined) this.#hub.slabs.give(slab);
   }
 
-  sendEarly(bytes: Uint8Array, slab: Buffer): void {
-    const isFirst = this.#open && this.#output.unsentBytes === 0;
-    this.send(bytes, 1, slab);
-    if (isFirst) this.#output.flush(!this.#socket.destroyed);
-    this.#activeAt = this.#hub.now;
-  }
-
   sendAll(writer: FrameWriter, answered: number): void {
     this.inFlight -= answered;
     if (this.#open) {

@@ -90,9 +90,7 @@ for (const way of ['directly', 'by the stream alone']) {
       const writer = new FrameWriter(channel.slabs);
       writer.response(0, opaque, null, null, bodyOf(opaque));
       request.takeOver();
-      if (opaque % 3 === 1) return channel.sendAll!(writer, 1);
-      const { bytes, slab } = writer.take();
-      channel.sendEarly!(bytes, slab);
+      channel.sendAll!(writer, 1);
     });
     const peer = await RawPeer.open(await server.listen('127.0.0.1', 0));
     await peer.call(34, 0);

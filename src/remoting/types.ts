@@ -173,11 +173,6 @@ export interface Channel {
    */
   send(bytes: Uint8Array, answered?: number, slab?: Buffer): void;
   /**
-   * Works like `send` for one long answer that does not depend on the end of the turn. Unless other output waits, it is
-   * written at once, while it is still in the processor's cache. Only a connection over a socket has this method.
-   */
-  sendEarly?(bytes: Uint8Array, slab: Buffer): void;
-  /**
    * Works like `send` for all frames in `writer`, and empties it. It allocates nothing. Only a connection over a socket
    * has this method.
    */

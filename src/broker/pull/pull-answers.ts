@@ -83,8 +83,7 @@ export class PullAnswers {
           return;
         }
         const { bytes, slab } = writer.take();
-        if (pull.oneway || channel.sendEarly === undefined) pull.send(bytes, slab);
-        else channel.sendEarly(bytes, slab);
+        pull.send(bytes, slab);
       } else {
         if (writer === output) {
           const copied = output.bytes.subarray(at, at + result.totalBytes);
