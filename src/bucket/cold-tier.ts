@@ -24,6 +24,7 @@ import {
 import { ColdUpkeep, type ColdUpkeepDependencies } from './cold-upkeep.ts';
 import { ColdView, type ColdViewDependencies, MIN_REFRESH_MS, MissingBackup } from './cold-view.ts';
 import { BucketDamage, type BucketLog } from './format/index.ts';
+import { intercept } from './target/index.ts';
 
 /** Retention waits at most this long for a newer catalog, so a bucket that hangs can't keep a disk full. */
 const PREPARE_MS = 1000;
@@ -50,8 +51,14 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly #upkeep: ColdUpkeep;
 
   /** Adds itself to the store, and makes no request until `start`. */
-  constructor(deps: ColdTierDependencies) {
-    const { bucket, clock, logger, store } = deps;
+  constructor(given: ColdTierDependencies) {
+    const { clock, logger, store, uploader } = given;
+    // Expiry begins with the PUT of a catalog, and uses the retention times in this broker's topic table. A deposed
+    // master that has not noticed its successor may have an outdated, shorter time, by which a topic would lose messages.
+    const bucket = intercept(given.bucket, (request, operation) =>
+      operation === 'put' ? uploader.requireLatest().then(request) : request(),
+    );
+    const deps = { ...given, bucket };
     this.#deps = deps;
     this.#cache = new ByteCache(() => store.config.gantryColdCacheBytes);
     const repair = new BackupRepair({ ...deps, log: () => this.#logUpTo(0) });
@@ -310,7 +317,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
 
   /** Returns the reader of the log. If the reader's manifest ends before `end`, a newer one is looked for first. */
   async #logUpTo(end: number): Promise<BucketLog> {
-    const log = await this.#deps.log();
+    const log = await this.#deps.uploader.log();
     if (log === undefined) throw new GantryError('BUCKET', `${this.#deps.bucket.url} has no manifest any more`);
     if (log.manifest.end < end) await log.refresh();
     return log;

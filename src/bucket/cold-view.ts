@@ -18,9 +18,7 @@ const COMPARED_BYTES = 64;
 export interface ColdViewDependencies extends DiskDependencies, Pick<UploadDependencies, 'elections'> {
   readonly bucket: Bucket;
   readonly store: MessageStore;
-  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter'>;
-  /** Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. */
-  log(): Promise<BucketLog | undefined>;
+  readonly uploader: Pick<Uploader, 'manifest' | 'isWriter' | 'log' | 'requireLatest'>;
   isMaster(): boolean;
   /** Returns whether a manifest has this broker's cluster name and broker name. */
   isOfGroup(manifest: Manifest): boolean;
@@ -147,7 +145,7 @@ export class ColdView {
    */
   async confirmRead(catalog: Catalog): Promise<void> {
     const { bucket, store } = this.#deps;
-    const log = await this.#deps.log();
+    const log = await this.#deps.uploader.log();
     const fork = log && forkIn(catalog, log.manifest);
     if (fork !== undefined && fork < store.watermarks.minimum)
       throw new GantryError('BUCKET', `a later master has replaced the log in ${bucket.url} from ${fork} on`);
@@ -196,7 +194,7 @@ export class ColdView {
     const { bucket, clock, logger, store } = this.#deps;
     this.#refreshedAt = clock.monotonic();
     this.#loadedAtMinimum = store.watermarks.minimum;
-    const log = await this.#deps.log();
+    const log = await this.#deps.uploader.log();
     if (log === undefined || !(await this.#isOurs(log))) return this.#lacksBackup(log?.manifest);
     clearFinding(logger, ABSENT.id, ABSENT.subject);
     const known = typeof this.#catalog === 'string' ? undefined : this.#catalog;

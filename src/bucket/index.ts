@@ -1,4 +1,4 @@
-export { Catalog, planRecent } from './cold/index.ts';
+export { Catalog } from './cold/index.ts';
 export { ColdTier } from './cold-tier.ts';
 export * from './format/index.ts';
 export * from './java-tier/index.ts';

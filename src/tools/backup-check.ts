@@ -10,34 +10,25 @@ import {
   SEALED,
 } from '../bucket/index.ts';
 import { countOf, errorText, systemRandom } from '../common/index.ts';
+import { type BucketOptions, withBucket } from './backup.ts';
 import { CommandFailure } from './exit.ts';
 import { facts, print, printJson, safeText } from './output/index.ts';
-import { bucketOf, secretsKeyOf } from './store/restore.ts';
+import { secretsKeyOf } from './store/restore.ts';
 
-interface CheckOptions {
-  from?: string;
-  configFile?: string;
-  json?: boolean;
+export function checkBackup(options: BucketOptions): Promise<void> {
+  return withBucket(options, (bucket) => printChecks(bucket, options));
 }
 
-export async function checkBackup(options: CheckOptions): Promise<void> {
-  const bucket = bucketOf(options);
+async function printChecks(bucket: Bucket, options: BucketOptions): Promise<void> {
   const checks: BucketCheck[] = [];
   const note = (check: BucketCheck): void => {
     checks.push(check);
     if (!options.json) print(safeText(`${check.result.padEnd(9)}${check.name.padEnd(13)}${check.text}`));
   };
-  // The clock's timers don't keep a process alive, so without this it would end in a pause between two attempts.
-  const stayAlive = setInterval(() => {}, 60_000);
-  try {
-    for await (const check of checkBucket(bucket, systemRandom)) note(check);
-    const canRead = checks.some(({ name, result }) => name === 'list' && result === 'passed');
-    const ofKey = canRead ? await checkSecretsKey(bucket, options) : undefined;
-    if (ofKey !== undefined) note(ofKey);
-  } finally {
-    clearInterval(stayAlive);
-    bucket.close();
-  }
+  for await (const check of checkBucket(bucket, systemRandom)) note(check);
+  const canRead = checks.some(({ name, result }) => name === 'list' && result === 'passed');
+  const ofKey = canRead ? await checkSecretsKey(bucket, options) : undefined;
+  if (ofKey !== undefined) note(ofKey);
   const found = { bucket: bucket.url, ...bucket.describe?.() };
   if (options.json) printJson({ ...found, checks, requests: bucket.counts });
   else print(`\n${facts(Object.entries(found))}`);
@@ -46,7 +37,7 @@ export async function checkBackup(options: CheckOptions): Promise<void> {
 }
 
 /** Returns undefined if there is neither a key nor anything sealed. */
-async function checkSecretsKey(bucket: Bucket, options: CheckOptions): Promise<BucketCheck | undefined> {
+async function checkSecretsKey(bucket: Bucket, options: BucketOptions): Promise<BucketCheck | undefined> {
   const name = 'secrets key';
   try {
     const key = secretsKeyOf(options);

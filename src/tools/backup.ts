@@ -24,7 +24,7 @@ import { bucketOf, sourceOptions } from './store/restore.ts';
 /** Even with a very small gantryBucketMaxLagMillis, a request may take this long. A busy disk needs seconds at times. */
 const MIN_SILENCE_MS = 5000;
 
-interface BucketOptions {
+export interface BucketOptions {
   from?: string;
   configFile?: string;
   quick?: boolean;
@@ -98,6 +98,10 @@ async function statusOfBrokers(cluster: Cluster): Promise<void> {
     figure('COLD', (row) => row.coldBytes, bytesText),
     figure('PUTS', (row) => row.counts?.puts),
   ]);
+  for (const { broker, gapBytes } of rows) {
+    if (gapBytes)
+      quietLogger.warn(safeText(`${broker}: the backup lacks ${bytesText(gapBytes)}; a restore begins after that gap`));
+  }
   const troubles = rows.flatMap((row) => (troubleOf(row) === undefined ? [] : `${row.broker}: ${troubleOf(row)}`));
   if (troubles.length > 0) throw new CommandFailure(troubles.join('; '));
 }
@@ -127,7 +131,7 @@ export function troubleOf(row: StatusRow): string | undefined {
   return behindMs > maxLagMs ? `the backup is ${durationText(behindMs)} behind` : undefined;
 }
 
-async function withBucket(options: BucketOptions, act: (bucket: Bucket) => Promise<void>): Promise<void> {
+export async function withBucket(options: BucketOptions, act: (bucket: Bucket) => Promise<void>): Promise<void> {
   const bucket = bucketOf(options);
   // The clock's timers don't keep a process alive, so without this it would end in a pause between two attempts.
   const stayAlive = setInterval(() => {}, 60_000);

@@ -9,6 +9,7 @@ import {
   askS3,
   BUCKET,
   CERTIFICATE,
+  CERTIFICATE_KEY,
   CREDENTIALS,
   type S3Server,
   type S3ServerOptions,
@@ -30,7 +31,10 @@ export async function startMinio(
 ): Promise<S3Server> {
   const credentialsFile = writeCredentials(dir);
   mkdirSync(join(dir, 'certs'));
-  if (isHttps) for (const name of ['public.crt', 'private.key']) copyFileSync(CERTIFICATE, join(dir, 'certs', name));
+  if (isHttps) {
+    copyFileSync(CERTIFICATE, join(dir, 'certs/public.crt'));
+    copyFileSync(CERTIFICATE_KEY, join(dir, 'certs/private.key'));
+  }
   const host = `127.0.0.1:${await freePort()}`;
   const env = {
     PATH: process.env['PATH'],

@@ -10,8 +10,9 @@ import aws4 from 'aws4';
 
 export const BUCKET = 'backups';
 export const CREDENTIALS = { accessKeyId: 'interop', secretAccessKey: 'made-up-for-this-test' };
-/** It holds the key too, and is its own authority. */
+/** It is its own authority. */
 export const CERTIFICATE: string = resolve(import.meta.dirname, '../../../test/fixtures/tls/loopback.pem');
+export const CERTIFICATE_KEY: string = CERTIFICATE.replace(/pem$/, 'key');
 
 export interface S3Server {
   readonly endpoint: string;

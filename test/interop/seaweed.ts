@@ -8,6 +8,7 @@ import {
   askS3,
   BUCKET,
   CERTIFICATE,
+  CERTIFICATE_KEY,
   CREDENTIALS,
   type S3Server,
   type S3ServerOptions,
@@ -33,7 +34,7 @@ export async function startSeaweed(
   const words = ['server', '-s3', '-dir=.', '-ip=127.0.0.1', '-ip.bind=127.0.0.1', '-master.telemetry=false'];
   words.push('-s3.config=s3.json', '-s3.port.iceberg=0', '-s3.localSocket=s3.sock', '-filer.localSocket=filer.sock');
   words.push('-master.volumeSizeLimitMB=1024', '-volume.max=100', '-volume.minFreeSpace=0');
-  if (isHttps) words.push(`-s3.cert.file=${CERTIFICATE}`, `-s3.key.file=${CERTIFICATE}`);
+  if (isHttps) words.push(`-s3.cert.file=${CERTIFICATE}`, `-s3.key.file=${CERTIFICATE_KEY}`);
   let port = 0;
   // Each part also makes a socket in /tmp that is named after its port. Two servers must not share it, even if each has a
   // network of its own.

@@ -2,7 +2,7 @@
 // deposed at any moment, and its removals may arrive late. So it removes only objects that no later catalog can name.
 
 import { type Catalog, LOG_FOLDER, PACK_FOLDERS } from '../cold/index.ts';
-import { type Bucket, listAll } from '../target/index.ts';
+import { type Bucket, folderOf, listAll } from '../target/index.ts';
 
 /** This sorts after the name of every section. */
 const LAST_NAME = '~';
@@ -49,8 +49,4 @@ async function removeStrays(
     if (last === undefined || next === undefined) return;
     after = used.has(folderOf(last)) && last < folderOf(last) + LAST_NAME ? folderOf(last) + LAST_NAME : last;
   }
-}
-
-function folderOf(key: string): string {
-  return key.slice(0, key.lastIndexOf('/') + 1);
 }

@@ -52,6 +52,8 @@ export async function buildStore(
     gantryLocalReservedBytes: 0,
     cleanFileForciblyEnable: false,
     gantryCheckBytesPerSecond: 0,
+    // A record that was corrupt before its upload must not stop the restore. It is named, and the bucket keeps its bytes.
+    gantryDamagedRecord: settings.gantryDamagedRecord === 'cut' ? ('cut' as const) : ('skip' as const),
   };
   const store = await MessageStore.open(config, {
     fs,

@@ -1,7 +1,7 @@
 // A restore takes hours, and should outlast a short outage of the bucket.
 
 import { type Clock, durationText, errorText, type Logger, pause, SeldomWarning } from '../../common/index.ts';
-import { type Bucket, BucketError, faultOf } from '../target/index.ts';
+import { type Bucket, BucketError, faultOf, intercept } from '../target/index.ts';
 
 const FIRST_PAUSE_MS = 250;
 const MAX_PAUSE_MS = 8000;
@@ -28,15 +28,9 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
       }
     }
   };
-  const refuse = (): Promise<never> => Promise.reject(new BucketError('refusing', 'a restore changes no bucket'));
-  return {
-    url: bucket.url,
-    counts: bucket.counts,
-    get: (...request) => patiently(() => bucket.get(...request)),
-    scan: (...request) => patiently(() => bucket.scan(...request)),
-    list: (prefix, options) => patiently(() => bucket.list(prefix, options)),
-    put: refuse,
-    delete: refuse,
-    close: () => bucket.close(),
-  };
+  return intercept(bucket, (request, operation) =>
+    operation === 'get' || operation === 'list'
+      ? patiently(request)
+      : Promise.reject(new BucketError('refusing', 'a restore changes no bucket')),
+  );
 }

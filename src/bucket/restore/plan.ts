@@ -2,7 +2,7 @@
 
 import { type Clock, GantryError, type Logger, timeText } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { planRecent } from '../cold/index.ts';
+import { indexedEnd } from '../cold/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -72,7 +72,7 @@ export async function planRestore(
   }
   if (!wishes.recent) return { ...plan, leavesOlder: false };
   const { newest, end, tablesOf } = plan;
-  const readableTo = (await planRecent(bucket, newest))?.from ?? 0;
+  const readableTo = await indexedEnd(bucket, newest);
   // The last record is always fetched, because replicas and the uploader recognize the log by it. So is everything
   // newer than the tables, because the tables are the only source for the next offset of a queue that has no message on
   // the disk.

@@ -172,7 +172,7 @@ test('the log is read back once for checks and checksums, and once for queues an
   assert.equal(wholeReads, 2);
 });
 
-test('a record that was uploaded damaged is refused, or is replaced and the rest gets checksums', async (t) => {
+test('a record that was corrupt before its upload is named and replaced, and the rest gets checksums', async (t) => {
   const origin = await Origin.start(t);
   await origin.send(100);
   await origin.upload();
@@ -181,14 +181,9 @@ test('a record that was uploaded damaged is refused, or is replaced and the rest
   const object = origin.bucket.objects.get(key)!;
   object[300]! ^= 1;
   atOnce(addSums(key, object, object.length - 4));
-  const fs = origin.newDisk();
-  for (const _attempt of [1, 2]) {
-    await assert.rejects(origin.restore(fs), { code: 'STORE_DAMAGED', message: /the body CRC is wrong/ });
-  }
   const skipping = origin.newDisk();
-  const { logEnd } = await origin.restore(skipping, {
-    settings: { ...origin.store.config, gantryDamagedRecord: 'skip' },
-  });
+  const { logEnd } = await origin.restore(skipping);
+  assert.match(origin.logger.texts().join(), /the body CRC is wrong/);
   const log = Buffer.concat([logOn(skipping)], logEnd);
   for (const [i, entry] of sumsOn(skipping).entries()) {
     const used = entry.readUInt32BE(0);
@@ -230,8 +225,8 @@ test('missing, cut and altered pieces are all named, and the log before or behin
       .sort(),
     [
       [missing, 'missing'],
-      [cut, 'cut'],
-      [altered, 'altered'],
+      [cut, 'truncated'],
+      [altered, 'corrupt'],
     ],
   );
   assert.throws(() => refuseHalfChangedStore(before, ROOT), /only half restored/);

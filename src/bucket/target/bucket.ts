@@ -115,6 +115,25 @@ export interface Bucket {
 /** `describe` gives this as `encryption` if the server was asked to encrypt, and may not have. */
 export const NOT_ENCRYPTED = 'the server does not confirm that it encrypts the objects';
 
+export type BucketOperation = 'get' | 'put' | 'list' | 'delete';
+
+/** Returns a view of `bucket` that leaves it to `around` when and how often each request is made. */
+export function intercept(
+  bucket: Bucket,
+  around: <T>(request: () => Promise<T>, operation: BucketOperation) => Promise<T>,
+): Bucket {
+  return {
+    url: bucket.url,
+    counts: bucket.counts,
+    get: (...request) => around(() => bucket.get(...request), 'get'),
+    scan: (...request) => around(() => bucket.scan(...request), 'get'),
+    put: (...request) => around(() => bucket.put(...request), 'put'),
+    list: (...request) => around(() => bucket.list(...request), 'list'),
+    delete: (key) => around(() => bucket.delete(key), 'delete'),
+    close: () => bucket.close(),
+  };
+}
+
 /** Goes through all pages of a listing. */
 export async function* listAll(
   bucket: Pick<Bucket, 'list'>,

@@ -7,6 +7,8 @@ export {
   type ByteRange,
   exists,
   faultOf,
+  folderOf,
+  intercept,
   listAll,
   MAX_PAGE_OBJECTS,
   type ScanOptions,

@@ -7,6 +7,7 @@ import {
   type BucketCounts,
   BucketError,
   type BucketFault,
+  type BucketOperation,
   type ByteRange,
   checkKey,
   type ListOptions,
@@ -19,7 +20,7 @@ import {
   zeroCounts,
 } from './bucket.ts';
 
-export type BucketOperation = 'get' | 'put' | 'list' | 'delete';
+export type { BucketOperation };
 
 /** Each chance is a fraction from 0 to 1, and is drawn for every request. */
 export interface SeededFaults {

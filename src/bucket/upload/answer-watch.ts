@@ -2,7 +2,7 @@
 // timed out, which takes a minute. Until then, this time is the only sign of the cause.
 
 import type { Clock } from '../../common/index.ts';
-import type { Bucket } from '../target/index.ts';
+import { type Bucket, intercept } from '../target/index.ts';
 
 export class AnswerWatch {
   /** The requests that are made through this view of the bucket are watched. */
@@ -13,16 +13,7 @@ export class AnswerWatch {
 
   constructor(bucket: Bucket, clock: Clock) {
     this.#clock = clock;
-    this.bucket = {
-      url: bucket.url,
-      counts: bucket.counts,
-      get: (...request) => this.#watch(bucket.get(...request)),
-      scan: (...request) => this.#watch(bucket.scan(...request)),
-      put: (...request) => this.#watch(bucket.put(...request)),
-      list: (...request) => this.#watch(bucket.list(...request)),
-      delete: (key) => this.#watch(bucket.delete(key)),
-      close: () => bucket.close(),
-    };
+    this.bucket = intercept(bucket, (request) => this.#watch(request()));
   }
 
   /** Returns for how long requests have been under way without any of them ending. */

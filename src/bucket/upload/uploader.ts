@@ -11,7 +11,7 @@ import {
   SeldomWarning,
   type Timer,
 } from '../../common/index.ts';
-import { epochOf, type Manifest } from '../format/index.ts';
+import { BucketLog, epochOf, type Manifest } from '../format/index.ts';
 import { type Bucket, directoryOfBucket, faultOf } from '../target/index.ts';
 import { AnswerWatch } from './answer-watch.ts';
 import type { UploadDependencies } from './source.ts';
@@ -67,13 +67,18 @@ interface Tenure {
 
 export class Uploader {
   readonly #deps: UploadDependencies;
+  /** Readers use the bucket itself, since their requests say nothing about the upload. */
+  readonly #bucket: Bucket;
   readonly #answers: AnswerWatch;
   readonly #seldom: SeldomWarning;
   #tenure: Tenure | undefined;
   #manifest: Manifest | undefined;
   #expireBelow = 0;
+  #log: BucketLog | undefined;
+  #opening: Promise<BucketLog | undefined> | undefined;
 
   constructor(deps: UploadDependencies) {
+    this.#bucket = deps.bucket;
     this.#answers = new AnswerWatch(deps.bucket, deps.clock);
     this.#deps = { ...deps, bucket: this.#answers.bucket };
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
@@ -129,6 +134,25 @@ export class Uploader {
       maxLagMs: config.gantryBucketMaxLagMillis,
       counts: { ...bucket.counts },
     };
+  }
+
+  /**
+   * Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. On a master, the reader
+   * knows everything that was uploaded. On a slave, it sees new uploads only after `refresh`.
+   * @throws as `BucketLog.open`
+   */
+  async log(): Promise<BucketLog | undefined> {
+    if (this.#manifest !== undefined) {
+      this.#log ??= new BucketLog(this.#bucket, this.#manifest);
+      this.#log.use(this.#manifest);
+    }
+    if (this.#log !== undefined) return this.#log;
+    this.#opening ??= BucketLog.open(this.#bucket, ({ message }) => this.#deps.logger.warn(message)).finally(() => {
+      this.#opening = undefined;
+    });
+    const opened = await this.#opening;
+    this.#log ??= opened;
+    return this.#log;
   }
 
   /** Call this when the broker has become master. */

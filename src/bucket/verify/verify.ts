@@ -20,7 +20,7 @@ import {
   readManifest,
   readTable,
 } from '../format/index.ts';
-import { type Bucket, listAll } from '../target/index.ts';
+import { type Bucket, folderOf, listAll } from '../target/index.ts';
 import { cutPiece } from '../upload/index.ts';
 import { ColdObjects } from './cold-objects.ts';
 
@@ -172,7 +172,7 @@ class Verification {
   }
 
   async #listedSize(key: string): Promise<number | undefined> {
-    const folder = key.slice(0, key.lastIndexOf('/') + 1);
+    const folder = folderOf(key);
     if (this.#listed.folder !== folder) {
       this.#listed = { folder, sizes: new Map() };
       for await (const object of listAll(this.#bucket, folder)) this.#listed.sizes.set(object.key, object.size);

@@ -1,26 +1,18 @@
 // One process of a broker: the real uploader, cold tier and reads of older messages, on a model of a store. They are
 // connected as in src/broker/replication/backup/broker-backup.ts.
 
-import { SlaveNote } from '../../../src/broker/replication/backup/slave-note.ts';
 import {
   AdaptedBucket,
   type Bucket,
-  BucketLog,
   ColdTier,
+  intercept,
   Uploader,
   type UploadSizes,
   writerOfClaim,
 } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import type { DrawnProvider } from '../../../src/bucket/target/provider.test.support.ts';
-import {
-  type FakeClock,
-  type Logger,
-  type Random,
-  silentLogger,
-  type Timer,
-  withFailStop,
-} from '../../../src/common/index.ts';
+import { type FakeClock, type Logger, type Random, silentLogger, withFailStop } from '../../../src/common/index.ts';
 import type { MemoryFileSystem } from '../../../src/io/index.ts';
 import type { MessageStore } from '../../../src/store/index.ts';
 import { OlderReads, type OlderReadsDependencies } from '../../../src/store/read/older-reads.ts';
@@ -75,9 +67,7 @@ export class ColdBroker {
   /** The uploader's client of the bucket, and the cold tier's. */
   readonly #clients: readonly [MemoryBucket, MemoryBucket];
   readonly #queues = new Map<string, Queue>();
-  readonly #noteTimer: Timer;
   #isCalm = false;
-  #log: BucketLog | undefined;
 
   constructor(world: ColdWorld, disk: Disk) {
     const { clock, fs, random, sizes, trace } = world;
@@ -95,7 +85,7 @@ export class ColdBroker {
     const logger = withFailStop({ ...silentLogger, info: say, warn: say, error: say });
     logger.failStop.onFailure(world.onBroken);
     this.#clients = [this.#newClient(false), this.#newClient(true)];
-    const [bucket, coldBucket] = [this.#bucketOf(this.#clients[0], false), this.#bucketOf(this.#clients[1], true)];
+    const [bucket, coldBucket] = [this.#bucketOf(this.#clients[0]), this.#bucketOf(this.#clients[1])];
     this.older = this.#newOlderReads(logger);
     const store = this.#newStore();
     const common = { store, fs, clock, random, logger, elections: () => disk.elections };
@@ -105,17 +95,13 @@ export class ColdBroker {
       tables: () => [],
       entriesFrom: disk.hasEntries ? 0 : undefined,
     });
-    const log = (): Promise<BucketLog | undefined> => this.#openLog();
     this.cold = new ColdTier({
-      ...{ ...common, bucket: coldBucket, uploader: this.uploader, log },
+      ...{ ...common, bucket: coldBucket, uploader: this.uploader },
       isMaster: () => this.term !== undefined,
       isOfGroup: () => true,
       keepMs: (topic) => disk.keepMs.get(topic),
     });
     this.cold.start();
-    const isSlave = (): boolean => this.isAlive && this.term === undefined;
-    const note = new SlaveNote({ fs, logger, store, url: bucket.url, isSlave, log });
-    this.#noteTimer = clock.every(LOOK_MS, () => void note.look());
   }
 
   becomeMaster(term: number): void {
@@ -134,7 +120,6 @@ export class ColdBroker {
   /** Its requests that are under way may still arrive. */
   kill(): void {
     this.isAlive = false;
-    this.#noteTimer.cancel();
     this.cold.stop();
     this.uploader.stop();
   }
@@ -181,37 +166,18 @@ export class ColdBroker {
     return client;
   }
 
-  #bucketOf(client: MemoryBucket, isCold: boolean): Bucket {
+  #bucketOf(client: MemoryBucket): Bucket {
     const { clock, provider, random } = this.#world;
     const bucket: Bucket =
       provider === undefined ? client : new AdaptedBucket(client, { clock, random }, provider.listsLate);
     return {
-      url: bucket.url,
-      counts: bucket.counts,
-      get: (...request) => bucket.get(...request),
-      scan: (...request) => bucket.scan(...request),
-      list: (...request) => bucket.list(...request),
+      ...intercept(bucket, (request) => request()),
       put: async (key, body, options) => {
-        if (isCold) await this.uploader.requireLatest();
         if (writerOfClaim(key) !== undefined) this.claims.add(writerOfClaim(key));
         this.#world.onPut(this, key, Buffer.concat(body instanceof Uint8Array ? [body] : body));
         return await bucket.put(key, body, options);
       },
-      delete: (key) => bucket.delete(key),
-      close: () => bucket.close(),
     };
-  }
-
-  async #openLog(): Promise<BucketLog | undefined> {
-    const [bucket] = this.#clients;
-    const own = this.uploader.manifest;
-    if (own !== undefined) {
-      this.#log ??= new BucketLog(bucket, own);
-      this.#log.use(own);
-    }
-    const opened = this.#log ?? (await BucketLog.open(bucket));
-    this.#log ??= opened;
-    return this.#log;
   }
 
   /** Returns the parts of a store that the uploader and the cold tier use. */

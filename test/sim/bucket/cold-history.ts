@@ -32,8 +32,6 @@ const BROKERS = 3;
 const KEEP_HOURS = [2, 15, 25, 60];
 /** A broker that is not the writer loads the catalog again after this time. */
 const REFRESH_MS = 61_000;
-/** Where listings are late, each change of the catalog takes seconds, and one look may make dozens. */
-const MAX_WAIT_MS = 300_000;
 
 export function runColdHistory(seed: number, trace?: (line: string) => void): Promise<Record<string, number>> {
   return new ColdHistory(seed, trace).run();
@@ -52,6 +50,8 @@ class ColdHistory {
   #master: ColdBroker;
   /** The frames that an elected master has lacked. A later election may have brought them back. */
   readonly #dropped = new Set<Frame>();
+  /** Whether an elected master has lacked the deletion of a topic. */
+  #hasUndoneDeletion = false;
   /** The furthest that any log has reached, even if it was cut since. */
   #highestEnd = 0;
   /** The first rule that was broken in the background. */
@@ -120,11 +120,12 @@ class ColdHistory {
     for (const { uploader, disk } of this.#brokers)
       if (uploader.writer === latestWriter) this.#model.expire(disk, this.#clock.now());
     await turn();
-    // A deposed master may still replace the bucket's log by its own, after its successor has let files go.
+    // A deposed master may still replace the bucket's log by its own, after its successor has let files go. That loses
+    // only messages which an unclean election had dropped already.
     const { disk: leading } = this.#master;
     const { newestWriter } = this.#objects;
     if (this.#processes.some(({ disk, claims }) => disk !== leading && claims.has(newestWriter)))
-      this.#loseUnsaved(leading);
+      this.#loseUnsaved(leading, (frame) => this.#dropped.has(frame));
     if (this.#broken !== undefined) throw this.#broken;
     assert.ok(this.#objects.reused === undefined, `the name ${this.#objects.reused} is used for two sections`);
     assert.ok(this.#objects.replaced === undefined, `${this.#objects.replaced} was replaced`);
@@ -263,6 +264,7 @@ class ColdHistory {
     this.#totals.elections++;
     this.#world.trace?.(`${slave.name}: is elected, and shares the log up to ${shared}`);
     for (const [i, frame] of this.#master.disk.frames.entries()) if (frame !== disk.frames[i]) this.#dropped.add(frame);
+    this.#hasUndoneDeletion ||= this.#master.disk.deletions.some((deletion) => !disk.deletions.includes(deletion));
     const term = this.#master.term! + 1;
     this.#master = slave;
     slave.becomeMaster(term);
@@ -270,9 +272,10 @@ class ColdHistory {
   }
 
   /** What a master neither has on its disk nor has in the bucket is lost. */
-  #loseUnsaved(disk: Disk): void {
+  #loseUnsaved(disk: Disk, mayBeLost: (frame: Frame) => boolean = () => true): void {
     const from = this.#objects.uploadedEnd(disk);
-    this.#model.lose(this.#model.messagesIn(disk.frames.filter(({ start }) => start >= from && start < disk.minimum)));
+    const unsaved = disk.frames.filter(({ start }) => start >= from && start < disk.minimum);
+    this.#model.lose(this.#model.messagesIn(unsaved.filter(mayBeLost)));
   }
 
   #forceFileOut({ disk, term }: ColdBroker): void {
@@ -297,7 +300,8 @@ class ColdHistory {
       if (this.#master.disk.frames.includes(last) && !wasSaved) {
         assert.ok(this.#objects.uploadedEnd(disk) >= end, `a file leaves ${name} before its upload, up to ${end}`);
         // A master whose log lacks a deletion indexes the uploaded log again, which the others learn only later.
-        const isIndexedAgain = disk !== this.#master.disk && this.#objects.wasIndexed(disk, end);
+        const isIndexedAgain =
+          this.#hasUndoneDeletion && disk !== this.#master.disk && this.#objects.wasIndexed(disk, end);
         assert.ok(
           isIndexedAgain || this.#objects.indexedEnd(disk) >= end,
           `a file leaves ${name} before it is indexed, up to ${end}`,
@@ -451,10 +455,7 @@ class ColdHistory {
 
   async #until(complaint: string, isReached: () => boolean | Promise<boolean>, stepMs = 100): Promise<void> {
     for (let n = 0; !(await isReached()); n++) {
-      assert.ok(
-        n * stepMs < MAX_WAIT_MS,
-        `${complaint}: ${this.#master.uploader.status.problem ?? 'the uploader has no problem'}`,
-      );
+      assert.ok(n < 3000, `${complaint}: ${this.#master.uploader.status.problem ?? 'the uploader has no problem'}`);
       await this.#pass(stepMs);
     }
   }

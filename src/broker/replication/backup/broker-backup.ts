@@ -4,7 +4,7 @@ import {
   accessOf,
   adoptStoreNote,
   type Bucket,
-  BucketLog,
+  type BucketLog,
   ColdTier,
   openBucket,
   readStoreNote,
@@ -35,7 +35,6 @@ import { ColdSize } from './cold-size.ts';
 import { compactedSource } from './compacted-source.ts';
 import { olderLog } from './older-log.ts';
 import { RightsCheck } from './rights-check.ts';
-import { SlaveNote } from './slave-note.ts';
 import { tableSealer } from './table-sealer.ts';
 
 export interface BackupDependencies extends DiskDependencies {
@@ -70,15 +69,11 @@ export class BrokerBackup {
   readonly bucket: Bucket;
   readonly uploader: Uploader;
   readonly cold: ColdTier;
-  readonly slaveNote: SlaveNote;
   readonly rights: RightsCheck;
   readonly coldSize: ColdSize;
   readonly readOlder: ReadOlder;
   readonly #deps: BackupDependencies;
   readonly #lookTimer: Timer;
-  #isClosed = false;
-  #log: BucketLog | undefined;
-  #opening: Promise<BucketLog | undefined> | undefined;
 
   /** Makes no request. @throws GantryError CONFIG_VALUE if the settings name no bucket. */
   constructor(deps: BackupDependencies, bucket?: Bucket) {
@@ -111,14 +106,13 @@ export class BrokerBackup {
     });
     role.addMasterDuty(this.uploader);
     this.cold = new ColdTier({
-      bucket: forWriterOnly(this.bucket, this.uploader),
+      bucket: this.bucket,
       uploader: this.uploader,
       store,
       fs,
       clock: withWallTime(peerClock, clock),
       random,
       logger,
-      log: () => this.log(),
       elections,
       isMaster: () => !role.isSlave,
       isOfGroup: ({ cluster, brokerName }) => cluster === config.brokerClusterName && brokerName === config.brokerName,
@@ -126,13 +120,11 @@ export class BrokerBackup {
     });
     const localMinimum = (): number => store.watermarks.minimum;
     this.readOlder = olderLog({ uploader: this.uploader, logger, localMinimum, log: () => this.log() });
-    const isSlave = (): boolean => role.isSlave && !this.#isClosed;
-    this.slaveNote = new SlaveNote({ fs, logger, store, url: this.bucket.url, isSlave, log: () => this.log() });
     this.rights = new RightsCheck({ bucket: this.bucket, uploader: this.uploader, clock: peerClock, logger });
     const catalogNumber = (): number | undefined => (this.uploader.isWriter ? this.cold.catalogNumber : undefined);
     this.coldSize = new ColdSize({ bucket: this.bucket, clock: peerClock, logger, catalogNumber });
     this.#lookTimer = peerClock.every(store.config.cleanResourceInterval, () => {
-      for (const part of [this.slaveNote, this.rights, this.coldSize]) void part.look();
+      for (const part of [this.rights, this.coldSize]) void part.look();
     });
   }
 
@@ -150,24 +142,8 @@ export class BrokerBackup {
     return { ...this.uploader.status, coldBytes: this.coldSize.bytes, damagedObjects: this.cold.damagedObjects };
   }
 
-  /**
-   * Returns the reader of the log in the bucket, or undefined if the bucket has no manifest. On a master, the reader
-   * knows everything that was uploaded. On a slave, it sees new uploads only after `refresh`.
-   * @throws as `BucketLog.open`
-   */
-  async log(): Promise<BucketLog | undefined> {
-    const own = this.uploader.manifest;
-    if (own !== undefined) {
-      this.#log ??= new BucketLog(this.bucket, own);
-      this.#log.use(own);
-    }
-    if (this.#log !== undefined) return this.#log;
-    this.#opening ??= BucketLog.open(this.bucket, ({ message }) => this.#deps.logger.warn(message)).finally(() => {
-      this.#opening = undefined;
-    });
-    const opened = await this.#opening;
-    this.#log ??= opened;
-    return this.#log;
+  log(): Promise<BucketLog | undefined> {
+    return this.uploader.log();
   }
 
   /** On a master, uploads whatever the bucket still lacks, within a time limit. It never rejects. */
@@ -199,7 +175,6 @@ export class BrokerBackup {
   }
 
   close(): void {
-    this.#isClosed = true;
     this.#lookTimer.cancel();
     this.cold.stop();
     this.uploader.stop();
@@ -220,24 +195,6 @@ export function bucketOf(
   const { config, fs, peerClock: clock, random } = deps;
   const access = accessOf((key) => config[key]);
   return openBucket(config.gantryBucket, access, { fs, clock, random, logger, env: process.env });
-}
-
-/**
- * Returns a view of `bucket` that checks before each PUT that this broker is still the writer. Expiry begins with the
- * PUT of a catalog, and uses the retention times in this broker's topic table. A deposed master that has not noticed
- * its successor yet may have an outdated, shorter time for a topic. Without the check, that topic would lose messages.
- */
-function forWriterOnly(bucket: Bucket, uploader: Uploader): Bucket {
-  return {
-    url: bucket.url,
-    counts: bucket.counts,
-    get: (...request) => bucket.get(...request),
-    scan: (...request) => bucket.scan(...request),
-    list: (...request) => bucket.list(...request),
-    put: (...request) => uploader.requireLatest().then(() => bucket.put(...request)),
-    delete: (key) => bucket.delete(key),
-    close: () => bucket.close(),
-  };
 }
 
 /** Returns the layout settings that differ from their defaults. */

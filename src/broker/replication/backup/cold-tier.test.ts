@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { planRecent, restoreStore } from '../../../bucket/index.ts';
+import { Catalog, restoreStore } from '../../../bucket/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { retryTopic, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
@@ -79,7 +79,7 @@ test('pops come back, timers and delays fire and transactions commit from the bu
       const fs = new MemoryFileSystem({ clock: world.clock, directories: ['/store'] });
       const deps = { fs, clock: world.clock, logger: group.logger };
       const { logStart } = await restoreStore(world.bucket, '/store', { recent: true }, deps);
-      assert.equal(logStart, (await planRecent(world.bucket))?.from);
+      assert.equal(logStart, (await Catalog.load(world.bucket))?.log.to);
       world.broker = await world.add({ fs, config: { gantryBucketTakeOver: 1 } });
     } else await world.restart();
 
@@ -118,7 +118,7 @@ test('a consumer waits while the bucket is away or an object is damaged, even ac
   await world.fill('T', 1);
   assert.equal((await world.pull('T', 100)).code, ResponseCode.SUCCESS);
   world.group.aheadMs += 2 * HOUR_MS;
-  await world.group.until(() => world.logged(/timer.*the bucket is unavailable/));
+  await world.group.until(() => world.logged(/timer.*the bucket is away/));
   world.bucket.outage = undefined;
   await world.group.until(() => {
     world.group.aheadMs += 1000;
@@ -240,7 +240,7 @@ test('on a slave that was never master, too, a consumer waits if the bucket look
   const slave = await world.add(wishes);
   await world.group.copied(world.broker, slave);
   await world.group.until(() => slave.internals.topics.has('T'));
-  await slave.internals.backup!.slaveNote.look();
+  await world.group.until(() => slave.internals.backup!.note !== undefined);
   await slave.stop();
   world.bucket.objects.clear();
   const again = await world.add({ ...wishes, fs: slave.internals.fs });
