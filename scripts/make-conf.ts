@@ -1,6 +1,6 @@
 // Writes what is derived from the tables of settings: the files in conf/, which explain every setting
 // that works, and the list in docs/reference/compatibility.md of those that don't.
-// Run it after a change of a table: npm run conf
+// It also writes the pages of scripts/reference. Run it after a change of what they list: npm run conf
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import {
@@ -11,6 +11,7 @@ import {
   type Setting,
   type SettingTable,
 } from '../src/common/config/index.ts';
+import { renderReference } from './reference/index.ts';
 
 const WIDTH = 110;
 
@@ -124,7 +125,8 @@ function rowOf({ key, text, guard }: Setting, here: string): string {
 
 if (import.meta.filename === process.argv[1]) {
   const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/scripts$/, '');
-  for (const [path, text] of Object.entries(renderConfFiles())) writeFileSync(`${root}/${path}`, text);
+  for (const [path, text] of Object.entries({ ...renderConfFiles(), ...renderReference() }))
+    writeFileSync(`${root}/${path}`, text);
   const page = `${root}/${COMPATIBILITY_PAGE}`;
   writeFileSync(page, withMissingSettings(readFileSync(page, 'utf8')));
 }

@@ -22,7 +22,8 @@ const TERMS: ReadonlyArray<[paraphrase: RegExp, term: string]> = [
   [/\banew\b/, 'again'],
 ];
 /** Released names stay: files, options, ids, and the values `cut` and `power cut`. */
-const RELEASED_NAMES = /\S*[\w*][/.-]damaged\S*|\.damaged\S*|gantry\/\w+|=cut|set it to cut|cut truncates|^power cut$/g;
+const RELEASED_NAMES =
+  /\S*[\w*][/.-](damaged|mended)\S*|damaged-file|\.damaged\S*|gantry\/\w+|=cut|set it to cut|cut truncates|^power cut$/g;
 
 /** The strings of a source that have more than one word. Comments and names are not among them. */
 function textsOf(path: string): string[] {

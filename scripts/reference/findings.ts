@@ -1,0 +1,136 @@
+// Says when each finding of `gantry doctor` is reported. A test checks that no finding is missing.
+
+import { RUNBOOKS } from '../../src/common/runbooks.ts';
+import { page, table } from './markdown.ts';
+
+export const REPORTED_WHEN: Readonly<Record<string, string>> = {
+  'member-missing':
+    'a server that `dLegerPeers`, `totalReplicas`, `controllerAddr`, `-n` or the controller names is not found; or a broker has left without a graceful shutdown in the last day',
+  'no-report': 'a registered broker does not answer, refuses, or is a Java broker',
+  'no-spare': 'a DLedger group lacks a member; or a DLedger group or a group of controllers has only two members',
+  'group-without-master': 'no member of a broker group that answers is the master',
+  'two-masters': 'several members of a broker group are master',
+  'no-controller': 'no controller leads',
+  'unknown-to-controller': 'the controller does not know a broker, or gets no heartbeats from it',
+  'controller-forgot': 'a broker finds that the controller has lost its group, or knows an older epoch',
+  'not-in-sync': 'a running replica is outside the sync state set',
+  'replicas-missing': 'a master has too few slaves to take sends',
+  'no-master': 'a slave copies from no master, because that is down or cannot feed it',
+  'replica-behind': 'a slave does not get within 2 s what its master had, or holds back sends',
+  'replica-incomplete': 'a slave lacks old files that its master has',
+  'group-stopped': 'a whole broker group was shut down gracefully in the last day (a note)',
+  'snapshot-not-copied': 'a new replica lacks state that is not in the log, and cannot lead yet',
+  'table-not-copied': 'a kind of state on a slave is 15 s older than it should be',
+  'member-copies-less':
+    'a member is RocketMQ or an older Gantry, which copies only some of the state that is not in the log (a note)',
+  'master-lacks-state-feed':
+    'the master is RocketMQ or an older Gantry, which sends only some of the state that is not in the log (a note)',
+  'live-settings-differ': 'a slave has a live setting of which its master has no record',
+  'users-differ': 'a user differs between a slave and its master, and neither version is overwritten',
+  'setting-not-copied': 'a slave has refused a live setting of its master',
+  'queues-differ':
+    'a queue ends at another offset on a slave than on its master, because one was a new replica of an earlier version',
+  'journal-record-set-aside': 'a new master could not replay an administrative change of its predecessor',
+  draining: 'the broker is being drained with `gantry cluster drain` (a note)',
+  'backup-failing':
+    'the upload to `gantryBucket` fails; the text names the cause. A bucket that is only unavailable counts once the backup is late. This finding and `backup-refused` take the place of `backup-behind` and `cold-tier-failing`. It also names a missing right to get or to delete, and a slave whose bucket lacks the backup',
+  'backup-refused':
+    'the prefix in `gantryBucket` belongs to another store, or has messages that this one lacks; or this store was restored, and the old master still runs',
+  'backup-in-store': '`gantryBucket` names a directory inside the store',
+  'backup-gap': 'files of the log have left the disk before their upload',
+  'backup-behind':
+    'the backup is twice as far behind as `gantryBucketMaxLagMillis` allows, and at least 5 s more; or a request to the bucket has had no answer for longer than that setting, and at least 5 s',
+  'election-waits': 'a new, restored or restarted store does not count in elections yet',
+  'replica-stopped': 'a replica would have to truncate confirmed messages, and copies nothing',
+  'master-behind-slave': 'a master without elections has lost messages, and copies them back from its slave',
+  'disk-cannot-lead': "a replica's disk is full or has failed",
+  'failover-may-lose': 'under a controller, `allAckInSyncStateSet` is off (a note)',
+  'wrong-route': 'a name server does not list a broker, or lists it in another role',
+  'master-not-routed': 'a master finds that a name server does not list it as master',
+  'not-registered': 'a broker cannot reach a name server',
+  'name-servers-not-found': 'an address server or a DNS name gives no name servers',
+  'no-name-server': 'a request has emptied `namesrvAddr`',
+  'wrong-address': 'the advertised address does not lead to the broker',
+  'consumers-behind': "a group's oldest message is a minute old",
+  'queues-not-read':
+    'a connected group has not asked for a message for 30 s, or a group reads a topic on some brokers only',
+  'queues-not-readable': "messages lie in queues beyond the topic's `readQueueNums`",
+  'delay-level-stuck': 'delayed messages are 30 s late, or their level no longer exists',
+  'timer-behind': 'timed messages are 30 s late',
+  'hanging-transactions': 'a transaction is open after three check intervals',
+  'fifo-topic-read-without-order': 'a group that is not orderly reads a FIFO topic (a note for push consumers)',
+  'message-not-taken': 'a slave that acts as master has due messages or retries that no other master takes',
+  'retry-topic-shared': 'the retry topics of two groups would have the same name (a note)',
+  'namespace-ignored': 'clients set a namespace, which separates nothing',
+  'pops-too-late': "a broker finds the proxy's receives too old to serve: it is overloaded, or its clock is ahead",
+  'body-not-decoded': 'a compressed body could not be decoded for a gRPC consumer',
+  'proxy-lacks-credentials': 'other brokers refuse the proxy',
+  'proxy-reports':
+    'a proxy in a process of its own has `pops-too-late`, `body-not-decoded` or `proxy-lacks-credentials`',
+  'sends-refused': 'sends are refused now, or failed in the last minute',
+  'slow-sync': 'a sync has run for 5 s, or syncs average 100 ms (ASYNC_FLUSH: 2 s)',
+  'dispatch-behind': 'queues or index are 5 s behind the log, or cannot be written',
+  'log-folder': 'one of several folders of the log is missing, or too full to get new files',
+  'disk-nearly-full':
+    'the disk is within 5% of the limit at which messages are removed early (85%), or sends are refused',
+  'files-not-deleted': 'an expired file cannot be removed, or is still needed',
+  'cold-reads':
+    'consumers read 1 MiB a minute that is too old for the page cache. Reads from the bucket or a Java tier do not count',
+  'cold-read-failed':
+    'old messages could not be read from the bucket in the last minute, and their consumers wait; or a slave waits for them',
+  'backup-damaged':
+    'objects in the bucket are lost or corrupt and not repaired yet, or a message there was corrupt before its upload',
+  'retention-shortened': 'a note: a shorter retention waits for the end of its grace period',
+  'cold-tier-failing': 'files cannot be indexed in the bucket, or cannot expire from it',
+  'topic-not-kept': 'a topic is to be kept longer than the disk keeps it, and there is no bucket',
+  'key-strangers': 'half of the records that look-ups by key read have another key with the same hash',
+  'store-mended': 'the broker has repaired corruption on its disk in the last 24 hours',
+  'log-damaged':
+    'bytes of the log are corrupt, and no replica or bucket has supplied them. The advice names the messages that discarding them would lose',
+  'queue-damaged': 'a queue is corrupt in a way that the running broker cannot repair',
+  'index-damaged': 'the index is corrupt in a way that the running broker cannot repair',
+  'java-tier': 'the broker serves the tier of a Java broker, and until when (a note)',
+  'java-tier-unreadable': "a file of a Java broker's tier cannot be read",
+  'java-tier-damaged': "a message in a Java broker's tier is corrupt",
+  'record-set-aside': 'a record of the log could be put into no queue, in the last hour',
+  'topics-shared-a-folder': 'two topics whose names differ only in case had one folder, and the start has rebuilt both',
+  'names-unfit-for-disk': 'topics have folders with escaped names, which a Java broker would not find (a note)',
+  'group-name-refused':
+    'a consumer uses a group whose name is too long or invalid, or whose retry topic the disk cannot hold, or tell from another',
+  'group-missing': "a consumer uses a group that doesn't exist, and `autoCreateSubscriptionGroup` is false",
+  'subscriptions-differ': 'the members of a group differ in their subscriptions to a topic (a note)',
+  'messages-skipped':
+    'the subscriptions of a group have differed for longer than `gantrySubscriptionGracePeriodMs`, and messages that one of them wants were skipped; it gives their number',
+  'client-id-shared': 'two members of a group have the same client id',
+  'messages-not-acknowledged':
+    'a group pops messages and acknowledges none: its listener always fails, or their invisible time runs out',
+  'send-back-refused': 'a Go consumer cannot return a failed message, as on a read-only broker, and keeps it',
+  'transaction-contradicted': 'transactions got both a commit and a rollback; the log names each',
+  'long-restart': 'the last start took 10 s (a note)',
+  'open-to-all': 'other machines can connect without a key (a note)',
+  'replica-port-open': 'ACL is on, but other machines can read the log from the HA or DLedger port',
+  'unsigned-changes': 'ACL is on, but a name server or controller takes changes from any machine',
+  'damaged-file': '`gantry doctor DIRECTORY` finds a corrupt file',
+  'half-restored': '`gantry doctor DIRECTORY` finds that `gantry restore` has not finished',
+  'not-stopped': '`gantry doctor DIRECTORY` finds the store open, or not shut down gracefully (a note)',
+  rocksdb: '`gantry doctor DIRECTORY` cannot read a RocksDB, because its library is missing',
+  'store-readable-by-others': 'other users of the machine can read the store',
+};
+
+export function findingsPage(): string {
+  const sections = Object.entries(RUNBOOKS).flatMap(([anchor, ids]) => {
+    const title = anchor[0]!.toUpperCase() + anchor.slice(1).replaceAll('-', ' ');
+    const rows = ids.split(/\s+/).map((id) => [`\`${id}\``, REPORTED_WHEN[id] ?? '']);
+    return [
+      `## ${title}`,
+      `Runbook: [${title}](../operate/runbooks.md#${anchor}).`,
+      table(['id', 'reported when'], rows),
+    ];
+  });
+  return page(
+    'Findings of gantry doctor',
+    'An error stops messages now, and a warning delays or endangers them. Both make the exit code of `gantry doctor` 1; a note does not. With `--json`, each finding has `id`, `severity`, `text`, `advice` and `runbook`. The dashboard shows the same findings, and the metric `gantry_findings` counts those that a broker finds in itself.',
+    'A quoted word in a finding is a watermark, a position in the log. `wrote` is its end and `minimum` its beginning. `flushed` is on disk, `confirmed` is safe to deliver, `dispatched` is in the queues, and `indexed` can be found by key.',
+    ...sections,
+  );
+}

@@ -1,0 +1,98 @@
+// The generated pages of the reference are current, and the tables from which they take descriptions are complete.
+
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { test } from 'node:test';
+import { ERROR_PAGE } from '../scripts/reference/error-codes.ts';
+import { ENTRY_POINTS } from '../scripts/reference/exports.ts';
+import { REPORTED_WHEN } from '../scripts/reference/findings.ts';
+import { renderReference } from '../scripts/reference/index.ts';
+import { read, sources } from '../scripts/reference/markdown.ts';
+import { LABELS, metrics } from '../scripts/reference/metrics.ts';
+import { RUNBOOKS, withRunbook } from '../src/common/runbooks.ts';
+
+const pages = renderReference();
+const captured = (text: string, pattern: RegExp): string[] => Array.from(text.matchAll(pattern), ([, part]) => part!);
+
+for (const [path, text] of Object.entries(pages)) {
+  test(`${path} is current`, () => assert.ok(read(path) === text, 'it is stale; run: npm run conf'));
+}
+
+/**
+ * An id is either given as `id`, or is any name with a hyphen in a file that makes findings. The second rule catches
+ * those that pass through a constant or a helper.
+ */
+function findingIds(): string[] {
+  // The last two are of `gantry migrate`, which has no runbooks.
+  const others = ['copy-back', 'no-such-object', 'setting', 'tier'];
+  const texts = sources()
+    .filter((path) => !/dashboard\/web|runbooks/.test(path))
+    .map(read)
+    .filter((text) => /raiseFinding|severity|Finding/.test(text));
+  const ids = texts.flatMap((text) => captured(text, /'([a-z]+(?:-[a-z]+)+|(?<=\b(?:id:|ID =|FINDING =) ')[a-z]+)'/g));
+  return [...new Set(ids)].filter((id) => !others.includes(id)).sort();
+}
+
+test('each finding has one runbook in src/common/runbooks.ts, and a description in scripts/reference', () => {
+  const ids = findingIds();
+  assert.deepEqual(
+    Object.values(RUNBOOKS)
+      .flatMap((list) => list.split(/\s+/))
+      .sort(),
+    ids,
+  );
+  assert.deepEqual(Object.keys(REPORTED_WHEN).sort(), ids);
+});
+
+test('each runbook is a section of the page that the package ships', () => {
+  for (const id of findingIds()) {
+    const [path, anchor] = withRunbook({ id }).runbook.split('#');
+    assert.match(read(path!), new RegExp(`^## ${anchor!.replaceAll('-', ' ')}$`, 'im'), id);
+  }
+  assert.ok(JSON.parse(read('package.json')).files.includes('docs'));
+});
+
+test('each error code is described once', () => {
+  const tables = ERROR_PAGE.filter((part) => typeof part !== 'string');
+  const kinds = new Set(tables.map(({ codes }) => codes));
+  assert.equal(kinds.size, 4);
+  for (const kind of kinds) {
+    const rows = tables.filter(({ codes }) => codes === kind).flatMap((one) => one.rows);
+    assert.deepEqual(rows.flatMap(([names]) => names.split(' ')).sort(), Object.keys(kind).sort());
+  }
+});
+
+test('each metric is found, and has its labels listed', () => {
+  const all = metrics();
+  // Only the metrics of rocketmq-exporter have computed names.
+  const calls = sources().flatMap((path) =>
+    captured(read(path), /(?<![\w.#])(gauge|counter|histogram)\((?!`rocketmq_\$)/g),
+  );
+  assert.equal(all.length, calls.length);
+  assert.deepEqual(
+    all.filter(({ name }) => !LABELS.some(([names]) => names.test(name))),
+    [],
+  );
+  assert.deepEqual(
+    LABELS.filter(([names]) => !all.some(({ name }) => names.test(name))),
+    [],
+  );
+});
+
+test('each export is listed with its kind', () => {
+  assert.deepEqual(
+    Object.keys(ENTRY_POINTS)
+      .map((entry) => `${entry}.ts`)
+      .sort(),
+    readdirSync('src/entry').sort(),
+  );
+  const listed = pages['docs/reference/exports.md']!.split(/^## /m).flatMap((section) =>
+    captured(section, /^\| `(\w+)` \| \w+ \|/gm).map((name) => `${section.split('\n')[0]} ${name}`),
+  );
+  const promised = read('test/entry-points.txt').trim().replaceAll(' type ', ' ').split('\n');
+  // `gantry` has all of `gantry/client`, which the page does not repeat.
+  const expected = promised.filter(
+    (line) => !(line.startsWith('gantry ') && promised.includes(line.replace(' ', '/client '))),
+  );
+  assert.deepEqual(listed.sort(), expected.sort());
+});
