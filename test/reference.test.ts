@@ -18,30 +18,22 @@ for (const [path, text] of Object.entries(pages)) {
   test(`${path} is current`, () => assert.ok(read(path) === text, 'it is stale; run: npm run conf'));
 }
 
-/**
- * An id is either given as `id`, or is any name with a hyphen in a file that makes findings. The second rule catches
- * those that pass through a constant or a helper.
- */
+/** In a file that makes findings, an id is the value of `id`, of a constant, or the first argument of a helper. */
 function findingIds(): string[] {
-  // The last two are of `gantry migrate`, which has no runbooks.
-  const others = ['copy-back', 'no-such-object', 'setting', 'tier'];
-  const texts = sources()
-    .filter((path) => !/dashboard\/web|runbooks/.test(path))
-    .map(read)
-    .filter((text) => /raiseFinding|severity|Finding/.test(text));
-  const ids = texts.flatMap((text) => captured(text, /'([a-z]+(?:-[a-z]+)+|(?<=\b(?:id:|ID =|FINDING =) ')[a-z]+)'/g));
-  return [...new Set(ids)].filter((id) => !others.includes(id)).sort();
+  const id = /(?:\bid:[^,\n]*?|\b(?:[A-Z_]+|id) = |\b(?:problem|finding)\(\s*)'([a-z]+(?:-[a-z]+)*)'/g;
+  // `gantry migrate` has remarks of the same shape, but no runbooks.
+  const paths = sources().filter((path) => !/dashboard\/web|tools\/(settings|migration|tier)-check/.test(path));
+  const texts = paths.map(read).filter((text) => /raiseFinding|severity|Finding/.test(text));
+  return [...new Set(texts.flatMap((text) => captured(text, id)))].sort();
 }
 
 test('each finding has one runbook in src/common/runbooks.ts, and a description in scripts/reference', () => {
   const ids = findingIds();
-  assert.deepEqual(
-    Object.values(RUNBOOKS)
-      .flatMap((list) => list.split(/\s+/))
-      .sort(),
-    ids,
-  );
-  assert.deepEqual(Object.keys(REPORTED_WHEN).sort(), ids);
+  for (const listed of [Object.values(RUNBOOKS).flatMap((list) => list.split(/\s+/)), Object.keys(REPORTED_WHEN)]) {
+    const missing = ids.filter((id) => !listed.includes(id));
+    const needless = listed.filter((id, at) => !ids.includes(id) || listed.indexOf(id) !== at);
+    assert.deepEqual({ missing, needless }, { missing: [], needless: [] });
+  }
 });
 
 test('each runbook is a section of the page that the package ships', () => {

@@ -44,6 +44,9 @@ const EARLIER = table(
 /** These are explained once, at the top of the page. */
 const COMMON = /^(print JSON|name servers \(default|only this broker:|only the brokers of this cluster|display help)/;
 
+/** Options such as -pm are rewritten before the parser sees them, so the test of the manual does not know them. */
+const JAVA_STYLE = / -[a-z]{2} /;
+
 const pathOf = (command: Command): string =>
   command.parent ? `${pathOf(command.parent)} ${command.name()}` : 'gantry';
 const linkTo = (command: Command): string => `[${pathOf(command).slice(7)}](#${pathOf(command).replaceAll(' ', '-')})`;
@@ -92,7 +95,8 @@ function sectionOf(command: Command): string[] {
     `Usage: \`${help.commandUsage(command).replace(/\|\w+/, '')}\`${command.aliases().includes('create') ? ', or with `create`' : ''}`,
     ...optionsOf(command, help),
     ...notes.trim().split('\n\n').map(plain),
-    ['```sh', ...lines, '```'].join('\n'),
+    ['```sh', ...lines.filter((line) => !JAVA_STYLE.test(line)), '```'].join('\n'),
+    ...lines.filter((line) => JAVA_STYLE.test(line)).map((line) => `As for RocketMQ's scripts: ${plain(line)}`),
   ];
 }
 

@@ -38,6 +38,7 @@ function listed(path: string, keyword: string): Array<{ name: string; original: 
 function declarationOf(path: string, name: string): Declaration | undefined {
   const text = read(path);
   const start = `^(?:export )?(?:declare |abstract |async )*(class|function|const|interface|type|enum)\\*? ${name}\\b`;
+  if (text.includes(` * as ${name} from`)) return { kind: 'namespace', doc: '' };
   const found = new RegExp(start, 'm').exec(text);
   if (found !== null) {
     const before = text.slice(0, found.index);

@@ -17,18 +17,18 @@ const FILES: ReadonlyArray<[string, readonly SettingTable[]]> = [
   ['a container', CONTAINER_TABLES],
 ];
 
-const valueOf = (value: Setting['default']): string => (value === null || value === '' ? 'none' : `\`${value}\``);
+const shown = (value: Setting['default']): string => (value === null || value === '' ? 'none' : `\`${value}\``);
 
 function rowOf({ key, text, type, min, max, unit, rocketmq, live, fixed, guard, default: initial }: Setting): string[] {
   const parts = [plain(text)];
   if (typeof type !== 'string') parts.push(`One of ${type.filter((name) => guard?.passes(name) ?? true).join(', ')}.`);
   else if (max !== undefined) parts.push(min === undefined ? `At most ${max}.` : `From ${min} to ${max}.`);
   else if (min !== undefined && min > 1) parts.push(`At least ${min}.`);
-  if (rocketmq !== undefined) parts.push(`RocketMQ's default: ${valueOf(rocketmq)}.`);
+  if (rocketmq !== undefined) parts.push(`RocketMQ's default: ${shown(rocketmq)}.`);
   const change = fixed ? 'fixed' : live ? 'live' : 'restart';
   return [
     `\`${key}\``,
-    `${valueOf(initial)}${unit === undefined || initial === null ? '' : ` ${unit}`}`,
+    `${shown(initial)}${unit === undefined || initial === null ? '' : ` ${unit}`}`,
     change,
     parts.join(' '),
   ];

@@ -63,7 +63,7 @@ function addGrep(parent: Command): void {
       failsIf: 'something that had to be read is corrupt',
       examples: [
         'gantry store grep ~/store "customer 4711" --since 2h',
-        'gantry store grep ~/store -Ei "time(d )?out" -t orders',
+        'gantry store grep ~/store -E -i "time(d )?out" -t orders',
       ],
     }),
   )
