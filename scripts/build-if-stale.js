@@ -6,7 +6,7 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 
 /** The last file that a build writes. */
-const BUILT_LAST = 'dist/lib/web/app.js';
+const BUILT_LAST = 'dist/lib/testing.d.ts';
 const SOURCES = ['src', 'test', 'bench', 'scripts', 'examples'];
 
 function changedSince(folder, time) {

@@ -3,10 +3,15 @@
 // caller.
 //
 // `common.cjs` has client and test broker once more as CommonJS, for Jest's usual set-up. Node's own `require` takes the modules.
+//
+// A library that is only among the devDependencies becomes part of the bundles, as far as it is used. That keeps an
+// install small: the libraries for metrics alone are 39 MB as packages.
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type BuildOptions, build } from 'esbuild';
+import { builtCommit } from './commit.ts';
 import { inConstantScope } from './constant-scope.ts';
+import { licencesOf } from './licences.ts';
 
 const SRC = 'dist/src';
 const ENTRY_POINTS = ['index', 'client', 'testing', 'store', 'remoting', 'namesrv', 'broker', 'proxy'];
@@ -20,22 +25,36 @@ const THREADS = [
   'tools/health/watchdog-worker',
 ];
 
-const shared: BuildOptions = {
+/**
+ * Node's own modules load without `import.meta.url`, which a user's bundler may have taken away. There is no line break,
+ * so that the source maps still hold.
+ */
+const REQUIRE =
+  "import { createRequire as $require } from 'node:module';" +
+  'const require = (name) => process.getBuiltinModule(name) ?? $require(import.meta.url)(name);';
+
+const manifest = JSON.parse(readFileSync('package.json', 'utf8'));
+
+const shared = {
   bundle: true,
   platform: 'node',
   target: 'node20.19',
-  packages: 'external',
+  external: Object.keys({ ...manifest.dependencies, ...manifest.optionalDependencies, ...manifest.peerDependencies }),
+  // Only the unused parts of a module can be left out, not those of a CommonJS file.
+  mainFields: ['module', 'main'],
+  define: { GANTRY_COMMIT: JSON.stringify(builtCommit()) },
+  metafile: true,
   // With `node --enable-source-maps`, a stack trace names the files and lines of src/.
   sourcemap: true,
   sourcesContent: false,
   logLevel: 'warning',
-};
+} satisfies BuildOptions;
 
 const named = (path: string): [string, string] => [path.slice(path.lastIndexOf('/') + 1), `${SRC}/${path}.js`];
 
 // The names of shared parts change with what is in them.
 rmSync('dist/lib', { recursive: true, force: true });
-await build({
+const modules = await build({
   ...shared,
   format: 'esm',
   outdir: 'dist/lib',
@@ -48,11 +67,13 @@ await build({
   ]),
 });
 for (const name of readdirSync('dist/lib').filter((file) => /^part-.*\.js$/.test(file))) {
-  writeFileSync(`dist/lib/${name}`, inConstantScope(readFileSync(`dist/lib/${name}`, 'utf8')));
+  const text = inConstantScope(readFileSync(`dist/lib/${name}`, 'utf8'));
+  // Libraries in CommonJS load Node's own modules through the bundler's `__require`, which needs a real `require`.
+  writeFileSync(`dist/lib/${name}`, text.includes('var __require =') ? REQUIRE + text : text);
 }
 
 const roots = { index: './entry/index.js', client: './entry/client.js', testing: './entry/testing.js' };
-await build({
+const common = await build({
   ...shared,
   format: 'cjs',
   stdin: {
@@ -62,12 +83,14 @@ await build({
     resolveDir: SRC,
   },
   outfile: 'dist/lib/common.cjs',
-  define: { 'import.meta.url': 'ownUrl' },
+  define: { ...shared.define, 'import.meta.url': 'ownUrl' },
   banner: { js: "const ownUrl = require('node:url').pathToFileURL(__filename).href;" },
 });
 for (const name of Object.keys(roots)) {
   writeFileSync(`dist/lib/${name}.cjs`, `module.exports = require('./common.cjs').${name};\n`);
 }
+
+writeFileSync('dist/lib/LICENSES.txt', licencesOf([modules.metafile, common.metafile]));
 
 await build({
   entryPoints: ['index.html', 'app.tsx', 'style.css'].map((name) => `src/dashboard/web/${name}`),

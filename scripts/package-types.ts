@@ -1,24 +1,36 @@
-// The last step of the package's declarations: they do without @types/node where a project has none. Those for CommonJS
-// (tsconfig.commonjs.json) are the same, in a folder that says so.
+// Copies the declarations that the entry points need into dist/types, where they do without @types/node if a project has
+// none. The folder says that it is CommonJS, because modules can import that but not the other way round. So one tree
+// serves both, and the declarations beside the bundles only point at it.
 
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { posix } from 'node:path';
 
 const BUFFER =
   'type Buffer = typeof globalThis extends { Buffer: { prototype: infer B extends Uint8Array } } ? B : Uint8Array;';
+const IMPORT = /(?:\bfrom |\bimport\(?\s?)['"]([^'"]+)['"]/g;
+
+const codeOf = (text: string): string => text.replaceAll(/\/\*[\s\S]*?\*\//g, '');
 
 function withoutNode(text: string): string {
-  const code = text.replaceAll(/\/\*[\s\S]*?\*\//g, '');
-  const withBuffer = /\bBuffer\b/.test(code) && !text.includes(BUFFER) ? `${text.trimEnd()}\n${BUFFER}\n` : text;
-  return withBuffer.replaceAll(/(?<!\/\/ @ts-ignore\n)^import .* from 'node:\w+';$/gm, '// @ts-ignore\n$&');
+  const withBuffer = /\bBuffer\b/.test(codeOf(text)) ? `${text.trimEnd()}\n${BUFFER}\n` : text;
+  return withBuffer.replaceAll(/^import .* from 'node:\w+';$/gm, '// @ts-ignore\n$&');
 }
 
-for (const folder of ['dist/src', 'dist/commonjs']) {
-  for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-    if (!name.endsWith('.d.ts') || name.includes('.test.')) continue;
-    const path = `${folder}/${name}`;
-    const text = readFileSync(path, 'utf8');
-    const changed = withoutNode(text);
-    if (changed !== text) writeFileSync(path, changed);
+const { dependencies } = JSON.parse(readFileSync('package.json', 'utf8'));
+const entries = readdirSync('src/entry').map((name) => name.replace(/\.ts$/, ''));
+rmSync('dist/types', { recursive: true, force: true });
+// The set grows while it is walked.
+const needed = new Set(entries.map((name) => `entry/${name}`));
+for (const name of needed) {
+  const text = readFileSync(`dist/src/${name}.d.ts`, 'utf8');
+  for (const [, specifier = ''] of codeOf(text).matchAll(IMPORT)) {
+    if (specifier.startsWith('.')) needed.add(posix.join(name, '..', specifier.replace(/\.[jt]s$/, '')));
+    else if (!specifier.startsWith('node:') && !(specifier in dependencies)) {
+      throw new Error(`the declarations of src/${name}.ts import ${specifier}, which users don't have`);
+    }
   }
+  mkdirSync(posix.dirname(`dist/types/${name}`), { recursive: true });
+  writeFileSync(`dist/types/${name}.d.ts`, withoutNode(text));
 }
-writeFileSync('dist/commonjs/package.json', '{ "type": "commonjs" }\n');
+writeFileSync('dist/types/package.json', '{ "type": "commonjs" }\n');
+for (const name of entries) writeFileSync(`dist/lib/${name}.d.ts`, `export * from '../types/entry/${name}.js';\n`);
