@@ -10,6 +10,8 @@ WORKDIR /gantry
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY . .
+# The image is built without the history. To let it name its commit: --build-arg GANTRY_COMMIT=$(git rev-parse HEAD)
+ARG GANTRY_COMMIT
 # Without its mark as optional, the peer dependency stays: AWS's library for the roles of pods and containers.
 RUN npm run build && npm pkg delete devDependencies peerDependenciesMeta && npm prune --omit=dev --ignore-scripts
 

@@ -1,7 +1,7 @@
 // Says what is wrong with a cluster, from its survey alone.
 
 import type { Finding } from '../broker/index.ts';
-import { bytesText, countOf, durationText, firstFindings, NOT_READ_MS } from '../common/index.ts';
+import { type Build, bytesText, countOf, durationText, firstFindings, NOT_READ_MS } from '../common/index.ts';
 import { byKey, mergeGroups } from './cluster-lag.ts';
 import { groupFindings, pairOfVoters, spareText } from './group-checks.ts';
 import { advertised, CATCH_UP_MS, type ControllerGroup, type MemberState, type Survey } from './survey.ts';
@@ -9,6 +9,8 @@ import { advertised, CATCH_UP_MS, type ControllerGroup, type MemberState, type S
 /** What is wrong with one server, or with a group of them. */
 export interface Diagnosis {
   readonly subject: string;
+  /** What a broker runs. */
+  readonly build?: Build | undefined;
   readonly findings: readonly Finding[];
 }
 
@@ -37,6 +39,7 @@ export function diagnoseCluster(survey: Survey): Diagnosis[] {
   ];
   const brokers = groups.flat().map((member) => ({
     subject: memberSubject(member),
+    build: member.report?.broker.build,
     findings: [...memberFindings(survey, member), ...(member.report?.findings ?? [])],
   }));
   return [...brokers, ...others.filter(({ findings }) => findings.length > 0)];

@@ -1,5 +1,6 @@
 // Prints the banner of a server that is ready. It says where everything is, and what to try next.
 
+import { type Build, buildText } from '../common/index.ts';
 import type { AdvertisedAddress } from './advertised-address.ts';
 import type { DashboardFacts } from './start-dashboard.ts';
 
@@ -29,8 +30,7 @@ export interface MemberLine {
   readonly store: string;
 }
 
-export interface ServerFacts {
-  readonly version: string;
+export interface ServerFacts extends Build {
   readonly seconds: number;
   /** The host:port of the name server in this process. */
   readonly namesrv: string | undefined;
@@ -51,7 +51,7 @@ export interface ServerFacts {
 export function banner(facts: ServerFacts, gantry: string): string {
   const { namesrv, broker, grpc } = facts;
   const but = broker?.whyUnregistered === undefined ? '' : ', but no name server knows this broker';
-  const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s${but}`];
+  const lines = [`Gantry ${facts.version} is ready after ${facts.seconds.toFixed(2)} s${but} (${buildText(facts)})`];
   const add = (label: string, text: string): void => void lines.push(`  ${label.padEnd(14)}${text}`);
   if (namesrv !== undefined) add('name server', namesrv);
   if (facts.controller !== undefined) add('controller', facts.controller);
@@ -86,6 +86,8 @@ export function readyLine(server: ServerFacts): string {
   const { advertised, store, whyUnregistered } = broker ?? {};
   const facts = {
     version,
+    commit: server.commit,
+    storeFormat: server.storeFormat,
     pid: process.pid,
     namesrvAddr: namesrv,
     controllerAddr: controller,

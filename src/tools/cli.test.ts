@@ -245,7 +245,7 @@ test('help has examples and the exit codes, and is answered on stdout with code 
     assert.match(help, new RegExp(`^ {2}${name}`, 'm'));
     assert.match(await succeed([name, '--help']), /Examples:\n {2}gantry /);
   }
-  assert.match(await succeed(['--version']), /^\d+\.\d+\.\d+\n$/);
+  assert.match(await succeed(['--version']), /^\d+\.\d+\.\d+\ncommit \S+, store format \d+\n$/);
 });
 
 test('a command line that cannot be understood is one line, exit code 2, and names what is wrong', async () => {

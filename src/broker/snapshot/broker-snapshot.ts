@@ -1,6 +1,6 @@
 // Collects the broker's own part of a snapshot. Its cost stays small, however many topics and groups there are.
 
-import type { Histogram } from '../../common/index.ts';
+import { BUILD, type Histogram } from '../../common/index.ts';
 import { allFolders, decidingDisk, logFoldersOf, privacyFindings } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messageAt } from '../store-reads.ts';
@@ -21,6 +21,7 @@ export async function brokerSnapshot(context: SnapshotSource): Promise<BrokerSna
   return {
     atMs: clock.now(),
     bootMs: stats.bootMs,
+    build: BUILD,
     name: config.brokerName,
     cluster: config.brokerClusterName,
     address: context.brokerAddress,

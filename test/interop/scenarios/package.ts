@@ -4,13 +4,18 @@
 
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { once } from 'node:events';
+import { lstatSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { clientPage } from '../../client-page.test.support.ts';
+import { Child } from '../child.ts';
 import type { Env, Suite } from '../runner.ts';
 import { prepareNode, ROOT } from '../toolchain.ts';
+import { until } from '../wait.ts';
 
 const TOOLS = ['typescript@7', '@types/node@20', 'vitest', 'jest'];
 const STRICT = [
@@ -24,6 +29,10 @@ const STRICT = [
   'node',
 ];
 const LIMIT_MS = 300_000;
+/** The limits of a plain install, with Gantry itself. Each file and folder counts in whole blocks, as on a disk. */
+const MAX_BYTES = 40_000_000;
+const MAX_PACKAGES = 50;
+const BLOCK_BYTES = 4096;
 
 /** Runs a command to its end, which must be a good one; its output. */
 async function run(cwd: string, command: string, ...args: string[]): Promise<string> {
@@ -86,6 +95,52 @@ async function recipes(env: Env): Promise<void> {
   assert.match(await run(folder, 'npx', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
 }
 
+async function plainInstall(env: Env): Promise<void> {
+  const folder = await project(env);
+  const modules = join(folder, 'node_modules');
+  const sizes = readdirSync(modules, { recursive: true, encoding: 'utf8' }).map(
+    (name) => lstatSync(join(modules, name)).size,
+  );
+  const bytes = sizes.reduce((sum, size) => sum + Math.ceil(size / BLOCK_BYTES) * BLOCK_BYTES, 0);
+  const packages = Object.keys(JSON.parse(readFileSync(join(modules, '.package-lock.json'), 'utf8')).packages);
+  assert.ok(bytes <= MAX_BYTES && packages.length <= MAX_PACKAGES, `${bytes} bytes in ${packages.length} packages`);
+  assert.match(
+    readFileSync(join(modules, 'gantry/dist/lib/LICENSES.txt'), 'utf8'),
+    /^@grpc\/grpc-js .*\n+Apache License/m,
+  );
+
+  // Each bundled library has to work without the packages that it was built from.
+  const exports: string[] = [];
+  const collector = createServer((request, response) => {
+    exports.push(request.url);
+    response.setHeader('content-type', 'application/grpc');
+    response.addTrailers({ 'grpc-status': '0' });
+    request.resume().on('end', () => response.end(Buffer.alloc(5)));
+  }).unref();
+  await once(collector.listen(0, '127.0.0.1'), 'listening');
+  const target = `http://127.0.0.1:${(collector.address() as AddressInfo).port}`;
+  const start = async (type: string, settings: string): Promise<Child> => {
+    writeFileSync(join(folder, `${type}.conf`), `metricsExporterType=${type}\nhaListenPort=0\n${settings}`);
+    const words = `start -c ${type}.conf --store ${type} --host 127.0.0.1 --port 0 --namesrv-port 0 --proxy-port 0 --no-dashboard --json`;
+    const options = { cwd: folder, env: {}, logFile: join(env.dir, `${type}.log`) };
+    const program = join(modules, 'gantry/dist/lib/gantry.js');
+    const gantry = Child.client(type, process.execPath, [program, ...words.split(' ')], options);
+    assert.ok((await gantry.until('it is ready', (rows) => rows[0]))['grpcAddr']);
+    return gantry;
+  };
+  const pushing = await start(
+    'OTLP_GRPC',
+    `metricsGrpcExporterTarget=${target}\nmetricGrpcExporterIntervalInMills=500\n`,
+  );
+  await until('a report', () => exports.some((url) => url.endsWith('MetricsService/Export')));
+  await pushing.kill();
+  collector.close();
+  const scraped = await start('PROM', 'metricsPromExporterPort=0\n');
+  const page = await (await fetch(/metrics are at (\S+)/.exec(scraped.tail())![1]!)).text();
+  assert.match(page, /^gantry_build_info\{.*version="\d+\.\d+\.\d+",commit="[0-9a-f]{8}.*store_format="\d+".* 1$/m);
+  await scraped.kill();
+}
+
 async function junit(env: Env): Promise<void> {
   const folder = await project(env);
   const artifact = 'org.junit.platform:junit-platform-console-standalone:1.10.5';
@@ -104,7 +159,10 @@ export const packed: Suite = {
   needs: ['conda'],
   prepare: () => prepareNode(24),
   shared: 'none',
-  scenarios: [{ name: 'recipes for node:test, Vitest and Jest', run: recipes }],
+  scenarios: [
+    { name: 'recipes for node:test, Vitest and Jest', run: recipes },
+    { name: 'a plain install is light, and its bundled libraries work', run: plainInstall },
+  ],
 };
 
 export const packedJava: Suite = {
@@ -119,7 +177,7 @@ async function fromGit(env: Env): Promise<void> {
   const repository = process.env['GANTRY_INTEROP_GIT'] ?? `git+${pathToFileURL(ROOT)}`;
   writeFileSync(join(env.dir, 'package.json'), '{ "private": true }\n');
   await run(env.dir, 'npm', 'install', '--no-audit', '--no-fund', repository);
-  assert.match(await run(env.dir, 'npx', '--no', '--', 'gantry', '--version'), /^\d+\.\d+\.\d+$/m);
+  assert.match(await run(env.dir, 'npx', '--no', '--', 'gantry', '--version'), /^\d+\.\d+\.\d+\ncommit [0-9a-f]{8},/m);
   const use = `startBroker().then(async (broker) => {
     await broker.publish('orders', 'first');
     console.log((await broker.messages('orders'))[0].text());

@@ -1,0 +1,34 @@
+# The slow checks. actionlint accepts this file, but it has not run on GitHub yet.
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  nightly:
+    strategy:
+      fail-fast: false
+      matrix:
+        # GitHub ends a job after six hours. Together these words choose every part of `.ci/nightly --list`.
+        parts: [long-tests promises image, interop, crash chaos fuzz, e2e-public, mutations, sim-]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # `npm run promises` builds the earlier releases from the history.
+          fetch-depth: 0
+      - if: matrix.parts == 'e2e-public'
+        uses: actions/checkout@v5
+        with:
+          repository: apache/rocketmq-e2e
+          path: rocketmq-e2e
+      - if: matrix.parts == 'e2e-public'
+        run: echo "GANTRY_E2E_CHECKOUT=$PWD/rocketmq-e2e" >> "$GITHUB_ENV"
+      - uses: ./.github/actions/interop-tools
+      - run: .ci/nightly ${{ matrix.parts }}

@@ -1,0 +1,24 @@
+// What a release checks and changes in the files of the repository.
+
+/** The files that name the version, besides package.json and its lock file, which npm changes. */
+export const VERSION_PLACES: Readonly<Record<string, RegExp>> = {
+  'src/common/version.ts': /(?<=^ {2}version: ')[^']+/gm,
+  'charts/gantry/Chart.yaml': /(?<=^(?:version|appVersion): )\S+/gm,
+};
+
+const UNRELEASED = /^## Unreleased\n([\s\S]*?)(?=^## |(?![\s\S]))/m;
+
+/** Returns the changelog in which the unreleased changes belong to `version`. @throws if it is not ready for that. */
+export function releasedChangelog(changelog: string, version: string, date: string): string {
+  if (!/^\d+\.\d+\.\d+$/.test(version)) throw new Error(`${version} is not a version like 1.2.3`);
+  const last = /^## (\d+\.\d+\.\d+)/m.exec(changelog)?.[1];
+  if (last !== undefined && version.localeCompare(last, 'en', { numeric: true }) <= 0) {
+    throw new Error(`${last} is released already; name a later version: npm run release -- VERSION`);
+  }
+  const changes = UNRELEASED.exec(changelog)?.[1] ?? '';
+  if (!/^- /m.test(changes)) throw new Error('CHANGELOG.md lists no change under "## Unreleased"');
+  if (!/^### Before you upgrade$/m.test(changes)) {
+    throw new Error('CHANGELOG.md lacks "### Before you upgrade" under "## Unreleased"; if there is nothing, say that');
+  }
+  return changelog.replace(/^## Unreleased$/m, `$&\n\n## ${version} (${date})`);
+}

@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { parse } from 'yaml';
+import { releasedChangelog, VERSION_PLACES } from '../scripts/release-files.ts';
+import { BUILD } from '../src/common/index.ts';
+import { Run, startServer, succeed } from '../src/tools/run.test.support.ts';
+import { RELEASES } from './promises/releases.ts';
+
+const read = (name: string): string => readFileSync(name, 'utf8');
+
+test('every file names the same version, and the store format is not behind that of a release', () => {
+  const { version } = JSON.parse(read('package.json'));
+  const named = Object.entries(VERSION_PLACES).flatMap(([name, place]) => read(name).match(place));
+  assert.deepEqual([JSON.parse(read('package-lock.json')).version, ...named], Array(4).fill(version));
+  assert.ok(RELEASES.every(({ storeFormat }) => storeFormat <= BUILD.storeFormat));
+});
+
+test('--version, the start and doctor show version, commit and store format', async () => {
+  const [version, build = ''] = (await succeed(['--version'])).split('\n');
+  assert.equal(version, BUILD.version);
+  assert.match(build, new RegExp(`^commit ([0-9a-f]{8}(-dirty)?|unknown), store format ${BUILD.storeFormat}$`));
+  const { run, namesrv } = await startServer('store', '--no-dashboard');
+  for (const output of [run.stdout, run.stderr]) {
+    assert.match(output.split('\n')[0]!, new RegExp(`Gantry ${version} .*\\(${build}\\)$`));
+  }
+  const doctor = new Run(['doctor', '-n', namesrv]);
+  await doctor.end();
+  assert.match(doctor.stdout, new RegExp(`^broker-a at .*\n  Gantry ${version} \\(${build}\\)$`, 'm'));
+  assert.equal(await run.stop(), 0);
+});
+
+test('a release takes over the unreleased changes, and refuses a changelog that is not ready', () => {
+  const changes = '\n### Before you upgrade\n\n- Nothing.\n\n';
+  const older = '## 0.9.0 (2026-01-01)\n\n### Before you upgrade\n\n- Older.\n';
+  const release = (section: string, version = '0.10.0'): string =>
+    releasedChangelog(`# Changelog\n\n## Unreleased\n${section}${older}`, version, '2026-02-02');
+  const released = release(changes);
+  assert.equal(released, `# Changelog\n\n## Unreleased\n\n## 0.10.0 (2026-02-02)\n${changes}${older}`);
+  assert.throws(() => releasedChangelog(released, '0.11.0', ''), /lists no change/);
+  assert.throws(() => release('\n- A change.\n\n'), /lacks "### Before you upgrade"/);
+  for (const version of ['0.9.0', '0.8.9']) assert.throws(() => release(changes, version), /is released already/);
+  assert.throws(() => release(changes, 'v1'), /is not a version/);
+});
+
+test('the nightly workflow runs every part once', { skip: process.platform !== 'linux' }, () => {
+  const jobs: string[] = parse(read('.github/workflows/nightly.yml')).jobs.nightly.strategy.matrix.parts;
+  const parts = execFileSync('bash', ['.ci/nightly', '--list'], { encoding: 'utf8' }).trim().split('\n');
+  assert.ok(parts.length > 10);
+  for (const part of parts) {
+    assert.equal(jobs.filter((words) => words.split(' ').some((word) => part.includes(word))).length, 1, part);
+  }
+});
