@@ -67,7 +67,9 @@ const modules = await build({
   ]),
 });
 for (const name of readdirSync('dist/lib').filter((file) => /^part-.*\.js$/.test(file))) {
-  const text = inConstantScope(readFileSync(`dist/lib/${name}`, 'utf8'));
+  const part = readFileSync(`dist/lib/${name}`, 'utf8');
+  // A module that a library loads with `require` gets its values only in its `init_` function, too late for a copy.
+  const text = /\binit_\w+\(\);|\b__esm\(/.test(part) ? part : inConstantScope(part);
   // Libraries in CommonJS load Node's own modules through the bundler's `__require`, which needs a real `require`.
   writeFileSync(`dist/lib/${name}`, text.includes('var __require =') ? REQUIRE + text : text);
 }

@@ -7,8 +7,8 @@ import {
   PeriodicExportingMetricReader,
   type PushMetricExporter,
 } from '@opentelemetry/sdk-metrics';
-import { errorText, GantryError, type Logger } from '../common/index.ts';
-import { type MetricsConfig, pairsOf } from './metrics-config.ts';
+import { errorText, type Logger } from '../common/index.ts';
+import type { MetricsConfig } from './metrics-config.ts';
 
 /** Returns the function that sends a last report and stops. */
 export async function startPush(
@@ -18,7 +18,7 @@ export async function startPush(
 ): Promise<() => Promise<void>> {
   const toLog = config.metricsExporterType === 'LOG';
   const reader = new PeriodicExportingMetricReader({
-    exporter: toLog ? logExporter(logger) : await otlpExporter(config, logger),
+    exporter: toLog ? logExporter(logger) : (await import('./otlp-exporter.ts')).otlpExporter(config, logger),
     exportIntervalMillis: toLog
       ? config.metricLoggingExporterIntervalInMills
       : config.metricGrpcExporterIntervalInMills,
@@ -43,30 +43,5 @@ function logExporter(logger: Logger): PushMetricExporter {
     },
     async forceFlush() {},
     async shutdown() {},
-  };
-}
-
-async function otlpExporter(config: MetricsConfig, logger: Logger): Promise<PushMetricExporter> {
-  const target = config.metricsGrpcExporterTarget;
-  if (target === '') throw new GantryError('CONFIG_VALUE', 'OTLP_GRPC needs metricsGrpcExporterTarget');
-  const { OTLPMetricExporter } = await import('@opentelemetry/exporter-metrics-otlp-grpc');
-  const { Metadata } = await import('@grpc/grpc-js');
-  const exporter = new OTLPMetricExporter({
-    url: /^https?:\/\//.test(target) ? target : `https://${target}`,
-    metadata: Metadata.fromHttp2Headers(pairsOf(config, 'metricsGrpcExporterHeader')),
-    timeoutMillis: config.metricGrpcExporterTimeOutInMills,
-    compression: 'gzip',
-  } as ConstructorParameters<typeof OTLPMetricExporter>[0]);
-  let isFailing = false;
-  return {
-    export: (metrics, done) =>
-      exporter.export(metrics, (result) => {
-        if (result.error !== undefined && !isFailing)
-          logger.warn(`metrics do not reach ${target}: ${errorText(result.error)}`);
-        isFailing = result.error !== undefined;
-        done(result);
-      }),
-    forceFlush: () => exporter.forceFlush(),
-    shutdown: () => exporter.shutdown(),
   };
 }

@@ -50,7 +50,8 @@ export async function openLogger(options: LogOptions): Promise<ProcessLogger> {
   const stderr = new LogSink();
   let target: { write(line: string): void } = stderr;
   if (!options.json) {
-    const { prettyFactory } = await import('pino-pretty');
+    // In the bundle, a CommonJS library that is imported on demand has only a default export.
+    const { prettyFactory } = (await import('pino-pretty')).default;
     const pretty = prettyFactory({
       colorize: process.stderr.isTTY === true && process.env['NO_COLOR'] === undefined,
       // The local time has its date and zone, and no blank, so that it can be pasted into a command.
