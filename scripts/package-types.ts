@@ -12,8 +12,9 @@ const IMPORT = /(?:\bfrom |\bimport\(?\s?)['"]([^'"]+)['"]/g;
 const codeOf = (text: string): string => text.replaceAll(/\/\*[\s\S]*?\*\//g, '');
 
 function withoutNode(text: string): string {
-  const withBuffer = /\bBuffer\b/.test(codeOf(text)) ? `${text.trimEnd()}\n${BUFFER}\n` : text;
-  return withBuffer.replaceAll(/^import .* from 'node:\w+';$/gm, '// @ts-ignore\n$&');
+  const withBuffer =
+    /\bBuffer\b/.test(codeOf(text)) && !text.includes(BUFFER) ? `${text.trimEnd()}\n${BUFFER}\n` : text;
+  return withBuffer.replaceAll(/(?<!\/\/ @ts-ignore\n)^import .* from 'node:\w+';$/gm, '// @ts-ignore\n$&');
 }
 
 const { dependencies } = JSON.parse(readFileSync('package.json', 'utf8'));

@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
-import type { Clock, Timer } from '../common/index.ts';
+import { BUILD, type Clock, type Timer } from '../common/index.ts';
 import { Buckets, counter, type Family, gauge, histogram, type MetricSource, merged } from './family.ts';
 
 const SAMPLE_MS = 100;
@@ -63,7 +63,9 @@ export class ProcessMetrics {
     );
     const stalled = /^some .*total=(\d+)/;
     const waitUs = numberIn(ioPressureFile(), stalled) ?? numberIn('/proc/pressure/io', stalled);
+    const build = { version: BUILD.version, commit: BUILD.commit, store_format: BUILD.storeFormat };
     return [
+      gauge('gantry_build_info', 'Always 1; the labels say which Gantry runs', [[build, 1]]),
       counter('process_cpu_seconds_total', 'CPU time of all threads', one((userCPUTime + systemCPUTime) / 1e6)),
       counter('process_cpu_system_seconds_total', 'CPU time in the kernel', one(systemCPUTime / 1e6)),
       gauge('process_start_time_seconds', 'When the process started', one(this.#startSeconds)),

@@ -4,9 +4,8 @@ import { spawnSync } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readFileSync, readSync, writeFileSync } from 'node:fs';
 import { release } from 'node:os';
 import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES, parseProperties } from '../common/config/index.ts';
-import { errorText } from '../common/index.ts';
+import { BUILD, buildText, errorText } from '../common/index.ts';
 import type { Survey } from '../survey/index.ts';
-import { packageVersion } from './package-version.ts';
 import { readSettingsFile } from './server-settings.ts';
 
 const MAX_LOG_LINES = 1000;
@@ -43,7 +42,7 @@ export function writeReport(options: ReportOptions, diagnoses: unknown, survey?:
   const report = {
     time: new Date().toISOString(),
     versions: {
-      gantry: packageVersion(),
+      gantry: `${BUILD.version} (${buildText(BUILD)})`,
       node: process.version,
       os: `${process.platform} ${process.arch} ${release()}`,
     },

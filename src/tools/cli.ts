@@ -2,6 +2,7 @@
 // code 2.
 
 import { Command, CommanderError, Help } from 'commander';
+import { BUILD, buildText } from '../common/index.ts';
 import { addAcl } from './commands/acl.ts';
 import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
@@ -44,7 +45,6 @@ import { addTransactions } from './commands/transactions.ts';
 import { addUsers } from './commands/users.ts';
 import { CommandFailure, ExitCode, reportFailure } from './exit.ts';
 import { expandHomeInPaths } from './home-path.ts';
-import { packageVersion } from './package-version.ts';
 
 /** The commands are grouped by their headings in the help. */
 const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: Ends) => void>>> = {
@@ -106,7 +106,11 @@ Exit codes:
 export function buildProgram(ends: Ends): Command {
   const program = new Command('gantry')
     .description("RocketMQ's broker and name server on Node: the same files, the same protocol, no JVM.")
-    .version(packageVersion(), '-v, --version', 'print the version')
+    .version(
+      `${BUILD.version}\n${buildText(BUILD)}`,
+      '-v, --version',
+      'print the version, the commit and the store format',
+    )
     .helpCommand(false)
     .configureHelp({
       commandUsage: (of) => withoutHiddenAlias(new Help().commandUsage(of)),

@@ -3,13 +3,12 @@
 
 import { writeSync } from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
-import { reportBroken, systemClock, withFailStop } from '../common/index.ts';
+import { BUILD, buildText, reportBroken, systemClock, withFailStop } from '../common/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { ExitCode } from './exit.ts';
 import { notifySystemd, startWatchdog } from './health/index.ts';
 import { npmGone } from './npm-parent.ts';
 import { ownCommand } from './own-command.ts';
-import { packageVersion } from './package-version.ts';
 import { openLogger, type ProcessLogger } from './pino-logger.ts';
 import { Running, stopInOrder, tuneForServing } from './running.ts';
 import type { ServerOptions } from './server-settings.ts';
@@ -37,7 +36,7 @@ function untilStop(logger: ProcessLogger): Promise<string> {
   return Promise.race([signal, npmGone(process.env).then((reason) => (hasHungUp ? signal : reason))]);
 }
 
-export type Opened = Omit<ServerFacts, 'version' | 'seconds'>;
+export type Opened = Omit<ServerFacts, keyof typeof BUILD | 'seconds'>;
 
 /** Opens servers, prints the banner, waits for a signal, and stops cleanly. */
 export async function run(
@@ -61,9 +60,10 @@ export async function run(
   const tellReady = notifySystemd(systemClock, logger);
   const running = new Running();
   try {
+    logger.info(`Gantry ${BUILD.version} is starting (${buildText(BUILD)})`);
     for (const warning of settings.flatMap((part) => part.warnings)) logger.warn(warning);
     const opened = await open(running, logger);
-    const facts = { version: packageVersion(), seconds: performance.now() / 1000, ...opened };
+    const facts = { ...BUILD, seconds: performance.now() / 1000, ...opened };
     logger.release();
     if (options.json === true) printBanner(readyLine(facts));
     else if (options.logJson === true) logger.info('ready', { ...facts, dashboard: facts.dashboard?.url });

@@ -110,7 +110,7 @@ test('a broker with messages that wait as they should is healthy', async (t) => 
   await patient.pass(70);
   await patient.pull(2);
   await patient.send(1, 'TRAN_MSG=true,PGROUP=P,');
-  assert.match(await patient.doctor('', 0), /^\S+ at \S+: healthy\n$/);
+  assert.match(await patient.doctor('', 0), /^\S+ at \S+: healthy\n {2}Gantry \S+ \(commit .*\)\n$/);
 });
 
 test('a sync that hangs, and then was slow', async (t) => {
@@ -145,7 +145,10 @@ for (const [watermark, path] of [
 test('a disk that is nearly full', async (t) => {
   const patient = await new Patient(t).start();
   patient.disk.reportedUsedFraction = 0.82;
-  assert.match(await patient.doctor('', 1), /1 problem\n +warning +The disk is 82% full.*\n.*fileReservedTime/);
+  assert.match(
+    await patient.doctor('', 1),
+    /1 problem\n +Gantry .*\n +warning +The disk is 82% full.*\n.*fileReservedTime/,
+  );
 });
 
 test('sends that are refused after a failed write', async (t) => {

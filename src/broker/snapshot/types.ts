@@ -2,7 +2,7 @@
 // An unknown value is undefined, never 0 or -1. Rates are per second, and totals count from the broker's start.
 
 import type { UploadStatus } from '../../bucket/index.ts';
-import type { Lag, StandingFinding } from '../../common/index.ts';
+import type { Build, Lag, StandingFinding } from '../../common/index.ts';
 import type { FolderUsage, Watermarks } from '../../store/index.ts';
 
 export type { Lag };
@@ -10,6 +10,8 @@ export type { Lag };
 export interface BrokerSnapshot {
   readonly atMs: number;
   readonly bootMs: number;
+  /** A broker of a release before 0.4.0 doesn't tell it. */
+  readonly build?: Build | undefined;
   readonly name: string;
   readonly cluster: string;
   /** Clients are told to connect to this `ip:port`. */

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { countOf, withRunbook } from '../../common/index.ts';
+import { BUILD, type Build, buildText, countOf, withRunbook } from '../../common/index.ts';
 import type { Survey } from '../../survey/index.ts';
 import type { ReportOptions } from '../bug-report.ts';
 import { ExitCode, failureLine } from '../exit.ts';
@@ -10,6 +10,8 @@ import type { Ends } from './frame.ts';
 
 interface Diagnosis {
   readonly subject: string;
+  /** What the broker runs, or what has read the directory. */
+  readonly build?: Build | undefined;
   readonly findings: readonly Remark[];
 }
 
@@ -67,16 +69,17 @@ function totalText(all: readonly Diagnosis[]): string[] {
   return all.length > 1 && problems > 0 ? [paint('red', `The cluster has ${countOf(problems, 'problem')}.`)] : [];
 }
 
-function diagnosisText({ subject, findings }: Diagnosis): string {
+function diagnosisText({ subject, build, findings }: Diagnosis): string {
   const problems = problemsIn(findings);
   const verdict = problems === 0 ? paint('green', 'healthy') : paint('red', countOf(problems, 'problem'));
-  return [`${paint('bold', safeText(subject))}: ${verdict}`, ...findings.map(findingText)].join('\n');
+  const version = build === undefined ? [] : [safeText(`  Gantry ${build.version} (${buildText(build)})`)];
+  return [`${paint('bold', safeText(subject))}: ${verdict}`, ...version, ...findings.map(findingText)].join('\n');
 }
 
 async function examine(directory: string | undefined, options: DoctorOptions): Promise<Examined> {
   if (directory !== undefined) {
     const { diagnoseStore } = await import('../store-diagnosis.ts');
-    return { found: [{ subject: directory, findings: await diagnoseStore(directory, options) }] };
+    return { found: [{ subject: directory, build: BUILD, findings: await diagnoseStore(directory, options) }] };
   }
   const { Cluster } = await import('../cluster.ts');
   const { diagnoseCluster } = await import('../../survey/index.ts');
