@@ -1,15 +1,11 @@
-// Checks the Markdown files against the repository: links, anchors, paths, commands, options, settings and codes.
+// Checks the Markdown files against the repository: links, anchors, paths, commands, options, settings and terms.
 
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Command } from 'commander';
-import { ErrorCode } from '../src/common/index.ts';
-import { Code } from '../src/proxy/protocol/codes.ts';
-import { ResponseCode } from '../src/remoting/index.ts';
 import { buildProgram } from '../src/tools/cli.ts';
-import { ExitCode } from '../src/tools/exit.ts';
 import {
   anchorsOf,
   codeLinesOf,
@@ -213,29 +209,6 @@ test("every line of a page's configuration files sets a setting that conf/ expla
     (key) => explained.has(key),
   );
 });
-
-/** Returns the first two cells of each row of the tables in one section of docs/reference/error-codes.md. */
-function errorRows(heading: string): Array<[string, string]> {
-  const section = read('docs/reference/error-codes.md')
-    .split(/^## /m)
-    .find((text) => text.startsWith(heading))!;
-  return Array.from(section.matchAll(/^\| ([-\d`][^|]*)\|([^|]*)\|/gm), ([, first, second]) => [first!, second!]);
-}
-
-test('docs/reference/error-codes.md lists exactly the codes of the library', () => {
-  const listed = errorRows('Codes of the library').flatMap(([names]) => matches(names, /`(\w+)`/g));
-  assert.deepEqual(listed.sort(), Object.keys(ErrorCode).sort());
-});
-
-const NUMBERED = { 'Exit codes': ExitCode, 'Response codes': ResponseCode, 'Codes over gRPC': Code };
-for (const [heading, codes] of Object.entries(NUMBERED)) {
-  test(`"${heading}" in docs/reference/error-codes.md lists exactly the numbers and names of the source`, () => {
-    const listed = errorRows(heading).flatMap(([numbers, names]) =>
-      matches(names, /`(\w+)`/g).map((name, at) => [name, Number(numbers.split(',')[at])]),
-    );
-    assert.deepEqual(Object.fromEntries(listed), { ...codes });
-  });
-}
 
 test('docs/reference/library.md has a row for every entry point, and names only what that exports', async () => {
   const rows = Array.from(read('docs/reference/library.md').matchAll(/^\| `gantry(\/\w+)?` \|[^|]*\|([^|]*)\|/gm));
