@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -47,7 +47,10 @@ async function render(options: string) {
 
 test('the chart has the alerts of conf/, and each uses a known metric and links to a heading of the manual', () => {
   assert.equal(readFileSync('charts/gantry/files/alerts.yaml', 'utf8'), alerts);
-  const known = ['docs/operate/monitoring.md', 'conf/grafana-dashboard.json']
+  const reference = readdirSync('docs/reference').flatMap((name) =>
+    name.endsWith('.md') ? `docs/reference/${name}` : [],
+  );
+  const known = ['docs/operate/monitoring.md', 'conf/grafana-dashboard.json', ...reference]
     .map((path) => readFileSync(path, 'utf8'))
     .join();
   for (const { alert, expr, annotations } of parse(alerts).groups[0].rules) {

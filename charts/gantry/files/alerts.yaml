@@ -59,3 +59,29 @@ groups:
         annotations:
           summary: "{{ $labels.consumer_group }} is more than ten minutes behind in {{ $labels.topic }}."
           runbook_url: docs/operate/runbooks.md#consumer-lag
+      - alert: GantryMemberDown
+        expr: gantry_member_up == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.member }} on {{ $labels.instance }} hangs, or does not start."
+          runbook_url: docs/operate/runbooks.md#hung-broker
+      - alert: GantryMemberRestarted
+        expr: increase(gantry_member_restarts_total[15m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.member }} on {{ $labels.instance }} has crashed or hung, and was restarted. The log says why."
+          runbook_url: docs/operate/runbooks.md#hung-broker
+      - alert: GantryEventLoopStalled
+        expr: max_over_time(nodejs_eventloop_lag_max_seconds{job="gantry"}[10m]) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} served nobody for {{ $value | humanizeDuration }}. The log says why."
+          runbook_url: docs/operate/runbooks.md#stalls
+      - alert: GantryDescriptorsRunningOut
+        expr: process_open_fds{job="gantry"} / process_max_fds > 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
+          runbook_url: docs/operate/runbooks.md#out-of-file-descriptors
