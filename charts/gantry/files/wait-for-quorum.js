@@ -2,8 +2,9 @@
 const [hosts, port, seconds] = process.argv.slice(1);
 const all = hosts.split(',');
 const others = all.filter((host) => !host.startsWith(`${process.env.POD_NAME}.`));
+// A silent DNS server makes each look-up take 5 s, and must not make the other controllers seem to be down.
 const isReady = (host) =>
-  fetch(`http://${host}:${port}/readyz`, { method: 'HEAD', signal: AbortSignal.timeout(5000) }).then(
+  fetch(`http://${host}:${port}/readyz`, { method: 'HEAD', signal: AbortSignal.timeout(15_000) }).then(
     (answer) => answer.ok,
     () => false,
   );
