@@ -1,7 +1,7 @@
 // Opens connections through SOCKS 5 proxies (RFC 1928), with a name and a password if there are any (RFC 1929).
 
 import { BlockList, createConnection, isIP, type Socket } from 'node:net';
-import { GantryError } from '../common/index.ts';
+import { GantryError, systemLookup } from '../common/index.ts';
 import { ipBytes, splitAddress } from './address.ts';
 
 export interface SocksProxy {
@@ -50,7 +50,13 @@ function matcherOf(range: string): (host: string) => boolean {
  * error of the socket.
  */
 export function dialSocks(proxy: SocksProxy, host: string, port: number, connected: () => void): Socket {
-  const socket = createConnection({ host: proxy.host, port: proxy.port, allowHalfOpen: true, noDelay: true });
+  const socket = createConnection({
+    lookup: systemLookup.forSockets,
+    host: proxy.host,
+    port: proxy.port,
+    allowHalfOpen: true,
+    noDelay: true,
+  });
   const steps = handshake(proxy, host, port, (bytes) => socket.write(bytes));
   let wanted = 0;
   const fail = (why: string): void =>

@@ -18,7 +18,7 @@ export interface MemberLife {
   /** Resolves with undefined if the member has no metrics, or ends first. */
   metrics(): Promise<MemberMetrics | undefined>;
   /** Resolves when the member's event loop has answered. It stays open if the member hangs or ends. */
-  ping(): Promise<void>;
+  ping(): Promise<unknown>;
   stop(): void;
   /** Ends the process at once. `ended` then gives this reason. */
   kill(reason: string): void;
@@ -46,11 +46,8 @@ export class MemberProcess implements MemberLife {
   #isUnwanted = false;
   #failure: string | undefined;
   #stderr = '';
-  /** Only one request for metrics is open at a time, so requests don't pile up while a member hangs. */
-  #metrics: Promise<MemberMetrics | undefined> | undefined;
-  #answerMetrics: (metrics: MemberMetrics | undefined) => void = () => {};
-  #ping: Promise<void> | undefined;
-  #answerPing: () => void = () => {};
+  /** Only one request of each kind is open at a time, so requests don't pile up while a member hangs. */
+  readonly #open = new Map<'collect' | 'ping', Array<(metrics?: MemberMetrics) => void>>();
 
   constructor(spec: MemberSpec, household: Household, log: (line: LogLine) => void) {
     // The name is an argument only so that `ps` shows it.
@@ -71,7 +68,7 @@ export class MemberProcess implements MemberLife {
     });
     this.ended = new Promise((resolve) => {
       child.on('close', (code, signal) => {
-        this.#answerMetrics(undefined);
+        this.#answer('collect');
         if (this.#stderr !== '') log({ level: 'warn', text: this.#stderr.trim() });
         resolve(code === 0 || this.#isUnwanted ? undefined : this.#reason(code, signal));
       });
@@ -83,34 +80,29 @@ export class MemberProcess implements MemberLife {
         else if (message.type === 'ready') resolve(message.facts);
         else if (message.type === 'log') log(message);
         else if (message.type === 'failed') this.#failure = message.reason;
-        else if (message.type === 'metrics') this.#answerMetrics(message.metrics);
-        else if (message.type === 'pong') this.#answerPing();
+        else if (message.type === 'metrics') this.#answer('collect', message.metrics);
+        else if (message.type === 'pong') this.#answer('ping');
         else this.stopState = message.state;
       });
     });
   }
 
   metrics(): Promise<MemberMetrics | undefined> {
-    if (!this.#child.connected) return Promise.resolve(undefined);
-    this.#metrics ??= new Promise((resolve) => {
-      this.#answerMetrics = (metrics) => {
-        this.#metrics = undefined;
-        resolve(metrics);
-      };
-      this.#send({ type: 'collect' });
-    });
-    return this.#metrics;
+    return this.#child.connected ? this.#ask('collect') : Promise.resolve(undefined);
   }
 
-  ping(): Promise<void> {
-    this.#ping ??= new Promise((resolve) => {
-      this.#answerPing = () => {
-        this.#ping = undefined;
-        resolve();
-      };
-      this.#send({ type: 'ping' });
-    });
-    return this.#ping;
+  ping(): Promise<unknown> {
+    return this.#ask('ping');
+  }
+
+  #ask(type: 'collect' | 'ping'): Promise<MemberMetrics | undefined> {
+    if (!this.#open.has(type)) this.#send({ type });
+    return new Promise((resolve) => this.#open.set(type, [...(this.#open.get(type) ?? []), resolve]));
+  }
+
+  #answer(type: 'collect' | 'ping', metrics?: MemberMetrics): void {
+    for (const resolve of this.#open.get(type) ?? []) resolve(metrics);
+    this.#open.delete(type);
   }
 
   kill(reason: string): void {

@@ -186,7 +186,7 @@ test('a member that answers again is up again, and a long recovery is no hang', 
   await pass(clock, 600);
   assert.equal(lives.length, 3);
   assert.equal(supervisor.members[0]!.isUp, true);
-  assert.equal(logger.texts().at(-1), 'This is over: a answers again');
+  assert.equal(logger.texts().at(-1), 'Resolved: a answers again');
 });
 
 test('a pause of the supervisor together with its members is no hang', async () => {

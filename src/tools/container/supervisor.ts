@@ -190,7 +190,7 @@ export class Supervisor {
     let open = 0;
     const answered = (): void => {
       if (open > KILL_PINGS || member.life !== life) return;
-      if (member.isHung) logger.info(`This is over: ${name} answers again`);
+      if (member.isHung) logger.info(`Resolved: ${name} answers again`);
       [open, member.isUp, member.isHung] = [0, true, false];
     };
     return clock.every(PING_MS, () => {

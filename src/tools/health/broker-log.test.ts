@@ -71,7 +71,7 @@ test('a sync of more than 500 ms is logged while it runs, and when it is over', 
   await pass(11_000);
   const [begin, end, ...more] = lines('stall', 'slow sync');
   assert.match(begin!, /^A sync of the CommitLog has been running since 1970-01-01T00:00:02.100Z, for 500 ms so far/);
-  assert.match(end!, /^This is over: 1 slow sync from \S+02.100Z to \S+05.\d+Z/);
+  assert.match(end!, /^Resolved: 1 slow sync from \S+02.100Z to \S+05.\d+Z/);
   assert.deepEqual([more, lines('stall', 'dispatch delay'), lines('stall', 'slow write')], [[], [], []]);
 });
 
@@ -95,7 +95,7 @@ test('a slow write is logged, on the event loop and in a thread', async (t) => {
   await pass(2000);
   hold.end();
   await pass(11_000);
-  assert.match(lines('stall', 'slow write')[1]!, /^This is over: 2 slow writes .* lasted 2 s\.$/);
+  assert.match(lines('stall', 'slow write')[1]!, /^Resolved: 2 slow writes .* lasted 2 s\.$/);
 });
 
 test('dispatch that is behind is logged', async (t) => {
@@ -109,7 +109,7 @@ test('dispatch that is behind is logged', async (t) => {
   await pass(11_000);
   assert.match(
     lines('stall', 'dispatch delay').join('\n'),
-    /^Dispatch to the queues has been behind .*\nThis is over: .*$/,
+    /^Dispatch to the queues has been behind .*\nResolved: .*$/,
   );
 });
 
@@ -120,6 +120,6 @@ test('each finding is logged once when it begins, and once when it ends', async 
   await pass(30_000);
   fs.reportedUsedFraction = 0.2;
   await pass(20_000);
-  assert.match(lines('finding', 'disk-nearly-full').join('\n'), /^The disk is 82% full.*\nThis is over: The disk .*$/);
-  assert.deepEqual(lines('finding', 'brief'), ['A. B.', 'This is over: A.']);
+  assert.match(lines('finding', 'disk-nearly-full').join('\n'), /^The disk is 82% full.*\nResolved: The disk .*$/);
+  assert.deepEqual(lines('finding', 'brief'), ['A. B.', 'Resolved: A.']);
 });

@@ -1,7 +1,7 @@
 // What the event loop, its watchdog thread and `gantry profile` share. The thread imports only this file, so that it
 // stays small.
 
-import { readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -53,11 +53,13 @@ const STATES: Readonly<Record<string, string>> = {
   t: 'stopped by a debugger',
 };
 
-/** Returns what the kernel says of each thread, the main thread first. It works only on Linux. */
+/** Returns what the kernel says of each thread but the caller, the main thread first. It works only on Linux. */
 export function threadStates(pid: number): ThreadState[] {
   const read = (id: string, file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'utf8');
   try {
+    const caller = readlinkSync('/proc/thread-self');
     return readdirSync(`/proc/${pid}/task`)
+      .filter((id) => caller !== `${pid}/task/${id}`)
       .sort((a, b) => Number(b === `${pid}`) - Number(a === `${pid}`))
       .map((id) => {
         const [, name = '', letter = ''] = /\((.*)\) (.)/s.exec(read(id, 'stat')) ?? [];

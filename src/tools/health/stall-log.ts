@@ -41,13 +41,13 @@ export class StallLog {
     if (stall.sinceMs !== episode.last.sinceMs) episode.count++;
     if (stall.ms > episode.longest.ms) episode.longest = stall;
     episode.last = stall;
-    if (this.#notedAt - this.#loggedAt >= REMINDER_MS) this.#warn(`This goes on: ${this.#summary()}`);
+    if (this.#notedAt - this.#loggedAt >= REMINDER_MS) this.#warn(`Ongoing: ${this.#summary()}`);
   }
 
   /** Call this regularly, so that the end of an episode is logged. */
   tick(): void {
     if (this.#episode === undefined || this.#clock.monotonic() - this.#notedAt < QUIET_MS) return;
-    this.#logger.info(`This is over: ${this.#summary()}`, { stall: this.#kind });
+    this.#logger.info(`Resolved: ${this.#summary()}`, { stall: this.#kind });
     this.#episode = undefined;
   }
 

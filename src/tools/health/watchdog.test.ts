@@ -35,8 +35,8 @@ test('a blocked event loop is told from a pause of the whole process', () => {
   assert.match(blocked!, /^The event loop was blocked for 3 s from 1970-01-01T00:00:02.250Z, with .* of CPU time/);
   assert.match(paused!, /^The whole process was paused for 5 s from 1970-01-01T00:00:05.500Z/);
   assert.deepEqual(over, [
-    'This is over: 1 event loop stall from 1970-01-01T00:00:02.250Z to 1970-01-01T00:00:05.250Z. It lasted 3 s.',
-    'This is over: 1 process pause from 1970-01-01T00:00:05.500Z to 1970-01-01T00:00:10.500Z. It lasted 5 s.',
+    'Resolved: 1 event loop stall from 1970-01-01T00:00:02.250Z to 1970-01-01T00:00:05.250Z. It lasted 3 s.',
+    'Resolved: 1 process pause from 1970-01-01T00:00:05.500Z to 1970-01-01T00:00:10.500Z. It lasted 5 s.',
   ]);
 });
 
@@ -50,6 +50,6 @@ test('stalls that go on for ten minutes cost a line a minute, and the longest is
   assert.equal(logger.texts('warn').length, 10);
   assert.match(
     logger.texts('info').join(),
-    /^This is over: 200 event loop stalls .* began at \S+00:05:00.250Z and lasted 9 s\.$/,
+    /^Resolved: 200 event loop stalls .* began at \S+00:05:00.250Z and lasted 9 s\.$/,
   );
 });

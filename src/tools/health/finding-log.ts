@@ -1,0 +1,34 @@
+// Logs the findings that `gantry doctor` derives from a broker's snapshot, when they begin and when they end. The
+// standing findings log themselves.
+
+import { type BrokerContext, brokerSnapshot, diagnose, type Finding, groupSnapshots } from '../../broker/index.ts';
+import { type Clock, errorText, guardedLogger, type Logger, withFindings } from '../../common/index.ts';
+
+const DIAGNOSIS_MS = 10_000;
+/** The lag of all groups costs much more than the rest of a diagnosis, so it is renewed only every sixth time. */
+const GROUPS_EVERY = 6;
+
+/** Returns the function that stops the logging. */
+export function logFindings(context: BrokerContext, clock: Clock, logger: Logger): () => void {
+  // These are kept apart from the broker's standing findings, or `doctor` would show each of them twice.
+  let { findings } = withFindings({ ...guardedLogger(logger), findings: undefined }, clock);
+  let groups: Parameters<typeof diagnose>[1];
+  let rounds = 0;
+  const renew = async (): Promise<void> => {
+    if (rounds++ % GROUPS_EVERY === 0) groups = await groupSnapshots(context);
+    const derived = diagnose(await brokerSnapshot(context), groups).filter(({ figures }) => !('subject' in figures));
+    findings?.replace(derived.map((one) => ({ ...one, subject: subjectOf(one) })));
+  };
+  const failed = (error: unknown): void => logger.debug(`no diagnosis: ${errorText(error)}`);
+  const timer = clock.every(DIAGNOSIS_MS, () => void renew().catch(failed));
+  return () => {
+    timer.cancel();
+    // A diagnosis that is under way would report the shutdown as a fault.
+    findings = undefined;
+  };
+}
+
+/** Tells findings with the same id apart. Where `group` comes without a lag, it is only an example. */
+function subjectOf({ figures: { address, folder, group, lag, level, topic }, watermark }: Finding): string {
+  return [watermark, address, folder, level, lag === undefined ? '' : `${group} ${topic}`].join();
+}
