@@ -130,7 +130,7 @@ async function measureAll(): Promise<RowRecord[]> {
 function effortOf({ tableRounds = 1, tableWarmSeconds = 25 }: Partial<Row>): Effort {
   const usual = { rounds: 3, seconds: 10, warmup: 5, jvmWarmSeconds: 30, manyTopics: 2000 };
   const quick = { rounds: 1, seconds: 2, warmup: 1, jvmWarmSeconds: 1, manyTopics: 100 };
-  const forTable = { ...usual, rounds: tableRounds, seconds: 2.5, warmup: 0.5, jvmWarmSeconds: tableWarmSeconds };
+  const forTable = { ...usual, rounds: tableRounds, seconds: 2, warmup: 0.5, jvmWarmSeconds: tableWarmSeconds };
   const against = { ...usual, rounds: 12, seconds: 1.5, warmup: 0.3 };
   const preset = values.quick ? quick : values.table ? forTable : values.against === undefined ? usual : against;
   return {

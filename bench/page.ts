@@ -15,6 +15,7 @@ const CPU: Shown = ['broker CPU µs/msg', ' µs'];
 const P99: Shown = ['p99 ms', ' ms'];
 const PULLED: Shown = ['pulled msg/s', '/s'];
 const PEER = [RATE, CPU, ['peak own memory MB', ' MB']] as const;
+const GROUP = [RATE, ['CPU of all brokers µs/msg', ' µs']] as const;
 const FIRST_SEND: Shown = ['first send ms', ' ms'];
 
 /** A line of the table is a heading, or names a result, says what it is, and lists the figures to show. */
@@ -26,6 +27,15 @@ const LINES: ReadonlyArray<string | readonly [name: string, what: string, ...Sho
   ['4k', '8 × 64, 4 KiB', RATE, CPU],
   ['64k', '8 × 8, 64 KiB', RATE, CPU],
   ['pull-4k', 'pulls of 32 × 4 KiB', PULLED, CPU],
+  'As production runs it: TLS, ACL, three replicas, producers and consumers',
+  ['production', '16 × 16, 1 KiB; CPU of all brokers', ...GROUP],
+  ['production-bucket', 'the same, and Gantry has a bucket', ...GROUP],
+  'What a feature costs the sends, 8 × 64 with keys',
+  ['acl-128', 'ACL, 128 B', RATE, CPU],
+  ['acl-1024', 'ACL, 1 KiB', RATE, CPU],
+  ['tls-128', 'TLS, 128 B', RATE, CPU],
+  ['tls-1024', 'TLS, 1 KiB', RATE, CPU],
+  ['bucket-1024', 'a bucket on the same disk, 1 KiB', RATE, CPU],
   'Producers and consumers at once',
   ['mixed', 'highest rate with an end-to-end p99 below 20 ms', ['rate', '/s']],
   ['mixed-sync', 'the same with SYNC_FLUSH', ['rate', '/s']],
@@ -87,7 +97,7 @@ export function writePage(record: RunRecord, docs: string): void {
 }
 
 export function pageTable({ machine, rows }: RunRecord): string {
-  const lines = ['| row | what | Java 5.5.0 | Gantry | Gantry ÷ Java | limit or peer | Gantry ÷ that |'];
+  const lines = ['| row | what | Java 5.5.0 | Gantry | Gantry ÷ Java | compared with | Gantry ÷ that |'];
   lines.push('|---|---|---:|---:|---:|---:|---:|');
   let heading: string | undefined;
   for (const entry of LINES) {

@@ -67,56 +67,59 @@ function tableRows(tableRounds: number, ...names: string[]): Row[] {
 function mixedRow(name: string, setup: Setup, how: string): Row {
   const title = `producers and consumers, ${how}: the highest rate with an end-to-end p99 below 20 ms`;
   const run: Row['run'] = (d) => measureMixed({ name, title, java: [], gantry: [] }, d.brokers, d.effort, d.say);
-  return { name, setup, tableRounds: 1, run };
+  return { name, setup, run };
 }
 
 function clientRow(protocol: 'remoting' | 'grpc', setup: Setup): Row {
   const run: Row['run'] = (d) => measureClients(protocol, d.brokers, d.base, d.effort, d.say);
-  return { name: `client-${protocol}`, setup, tableRounds: 2, run };
+  return { name: `client-${protocol}`, setup, run };
+}
+
+function featureRow(name: string): Row {
+  return { name, run: (deps) => measureFeature(FEATURES.find((feature) => feature.name === name)!, deps) };
 }
 
 function restartEffort({ effort, isQuick }: RowDependencies): RestartEffort {
   return { rounds: effort.rounds, bytes: isQuick ? 2e8 : 1.7e9, topics: isQuick ? 100 : 2500 };
 }
 
-/** Rows with the same setup follow each other where they can, so that few stores are on the disk at once. */
+/** Rows with the same setup follow each other, so that a JVM is warmed up once and few stores are on the disk. */
 const TABLE: readonly Row[] = [
-  { ...tableRows(3, '64x1')[0]!, tableWarmSeconds: 50 },
-  ...tableRows(3, '1000x1', '1x1'),
-  mixedRow('mixed', 'async', 'async flush'),
-  clientRow('remoting', 'async'),
-  {
-    name: 'backlog',
-    setup: 'async',
-    tableRounds: 2,
-    run: (d) => measureBacklog(d.brokers, d.isQuick ? 50_000 : 1_000_000, d.effort, d.say),
-  },
+  { ...tableRows(3, '64x1')[0]!, tableWarmSeconds: 45 },
+  ...tableRows(3, '1000x1', '1x1', 'send'),
+  ...tableRows(2, 'batch', 'pull', 'pop'),
+  { ...mixedRow('mixed', 'async', 'async flush'), tableRounds: 1 },
+  { ...clientRow('remoting', 'async'), tableRounds: 2 },
   ...tableRows(3, 'pull-4k', '4k', '64k'),
-  { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
-  { name: 'kafka', tableRounds: 2, tableWarmSeconds: 50, run: (d) => measurePeer(KAFKA, d) },
-  mixedRow('mixed-sync', 'sync', 'sync flush'),
-  ...tableRows(2, 'sync-8x64', 'sync-1x1'),
-  mixedRow('mixed-replica', 'replica', 'a synchronous slave'),
-  ...tableRows(2, 'replica-sync'),
-  clientRow('grpc', 'grpc'),
-  { name: 'grpc', setup: 'grpc', tableRounds: 1, run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
-  ...tableRows(2, 'send', 'send-keys', 'batch', 'pull', 'pop', 'transactions'),
+  { name: 'production', tableRounds: 3, tableWarmSeconds: 60, run: measureProduction },
+  ...['acl', 'tls', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
   { name: 'start', tableRounds: 1, run: measureStarts },
-  { name: 'restart', tableRounds: 1, run: (d) => measureRestart(d.systems, d.base, restartEffort(d), d.say) },
-  {
-    name: 'replication',
-    tableRounds: 1,
-    run: (d) => measureReplication(d.systems, d.base, { ...d.effort, behindBytes: d.isQuick ? 2e8 : 1e9 }, d.say),
-  },
+  { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
+  { name: 'grpc', setup: 'grpc', tableRounds: 1, run: (d) => measureGrpc(d.brokers, d.effort, d.say) },
   { name: 'failover', tableRounds: 1, run: (d) => measureFailover(d.systems, d.base, d.effort.rounds, d.say) },
-  { name: 'dledger', tableRounds: 1, run: (d) => measureDLedger(d.systems, d.base, d.effort, d.say) },
+  { name: 'kafka', tableRounds: 2, tableWarmSeconds: 30, run: (d) => measurePeer(KAFKA, d) },
 ];
+
+const isInTable = ({ name }: { name: string }): boolean => TABLE.some((row) => row.name === name);
 
 export const ROWS: readonly Row[] = [
   ...TABLE,
-  ...workloads.filter(({ name }) => !TABLE.some((row) => row.name === name)).map(workloadRow),
-  { name: 'production', run: measureProduction },
-  ...FEATURES.map((feature): Row => ({ name: feature.name, run: (d) => measureFeature(feature, d) })),
+  ...workloads.filter((workload) => !isInTable(workload)).map(workloadRow),
+  ...FEATURES.filter((feature) => !isInTable(feature)).map(({ name }) => featureRow(name)),
+  {
+    name: 'backlog',
+    setup: 'async',
+    run: (d) => measureBacklog(d.brokers, d.isQuick ? 50_000 : 1_000_000, d.effort, d.say),
+  },
+  mixedRow('mixed-sync', 'sync', 'sync flush'),
+  mixedRow('mixed-replica', 'replica', 'a synchronous slave'),
+  clientRow('grpc', 'grpc'),
+  { name: 'restart', run: (d) => measureRestart(d.systems, d.base, restartEffort(d), d.say) },
+  {
+    name: 'replication',
+    run: (d) => measureReplication(d.systems, d.base, { ...d.effort, behindBytes: d.isQuick ? 2e8 : 1e9 }, d.say),
+  },
+  { name: 'dledger', run: (d) => measureDLedger(d.systems, d.base, d.effort, d.say) },
   { name: 'queues', run: (d) => measureQueues(d.base, restartEffort(d), d.say) },
   {
     name: 'light-queues',
