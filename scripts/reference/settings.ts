@@ -20,8 +20,9 @@ const FILES: ReadonlyArray<[string, readonly SettingTable[]]> = [
 const shown = (value: Setting['default']): string => (value === null || value === '' ? 'none' : `\`${value}\``);
 
 function rowOf({ key, text, type, min, max, unit, rocketmq, live, fixed, guard, default: initial }: Setting): string[] {
-  const parts = [plain(text)];
-  if (typeof type !== 'string') parts.push(`One of ${type.filter((name) => guard?.passes(name) ?? true).join(', ')}.`);
+  // One value of gantryDamagedRecord would read as a word of the sentence.
+  const parts = [plain(text.replace(' cut ', ' `cut` '))];
+  if (typeof type !== 'string') parts.push(`One of ${type.filter((name) => guard?.passes(name) ?? true).map(shown).join(', ')}.`);
   else if (max !== undefined) parts.push(min === undefined ? `At most ${max}.` : `From ${min} to ${max}.`);
   else if (min !== undefined && min > 1) parts.push(`At least ${min}.`);
   if (rocketmq !== undefined) parts.push(`RocketMQ's default: ${shown(rocketmq)}.`);
