@@ -5,7 +5,7 @@ import { closeSync, fstatSync, openSync, readFileSync, readSync, writeFileSync }
 import { release } from 'node:os';
 import { BROKER_TABLES, NAMESRV_TABLES, PROXY_TABLES, parseProperties } from '../common/config/index.ts';
 import { BUILD, buildText, errorText } from '../common/index.ts';
-import type { Survey } from '../survey/index.ts';
+import type { ControllerState, Survey } from '../survey/index.ts';
 import { readSettingsFile } from './server-settings.ts';
 
 const MAX_LOG_LINES = 1000;
@@ -19,6 +19,8 @@ const SECRET_NAME = /passw|secret(?!sKeyFile)|credentials?$|token|access_?key/i;
 /** Matches a secret that follows its name in a text, and the password in a URL. */
 const SECRET_IN_TEXT =
   /(?<=(?:password|secret(?:_?access)?_?key|token|signature)\\?"?(?:=|: ?(?=\\?"))\\?"?)[^\s"\\&]+|(?<=:\/\/[^\s/:]*:)[^\s/]+(?=@)/gi;
+
+type Server = Pick<ControllerState, 'address' | 'error' | 'settings'>;
 
 export interface ReportOptions {
   report: string;
@@ -37,7 +39,9 @@ export function writeReport(options: ReportOptions, diagnoses: unknown, survey?:
         return [key, HIDDEN];
       }),
     );
-  const { configFile } = options;
+  const describe = ({ address, error, settings }: Server): object => ({ address, error, settings: hide(settings) });
+  const readFile = (path: string): object =>
+    hide(parseProperties(readSettingsFile(path).text, path).map(({ key, value }) => [key, value]));
   const others = [...(survey?.nameServers ?? []), ...(survey?.controllers.flatMap(({ members }) => members) ?? [])];
   const report = {
     time: new Date().toISOString(),
@@ -48,18 +52,9 @@ export function writeReport(options: ReportOptions, diagnoses: unknown, survey?:
     },
     diagnoses,
     environment: hide(Object.entries(process.env).filter(([name]) => /^(GANTRY|ROCKETMQ|NAMESRV|AWS)_/.test(name))),
-    configFile:
-      configFile &&
-      orError(() =>
-        hide(parseProperties(readSettingsFile(configFile).text, configFile).map(({ key, value }) => [key, value])),
-      ),
-    brokers: survey?.members.map(({ address, error, settings, report: own }) => ({
-      address,
-      error,
-      state: own?.broker,
-      settings: hide(settings),
-    })),
-    otherServers: others.map(({ address, error, settings }) => ({ address, error, settings: hide(settings) })),
+    configFile: options.configFile && orError(() => readFile(options.configFile!)),
+    brokers: survey?.members.map((member) => ({ ...describe(member), state: member.report?.broker })),
+    otherServers: others.map(describe),
     log: orError(() => endOfLog(options.log).trimEnd().split('\n').slice(-MAX_LOG_LINES)),
   };
   // A very short value would also match ordinary words.

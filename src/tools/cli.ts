@@ -6,16 +6,13 @@ import { BUILD, buildText } from '../common/index.ts';
 import { addAcl } from './commands/acl.ts';
 import { addBackup } from './commands/backup.ts';
 import { addBench } from './commands/bench.ts';
-import { addBroker } from './commands/broker.ts';
 import { addCapacity } from './commands/capacity.ts';
 import { addCluster } from './commands/cluster.ts';
 import { addCompletion } from './commands/completion.ts';
 import { addConfig } from './commands/config.ts';
 import { addConsume } from './commands/consume.ts';
-import { addContainer } from './commands/container.ts';
-import { addController } from './commands/controller.ts';
 import { addControllers } from './commands/controllers.ts';
-import { addDeadLetters } from './commands/dead-letters.ts';
+import { addDeadLetters, addReplay } from './commands/dead-letters.ts';
 import { addDoctor } from './commands/doctor.ts';
 import { addFigures } from './commands/figures.ts';
 import { addFind } from './commands/find.ts';
@@ -27,14 +24,13 @@ import { addMaintain } from './commands/maintain.ts';
 import { addMigrate } from './commands/migrate.ts';
 import { addMqadminNames, isMqadminName } from './commands/mqadmin-names.ts';
 import { addKv, addWrites } from './commands/name-server-tables.ts';
-import { addNamesrv } from './commands/namesrv.ts';
 import { addProduce } from './commands/produce.ts';
 import { addProfile } from './commands/profile.ts';
 import { addProxy } from './commands/proxy.ts';
-import { addReplay } from './commands/replay.ts';
 import { addReplicas } from './commands/replicas.ts';
 import { addReset } from './commands/reset.ts';
 import { addRestore } from './commands/restore.ts';
+import { addServers } from './commands/servers.ts';
 import { addStart } from './commands/start.ts';
 import { addStatus } from './commands/status.ts';
 import { addStore } from './commands/store/index.ts';
@@ -62,7 +58,7 @@ const COMMANDS: Readonly<Record<string, ReadonlyArray<(program: Command, ends: E
     addDeadLetters,
     addConfig,
   ],
-  'Servers:': [addNamesrv, addBroker, addProxy, addController, addContainer],
+  'Servers:': [addServers, addProxy],
   'Messages:': [addTrace, addReplay, addTransactions],
   'Access:': [addUsers, addAcl],
   'Cluster:': [addCluster, addReplicas, addControllers, addWrites, addKv],

@@ -6,7 +6,7 @@ import type { Cluster, ClusterOptions } from '../cluster.ts';
 import { type Column, print, printJson, safeText, table } from '../output/index.ts';
 import { clientCommand, type Help } from './frame.ts';
 
-export { pointInTime, timeSpan, wholeSeconds, zeroOrMore } from './store/options.ts';
+export { durationOption, pointInTime, timeSpan, wholeSeconds, zeroOrMore } from './store/options.ts';
 export type { Cluster, ClusterOptions };
 
 export function clusterCommand(

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { type ClusterOptions, timeSpan, withTarget } from './cluster-command.ts';
+import { type ClusterOptions, durationOption, timeSpan, withTarget } from './cluster-command.ts';
 import { clientCommand } from './frame.ts';
 
 export interface DrainOptions {
@@ -13,33 +13,21 @@ export interface DrainOptions {
 }
 
 export function addDrain(cluster: Command): void {
-  const drain = clientCommand(
-    cluster,
-    'drain',
-    'Move producers off a broker, and wait until it may go. Without --yes it is a preview.',
-    {
-      notes: 'The broker keeps the drain, also over a restart or a failover. Ctrl-C only ends the waiting.',
-      failsIf: 'the drain was refused, or has not ended within --timeout',
-      examples: [
-        'gantry cluster drain -b broker-b',
-        'gantry cluster drain -b broker-b --yes --ignore old-group',
-        'gantry cluster drain -b broker-b --undo',
-      ],
-    },
-  );
+  const drain = clientCommand(cluster, 'drain', 'Move producers off a broker, and wait until it may go.', {
+    notes: 'The broker keeps the drain, also over a restart or a failover. Ctrl-C only ends the waiting.',
+    failsIf: 'the drain was refused, or has not ended within --timeout',
+    examples: [
+      'gantry cluster drain -b broker-b',
+      'gantry cluster drain -b broker-b --yes --ignore old-group',
+      'gantry cluster drain -b broker-b --undo',
+    ],
+  });
   withTarget(drain)
-    .option('--yes', 'begin the drain, or continue waiting for it')
+    .option('--yes', 'begin the drain, or continue waiting for it; without it this is a preview')
     .addOption(new Option('--undo', 'end the drain, so that producers come back').conflicts('yes'))
     .option('--force', 'also if no other broker takes sends for some of its topics')
-    .addOption(
-      new Option('--grace <duration>', 'take sends for this long, while clients have old routes')
-        .argParser(timeSpan)
-        .default(60_000, '60s'),
-    )
-    .option('--ignore <name>', 'do not wait for this row; may be repeated', (name, names: string[] = []) => [
-      ...names,
-      name,
-    ])
+    .addOption(durationOption('--grace', 'take sends for this long, while clients have old routes', '60s'))
+    .option('--ignore <name>', 'do not wait for this row; may be repeated', (one, all: string[] = []) => [...all, one])
     .option('--timeout <duration>', 'wait at most this long; the drain continues', timeSpan)
     .option('--no-wait', 'return as soon as the drain has begun')
     .action(async (released: string | undefined, { broker, ...options }: DrainOptions & ClusterOptions) => {

@@ -1,5 +1,5 @@
-import { type Command, Option } from 'commander';
-import { clusterCommand, onCluster, timeSpan } from './cluster-command.ts';
+import type { Command } from 'commander';
+import { clusterCommand, durationOption, onCluster, timeSpan } from './cluster-command.ts';
 
 export interface HandoverOptions {
   yes?: boolean;
@@ -11,28 +11,17 @@ export interface HandoverOptions {
 }
 
 export function addHandover(cluster: Command): void {
-  const span = (flags: string, description: string, byDefault: string): Option =>
-    new Option(flags, description).argParser(timeSpan).default(timeSpan(byDefault), byDefault);
-  clusterCommand(
-    cluster,
-    'handover',
-    'Move a master to a slave without a failed send. Without --yes it is a preview.',
-    {
-      notes: `The master holds requests for a moment, and then forwards them for clients that have an old route. When the
+  clusterCommand(cluster, 'handover', 'Move a master to a slave without a failed send.', {
+    notes: `The master holds requests for a moment, and then forwards them for clients that have an old route. When the
 command ends with 0, the broker may be stopped. On a slave there is nothing to do, which counts as done.`,
-      failsIf: 'the master has not moved, clients still send to the former one, or --wait-for-replicas has run out',
-      examples: ['gantry cluster handover -b broker-a', 'gantry cluster handover -b 127.0.0.1:10911 --yes'],
-    },
-  )
+    failsIf: 'the master has not moved, clients still send to the former one, or --wait-for-replicas has run out',
+    examples: ['gantry cluster handover -b broker-a', 'gantry cluster handover -b 127.0.0.1:10911 --yes'],
+  })
     .option('--yes', 'move the master; without it this is a preview')
     .option('--to <replica>', 'the id or host:port of the successor (default: the first that is in sync)')
-    .addOption(
-      span('--hold <duration>', 'give up if the successor lacks something after requests waited so long', '1500ms'),
-    )
-    .addOption(
-      span('--linger <duration>', 'wait this long afterwards, until the routes of clients have expired', '35s'),
-    )
-    .addOption(span('--timeout <duration>', 'wait this long for a successor, and again for late senders', '30s'))
+    .addOption(durationOption('--hold', 'abort if the successor has not caught up in this time', '1500ms'))
+    .addOption(durationOption('--linger', 'wait this long afterwards, until old routes have expired', '35s'))
+    .addOption(durationOption('--timeout', 'wait this long for a successor, and again for late senders', '30s'))
     .option(
       '--wait-for-replicas <duration>',
       'wait up to this long while the group would take no sends without this broker',

@@ -4,11 +4,9 @@ import type { Command } from 'commander';
 import { addDrain } from './cluster-drain.ts';
 import { addHandover } from './cluster-handover.ts';
 import { addInit } from './cluster-init.ts';
-import { command, type Ends } from './frame.ts';
+import { command } from './frame.ts';
 
-const SUB_COMMANDS: ReadonlyArray<(cluster: Command, ends: Ends) => void> = [addInit, addDrain, addHandover];
-
-export function addCluster(program: Command, ends: Ends): void {
+export function addCluster(program: Command): void {
   const cluster = command(program, 'cluster', 'Set up a replicated cluster, and change it while it runs.');
-  for (const add of SUB_COMMANDS) add(cluster, ends);
+  for (const add of [addInit, addDrain, addHandover]) add(cluster);
 }

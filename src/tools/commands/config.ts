@@ -16,16 +16,12 @@ export function addConfig(program: Command): void {
   const getCommand = clusterCommand(config, 'get [key]', 'Print one or all settings of running brokers.', {
     examples: ['gantry config get fileReservedTime', 'gantry config get --namesrv'],
   }).action(onCluster(get));
-  const setCommand = clusterCommand(
-    config,
-    'set <key> <value>',
-    'Change a setting of running masters, or of the broker at -b host:port.',
-    {
-      notes: `The broker changes that one line of its file. Exit code 0 means that the value is in force.
+  const setCommand = clusterCommand(config, 'set <key> <value>', 'Change a setting of running masters.', {
+    notes: `With -b host:port it changes that broker alone, also a slave.
+The broker changes that one line of its file. Exit code 0 means that the value is in force.
 A setting that only a start reads is saved too, but the exit code is 1 unless you pass --next-start.`,
-      examples: ['gantry config set fileReservedTime 168', 'gantry config set flushDiskType SYNC_FLUSH --next-start'],
-    },
-  )
+    examples: ['gantry config set fileReservedTime 168', 'gantry config set flushDiskType SYNC_FLUSH --next-start'],
+  })
     .option('--next-start', 'succeed also if the value is only saved for the next start')
     .action(onCluster(set));
   for (const one of [getCommand, setCommand]) {
@@ -34,16 +30,11 @@ A setting that only a start reads is saved too, but the exit code is 1 unless yo
       .addOption(new Option('--namesrv', 'the settings of the name servers instead').conflicts(['broker', 'cluster']))
       .addOption(controller.conflicts(['broker', 'cluster', 'namesrv']));
   }
-  clientCommand(
-    config,
-    'explain',
-    'Say what a setting means, its value, where that comes from, and whether it can be changed.',
-    {
-      notes: 'The value is that of the running masters, or with -c that of the file.',
-      failsIf: 'the setting is unknown',
-      examples: ['gantry config explain flushDiskType', 'gantry config explain fileReservedTime -c broker.conf --json'],
-    },
-  )
+  clientCommand(config, 'explain', 'Explain a setting: its meaning, value, origin, and whether it can change.', {
+    notes: 'The value is that of the running masters, or with -c that of the file.',
+    failsIf: 'the setting is unknown',
+    examples: ['gantry config explain flushDiskType', 'gantry config explain fileReservedTime -c broker.conf --json'],
+  })
     .argument('<key>', 'the setting')
     .option('-c, --configFile <file>', "read RocketMQ's configuration file")
     .option('-b, --broker <broker>', 'ask only this broker: its name, or host:port')

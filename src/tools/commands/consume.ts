@@ -15,10 +15,7 @@ export function addConsume(program: Command, ends: Ends): void {
   })
     .usage('<topic> --group <group> [options]')
     .argument('<topic>', 'topic to read')
-    .option(
-      '--group <group>',
-      'required: the consumer group; its members share the messages, and it continues where it stopped',
-    )
+    .option('--group <group>', 'required: the consumer group, which continues where it stopped')
     .option('--from-start', 'let a new group begin with the first message; otherwise it begins with the next')
     .option('--tags <expression>', 'only messages with these tags: "a || b"')
     .option('--count <n>', 'end after so many messages', wholeNumber)

@@ -4,8 +4,7 @@ import { DLQ_GROUP_TOPIC_PREFIX, dlqTopic, isDeadLetterTopic } from '../../proto
 import { quietLogger } from '../client-side.ts';
 import { printMessages } from '../output/messages.ts';
 import { type Cluster, clusterCommand, figure, onCluster, printRows, sumOf } from './cluster-command.ts';
-import { command, type Ends, wholeNumber } from './frame.ts';
-import { addReplay } from './replay.ts';
+import { clientCommand, command, type Ends, wholeNumber } from './frame.ts';
 import { topicSizes, topicsAt } from './topics.ts';
 
 export function addDeadLetters(program: Command, ends: Ends): void {
@@ -19,6 +18,24 @@ export function addDeadLetters(program: Command, ends: Ends): void {
     .option('--count <n>', 'how many', wholeNumber, 20)
     .action(onCluster(read));
   addReplay(dead, ends);
+}
+
+/** `gantry replay` is the released spelling of `gantry dead-letters replay`. */
+export function addReplay(parent: Command, ends: Ends): void {
+  const help = {
+    notes: `Dead letters stay where they are, and the next replay begins after those that were sent.
+A group that consumes in order, or that pops without retries, gets them only with --to.`,
+    failsIf: 'a dead letter could not be sent',
+    examples: ['gantry dead-letters replay GID_orders', 'gantry dead-letters replay GID_orders --to orders --count 10'],
+    json: 'print results as lines of JSON',
+  };
+  const description = 'Send the dead letters of a consumer group again, with their ids and keys.';
+  clientCommand(parent, 'replay', description, help, parent.parent === null)
+    .argument('<group>', 'the consumer group that failed to process them')
+    .option('--to <topic>', 'send them to this topic, for all its groups; otherwise only to the group itself')
+    .option('--count <n>', 'end after so many messages', wholeNumber)
+    .option('--quiet', 'print no results')
+    .action(async (group: string, options) => ends(await (await import('../replay.ts')).replay(group, options)));
 }
 
 async function list(cluster: Cluster): Promise<void> {

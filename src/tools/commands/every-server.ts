@@ -66,6 +66,18 @@ export async function brokersToChange(cluster: Cluster): Promise<string[]> {
   return addresses;
 }
 
+/** Prints the rows of the servers that have answered, and then fails if one has not. */
+export function printAnswers<Row>(
+  cluster: Cluster,
+  result: Answers<readonly Row[]>,
+  ifNone: string,
+  columns: readonly Column<Row>[],
+): void {
+  const rows = result.answers.flatMap(({ value }) => value);
+  if (result.answers.length > 0) printRows(cluster, rows, ifNone, columns);
+  expectAll(result);
+}
+
 /** Prints the rows of all servers. Equal rows are merged, and the column ON names the servers that have the row. */
 export function printMerged<Row extends object>(
   cluster: Cluster,

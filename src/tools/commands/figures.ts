@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { type Cluster, clusterCommand, onCluster, printRows } from './cluster-command.ts';
-import { askAll, expectAll } from './every-server.ts';
+import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
+import { askAll, printAnswers } from './every-server.ts';
 
 export function addFigures(program: Command): void {
   clusterCommand(program, 'stats [word]', 'Print the counters of brokers, or those with this word in their name.', {
@@ -17,17 +17,9 @@ async function figures(cluster: Cluster, word: string | undefined): Promise<void
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, value]) => ({ address, name, value })),
   );
-  if (found.answers.length > 0) {
-    printRows(
-      cluster,
-      found.answers.flatMap(({ value }) => value),
-      'No counter has such a name.',
-      [
-        { title: 'BROKER', text: (row) => row.address },
-        { title: 'COUNTER', text: (row) => row.name },
-        { title: 'VALUE', text: (row) => row.value },
-      ],
-    );
-  }
-  expectAll(found);
+  printAnswers(cluster, found, 'No counter has such a name.', [
+    { title: 'BROKER', text: (row) => row.address },
+    { title: 'COUNTER', text: (row) => row.name },
+    { title: 'VALUE', text: (row) => row.value },
+  ]);
 }

@@ -13,7 +13,7 @@ import {
   withTarget,
 } from './cluster-command.ts';
 import { type ControllerOption, controllerCommand } from './controllers.ts';
-import { askAll, expectAll } from './every-server.ts';
+import { askAll, printAnswers } from './every-server.ts';
 import { command, renamed } from './frame.ts';
 
 interface SlaveConnection {
@@ -134,21 +134,13 @@ async function progress(cluster: Cluster): Promise<void> {
       inSync,
     }));
   });
-  if (found.answers.length > 0) {
-    printRows(
-      cluster,
-      found.answers.flatMap(({ value }) => value),
-      'No slave is connected.',
-      [
-        { title: 'MASTER', text: (row) => row.master },
-        { title: 'SLAVE', text: (row) => row.slave },
-        figure('COPIED TO', (row) => row.slaveAckOffset),
-        figure('BYTES BEHIND', (row) => row.behindBytes),
-        { title: 'IN SYNC', text: (row) => yesOrNo(row.inSync) },
-      ],
-    );
-  }
-  expectAll(found);
+  printAnswers(cluster, found, 'No slave is connected.', [
+    { title: 'MASTER', text: (row) => row.master },
+    { title: 'SLAVE', text: (row) => row.slave },
+    figure('COPIED TO', (row) => row.slaveAckOffset),
+    figure('BYTES BEHIND', (row) => row.behindBytes),
+    { title: 'IN SYNC', text: (row) => yesOrNo(row.inSync) },
+  ]);
 }
 
 async function epochs(cluster: Cluster): Promise<void> {
@@ -162,20 +154,12 @@ async function epochs(cluster: Cluster): Promise<void> {
       endOffset: epochList[i + 1]?.startOffset ?? maxOffset,
     }));
   });
-  if (found.answers.length > 0) {
-    printRows(
-      cluster,
-      found.answers.flatMap(({ value }) => value),
-      'No epochs yet.',
-      [
-        { title: 'BROKER', text: (row) => row.address },
-        figure('EPOCH', (row) => row.epoch),
-        figure('FROM', (row) => row.startOffset),
-        figure('TO', (row) => row.endOffset),
-      ],
-    );
-  }
-  expectAll(found);
+  printAnswers(cluster, found, 'No epochs yet.', [
+    { title: 'BROKER', text: (row) => row.address },
+    figure('EPOCH', (row) => row.epoch),
+    figure('FROM', (row) => row.startOffset),
+    figure('TO', (row) => row.endOffset),
+  ]);
 }
 
 async function elect(cluster: Cluster, brokerName: string, options: ControllerOption, ids: string[]): Promise<void> {

@@ -15,20 +15,10 @@ AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
   })
     .argument('<directory>', 'a new or empty directory, or one in which a restore was interrupted')
     .option('--from <url>', 's3://NAME/PREFIX or file:///DIRECTORY (default: gantryBucket of -c)')
-    .option(
-      '--until <time>',
-      'restore the store as it was then: 2026-01-31T08:15Z, 10m (ago), or milliseconds',
-      pointInTime,
-    )
-    .option(
-      '-c, --configFile <file>',
-      'the broker.conf of the broker that will run on it (default: what the backup says)',
-    )
+    .option('--until <time>', 'restore the store as it was then: 2026-01-31T08:15Z, or 10m (ago)', pointInTime)
+    .option('-c, --configFile <file>', "the broker.conf that will run on it (default: the backup's settings)")
     .option('--recent', 'fetch only the newest part of the log; the broker reads the rest from the bucket')
-    .option(
-      '--rehearse',
-      'only try the backup out: a broker on this store reads from the bucket, but never writes to it',
-    )
+    .option('--rehearse', 'only try the backup out: a broker on this store reads the bucket, but never writes to it')
     .option(
       '--log-start <offset>',
       'leave out the log before this physical offset, to get around corruption',
@@ -41,8 +31,5 @@ AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, in ~/.aws, or of the pod's role.`,
     )
     .option('--secrets-key <file>', 'the key that has sealed the users (default: gantryBucketSecretsKeyFile of -c)')
     .option('--without-users', 'leave out the users and their passwords, for example because that key is lost')
-    .action(async (directory: string, options) => {
-      const { restore } = await import('../store/restore.ts');
-      await restore(directory, options);
-    });
+    .action(async (directory: string, options) => (await import('../store/restore.ts')).restore(directory, options));
 }

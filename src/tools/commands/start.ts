@@ -13,11 +13,7 @@ export function addStart(program: Command, ends: Ends): void {
     .option('--brokers <count>', 'run this many brokers, each on its own core; auto: one for each core', (text) =>
       text === 'auto' ? text : wholeNumber(text),
     )
-    .option(
-      '--replicas <count>',
-      'keep this many copies of each broker, and elect a new master if one fails',
-      wholeNumber,
-    )
+    .option('--replicas <count>', 'keep this many copies of each broker, with automatic failover', wholeNumber)
     .option('--namesrv-port <port>', 'port of the name server (default: 9876)')
     .option('--namesrv-config <file>', "read RocketMQ's configuration file of a name server")
     .option('--proxy-port <port>', 'port for gRPC clients (default: 8081)')

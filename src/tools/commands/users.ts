@@ -54,15 +54,10 @@ export function addUsers(program: Command): void {
   clusterCommand(users, 'delete <user>', 'Delete a user with its ACL.', { examples: ['gantry users delete shop'] })
     .alias('remove')
     .action(onCluster(remove));
-  clusterCommand(
-    users,
-    'copy <host:port>',
-    'Copy all users with their passwords and ACLs from this broker to others.',
-    {
-      notes: 'It takes a super user. Users and entries that only the other brokers have are kept.',
-      examples: ['gantry users copy 10.0.0.1:10911 -b broker-c'],
-    },
-  ).action(onCluster(copy));
+  clusterCommand(users, 'copy <host:port>', 'Copy users, passwords and ACLs from this broker to others.', {
+    notes: 'It takes a super user. Users and entries that only the other brokers have are kept.',
+    examples: ['gantry users copy 10.0.0.1:10911 -b broker-c'],
+  }).action(onCluster(copy));
 }
 
 function userCommand(parent: Command, name: string, description: string, examples: string[]): Command {

@@ -4,43 +4,30 @@ import { type Command, Option } from 'commander';
 import { clientCommand, yesOption } from '../frame.ts';
 import { pointInTime, storeCommand, withSettings, withStoreOptions } from './options.ts';
 
-export const CHANGING: ReadonlyArray<(store: Command) => void> = [
-  addRepair,
-  addRebuild,
-  addUndo,
-  addImport,
-  addConvert,
-  addMigrate,
-];
-
-function addRepair(parent: Command): void {
-  withSettings(
-    storeCommand(parent, 'repair', 'Repair a corrupt store. The broker must be stopped.', {
-      notes: `With neither --dry-run nor --yes, it only moves corrupt queues, index and timer files to
+export function addChanging(parent: Command): void {
+  storeCommand(parent, 'repair', 'Repair a corrupt store. The broker must be stopped.', {
+    notes: `With neither --dry-run nor --yes, it only moves corrupt queues, index and timer files to
 gantry/derived-damaged, and Gantry's next start builds them again. gantry store undo takes any repair back.`,
-      failsIf: 'something is still corrupt',
-      examples: ['gantry store repair ~/store --dry-run', 'gantry store repair ~/store --skip-damaged --yes'],
-    }),
-  )
+    failsIf: 'something is still corrupt',
+    examples: ['gantry store repair ~/store --dry-run', 'gantry store repair ~/store --skip-damaged --yes'],
+    shared: withSettings,
+  })
     .addOption(new Option('--dry-run', 'show the steps, and change nothing').conflicts('yes'))
     .addOption(yesOption('make all steps; Gantry and Java brokers can then start on the store'))
     .option('--skip-damaged', 'replace corrupt records inside the log; their messages are lost')
     .action(async (directory: string, options) => (await import('../../store/repair.ts')).repair(directory, options));
-}
 
-function addRebuild(parent: Command): void {
-  withSettings(
-    storeCommand(parent, 'rebuild', 'Build queues, index, timer or consumer offsets from the log.', {
-      notes: `The default is --queues --index. New files are built beside the old ones, then swapped.
+  storeCommand(parent, 'rebuild', 'Build queues, index, timer or consumer offsets from the log.', {
+    notes: `The default is --queues --index. New files are built beside the old ones, then swapped.
 The broker must be stopped for --yes.`,
-      failsIf: 'the log is corrupt, or the store is in use',
-      examples: [
-        'gantry store rebuild ~/store --yes',
-        'gantry store rebuild ~/store --queues --to /tmp/rebuilt',
-        'gantry store rebuild ~/store --offsets --reader orders@billing --since 1h --yes',
-      ],
-    }),
-  )
+    failsIf: 'the log is corrupt, or the store is in use',
+    examples: [
+      'gantry store rebuild ~/store --yes',
+      'gantry store rebuild ~/store --queues --to /tmp/rebuilt',
+      'gantry store rebuild ~/store --offsets --reader orders@billing --since 1h --yes',
+    ],
+    shared: withSettings,
+  })
     .option('--queues', 'the queues')
     .option('--index', 'the index of keys')
     .option('--timer', 'timer log and wheel')
@@ -52,9 +39,7 @@ The broker must be stopped for --yes.`,
     .action(async (directory: string, options) =>
       (await import('../../store/rebuild.ts')).rebuildStore(directory, options),
     );
-}
 
-function addUndo(parent: Command): void {
   storeCommand(parent, 'undo', 'Take back the last repair, rebuild or import.', {
     notes: 'This works until a broker has used the store. Repeat it to take back earlier changes.',
     failsIf: 'there is nothing that can be undone',
@@ -62,42 +47,34 @@ function addUndo(parent: Command): void {
   })
     .addOption(yesOption())
     .action(async (directory: string, options) => (await import('../../store/undo.ts')).undo(directory, options));
-}
 
-function addImport(parent: Command): void {
-  withSettings(
-    storeCommand(parent, 'import', 'Append messages to a stopped store, or make a new one.', {
-      notes: 'A line needs "topic" and "body". One bad line refuses the whole import.',
-      failsIf: 'the source is not valid, or the store is corrupt or in use',
-      examples: ['gantry store import ~/store orders.jsonl', 'gantry store import ~/store /tmp/orders --yes'],
-    }),
-  )
+  storeCommand(parent, 'import', 'Append messages to a stopped store, or make a new one.', {
+    notes: 'A line needs "topic" and "body". One bad line refuses the whole import.',
+    failsIf: 'the source is not valid, or the store is corrupt or in use',
+    examples: ['gantry store import ~/store orders.jsonl', 'gantry store import ~/store /tmp/orders --yes'],
+    shared: withSettings,
+  })
     .argument('<source>', 'a file of JSON lines, or another store')
     .addOption(yesOption())
     .action(async (directory: string, source: string, options) =>
       (await import('../../store/copy.ts')).importStore(directory, source, options),
     );
-}
 
-function addConvert(parent: Command): void {
-  withSettings(
-    storeCommand(parent, 'convert', 'Copy a store with its log in the plain or the DLedger layout.', {
-      notes: `The broker must be stopped. The original stays as it is, and the copy is compared with it.
+  storeCommand(parent, 'convert', 'Copy a store with its log in the plain or the DLedger layout.', {
+    notes: `The broker must be stopped. The original stays as it is, and the copy is compared with it.
 Queue offsets and consumers' progress stay. Offset ids of messages change.`,
-      failsIf: 'the store is in use or corrupt, or has compacted topics',
-      examples: [
-        'gantry store convert ~/store --layout dledger --dLegerSelfId n0 --to ~/store-n0',
-        'gantry store convert ~/store-n0 --layout plain --to ~/store-plain',
-      ],
-    }),
-  )
+    failsIf: 'the store is in use or corrupt, or has compacted topics',
+    examples: [
+      'gantry store convert ~/store --layout dledger --dLegerSelfId n0 --to ~/store-n0',
+      'gantry store convert ~/store-n0 --layout plain --to ~/store-plain',
+    ],
+    shared: withSettings,
+  })
     .requiredOption('--to <directory>', 'the new store; it must not exist yet')
     .addOption(new Option('--layout <layout>', 'of the new log').choices(['plain', 'dledger']).makeOptionMandatory())
     .option('--dLegerSelfId <id>', 'with --layout dledger: the member that gets the store', 'n0')
     .action(async (directory: string, options) => (await import('../../store/convert.ts')).convert(directory, options));
-}
 
-function addMigrate(parent: Command): void {
   withStoreOptions(
     clientCommand(parent, 'migrate', 'Move the queues of a store from files to RocksDB, or back.', {
       notes: `A stopped store moves in one run, with its topics, groups and offsets. The new queues are compared with the old

@@ -7,17 +7,18 @@ import { command, type Help, renamed, wholeNumber } from '../frame.ts';
 
 const UNIT_MS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-export function storeCommand(parent: Command, name: string, description: string, help: Help): Command {
-  return withStoreOptions(command(parent, name, description, help).argument('<directory>', 'the store'));
+/** `shared` adds a further set of options, such as `withSettings`. */
+type StoreHelp = Help & { readonly shared?: (of: Command) => Command };
+
+export function storeCommand(parent: Command, name: string, description: string, help: StoreHelp): Command {
+  const added = withStoreOptions(command(parent, name, description, help).argument('<directory>', 'the store'));
+  return help.shared?.(added) ?? added;
 }
 
 export function withStoreOptions(of: Command): Command {
   return of
     .option('-c, --configFile <file>', "the broker's configuration (default: what the store's files tell)")
-    .option(
-      '--storePathCommitLog <directory>',
-      'the folders of the log, separated by commas (default: those that the store names)',
-    )
+    .option('--storePathCommitLog <directory>', "the log's folders, with commas (default: those that the store names)")
     .option('--readOnlyCommitLogStorePaths <directory>', 'further folders of the log, which get no new files');
 }
 
@@ -67,6 +68,10 @@ export function timeSpan(text: string): number {
   const [, amount, unit] = /^(\d{1,9})(ms|[smhd])$/.exec(text === '0' ? '0s' : text) ?? [];
   if (unit === undefined) throw new InvalidArgumentError('It must look like 500ms, 30s, 10m, 2h or 3d.');
   return Number(amount) * (UNIT_MS[unit] ?? 1);
+}
+
+export function durationOption(flag: string, description: string, byDefault: string): Option {
+  return new Option(`${flag} <duration>`, description).argParser(timeSpan).default(timeSpan(byDefault), byDefault);
 }
 
 /** Returns the whole seconds of a time span. A bare number is seconds, which is the released spelling. */
