@@ -80,7 +80,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
     'old messages could not be read from the bucket in the last minute, and their consumers wait; or a slave waits for them',
   'backup-damaged':
     'objects in the bucket are lost or corrupt and not repaired yet, or a message there was corrupt before its upload',
-  'retention-shortened': 'a note: a shorter retention waits for the end of its grace period',
+  'retention-shortened': 'a shorter retention waits for the end of its grace period (a note)',
   'cold-tier-failing': 'files cannot be indexed in the bucket, or cannot expire from it',
   'topic-not-kept': 'a topic is to be kept longer than the disk keeps it, and there is no bucket',
   'key-strangers': 'half of the records that look-ups by key read have another key with the same hash',
