@@ -170,8 +170,8 @@ export const MUTATIONS: readonly Mutation[] = [
     changes: [
       {
         file: SAVE,
-        find: '.tmp`',
-        replace: '`',
+        find: '.tmp`;',
+        replace: '`;',
       },
       { file: SAVE, find: 'if (fs.stat(path) !== undefined)', replace: 'if (false)' },
       { file: SAVE, find: 'fs.rename(fresh, path);', replace: '' },
