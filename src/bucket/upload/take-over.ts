@@ -207,7 +207,10 @@ async function chooseAfterRestore(
     );
   }
   const taken = `another copy of this store took the backup over after a restore, at ${timeText(successor?.atMs ?? head.timeMs)}`;
-  const isInUse = refusal === undefined && keptEnd === head.end && store.watermarks.confirmed > head.end;
+  // If the backup has dropped messages since, an operator has chosen the other store, and they may be the ones here.
+  const isOverruled = head.forks.some((fork) => fork.epoch > epochOf(writer));
+  const isInUse =
+    refusal === undefined && !isOverruled && keptEnd === head.end && store.watermarks.confirmed > head.end;
   const hourly = `${clock.now() - (clock.now() % HOUR_MS)}-${epoch}`;
   if (isInUse && !(await isWriterRunning(deps, head, hourly, check))) {
     logger.warn(`${taken}. It has added no message and does not answer, so this broker takes ${bucket.url} back`);

@@ -64,8 +64,8 @@ async function afterRestore(note: Partial<StoreNote> = {}, gantryBucketMaxLagMil
   const passUntil = (isReached: () => boolean) =>
     until(isReached, { step: () => clock.advance(gantryBucketMaxLagMillis / 40) });
   const newStore = (root: string) => new Replica({ now: () => clock.now(), later: queueMicrotask }, root, false);
-  const start = async (store: Replica, term = 0): Promise<Uploader> => {
-    const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis, gantryBucketTakeOver: 0 };
+  const start = async (store: Replica, term = 0, gantryBucketTakeOver = 0): Promise<Uploader> => {
+    const config = { brokerClusterName: 'C', brokerName: 'b', gantryBucketMaxLagMillis, gantryBucketTakeOver };
     const rest = { logger: silentLogger, term: () => term, tables: () => [], settings: {} };
     const uploader = new Uploader({ bucket, store, fs, clock, random, config, ...rest });
     uploader.start();
@@ -120,6 +120,19 @@ test('an original that is in use takes the backup back from a restored broker th
   back.stop();
   // An election of its own does not bring the rehearsal back.
   assert.match((await start(restored, 9)).status.problem ?? '', /took the backup over after a restore/);
+});
+
+test('once an operator has chosen the original, the messages of the rehearsal do not win the backup back', async () => {
+  const { start, send, original, first, restored } = await afterRestore();
+  first.stop();
+  const rehearsal = await start(restored);
+  send(restored);
+  await rehearsal.uploadNow();
+  rehearsal.stop();
+  const chosen = await start(original, 0, 2);
+  assert.equal(chosen.status.state, 'uploading');
+  chosen.stop();
+  assert.match((await start(restored)).status.problem ?? '', /took the backup over after a restore/);
 });
 
 test('a restored store does not take the backup of a stopped master that has outlived the restore', async () => {
