@@ -62,6 +62,8 @@ export class RemotingClient {
   readonly #tune: SocketTuner | undefined;
   readonly #channels = new Map<string, SocketChannel>();
   readonly #connecting = new Map<string, Promise<SocketChannel>>();
+  /** Each of these ends a connection attempt that is under way. */
+  readonly #attempts = new Map<string, (reason: string) => void>();
   readonly #connectListeners: Array<(address: string, channel: Channel) => void> = [];
   readonly #closeListeners: Array<(address: string, channel: Channel) => void> = [];
   #closed = false;
@@ -149,11 +151,15 @@ export class RemotingClient {
       channel.end();
       return new Promise<void>((resolve) => channel.onClose(resolve));
     });
-    const timer = this.#clock.after(1_000, () => {
-      for (const channel of this.#channels.values()) channel.destroy();
-    });
+    const timer = this.#clock.after(1_000, () => this.destroy());
     await Promise.all(gone);
     timer.cancel();
+  }
+
+  /** @internal Makes `close` end now, without waiting for servers that don't answer. */
+  destroy(): void {
+    for (const fail of this.#attempts.values()) fail('the client is closed');
+    for (const channel of this.#channels.values()) channel.destroy();
   }
 
   #timeLeft(address: string, code: number, start: number, timeoutMs: number): number {
@@ -181,6 +187,7 @@ export class RemotingClient {
       const onread = { buffer: chunk, callback: (length: number) => channel?.input(chunk, length) ?? true };
       const connected = (): void => {
         timer.cancel();
+        this.#attempts.delete(address);
         socket.off('error', onError);
         channel = this.#open(address, socket);
         // Node offers no `onread` for a socket that has been read from before.
@@ -201,12 +208,14 @@ export class RemotingClient {
           : dialSocks(proxy, host, port, tunnelled);
       const fail = (reason: string, cause?: Error): void => {
         timer.cancel();
+        this.#attempts.delete(address);
         socket.destroy();
         reject(new GantryError('REMOTING_CONNECT', `cannot connect to ${address}: ${reason}`, { cause }));
       };
       const timer = this.#clock.after(this.#connectTimeoutMs, () => fail(`no answer in ${this.#connectTimeoutMs} ms`));
       const onError = (error: NodeJS.ErrnoException): void => fail(failureText(error), error);
       socket.once('error', onError);
+      this.#attempts.set(address, fail);
     }).finally(() => this.#connecting.delete(address));
   }
 

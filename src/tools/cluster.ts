@@ -32,6 +32,8 @@ export interface ClusterOptions {
 }
 
 const PULL_MESSAGES = 32;
+/** A command has all its answers when it closes, so it hardly waits for a server that hangs to close its side. */
+const CLOSE_MS = 100;
 
 export class Cluster extends AdminRequests {
   readonly admin: AdminClient;
@@ -44,7 +46,10 @@ export class Cluster extends AdminRequests {
     try {
       return await withHints(clientAddress(options.namesrvAddr), () => act(cluster));
     } finally {
+      const { connections } = cluster.#client;
+      const timer = systemClock.after(CLOSE_MS, () => connections.destroy());
       await cluster.admin.close();
+      timer.cancel();
     }
   }
 

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { test } from 'node:test';
 import { brokerSnapshot, FilteredLag, groupSnapshots } from '../../src/broker/index.ts';
 import { ColdWorld } from '../../src/broker/replication/backup/cold-world.test.support.ts';
@@ -130,6 +131,23 @@ test('the waits for a name server, a controller and a replica that hang overlap'
   timeUp.abort();
   assert.equal((await survey).members.length, 2);
   assert.deepEqual(open.sort(), Object.values(hung));
+});
+
+test('a client that is being closed can give up on a server that hangs, and on one that it still dials', async (t) => {
+  const server = createServer({ pauseOnConnect: true }, (socket) => t.after(() => socket.destroy()));
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  t.after(() => server.close());
+  const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  for (const isConnected of [true, false]) {
+    // The clock stands still, so no time limit ends the wait.
+    const client = new RemotingClient({ clock: new FakeClock(), logger: silentLogger });
+    const asking = client.invoke(address, RequestCode.GET_BROKER_CONFIG, null, null, 1000);
+    const refused = assert.rejects(asking, { code: isConnected ? 'REMOTING_CLOSED' : 'REMOTING_CONNECT' });
+    if (isConnected) await until(() => client.channel(address) !== undefined);
+    const closing = client.close();
+    client.destroy();
+    await Promise.all([closing, refused]);
+  }
 });
 
 test('a disk that hangs makes the count of waiting retries incomplete', async (t) => {

@@ -136,6 +136,11 @@ export class Connections {
     await this.#remoting.close();
   }
 
+  /** Makes `close` end now. */
+  destroy(): void {
+    this.#remoting.destroy();
+  }
+
   #open(address: string): Opening {
     let giveUp: Opening['giveUp'] | undefined;
     const made = new Promise<Channel>((resolve, reject) => {
