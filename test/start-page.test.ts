@@ -1,11 +1,13 @@
 // Runs the examples of the manual's first pages, on free ports.
 
 import assert from 'node:assert/strict';
-import { exec, execFile } from 'node:child_process';
+import { exec, execFile, spawn } from 'node:child_process';
+import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
+import { startBroker } from '../src/testing/index.ts';
 import { base, program, Run } from '../src/tools/run.test.support.ts';
-import { codeLinesOf } from './pages.test.support.ts';
+import { codeLinesOf, matches, read } from './pages.test.support.ts';
 
 const FREE_PORTS = ['--port', '0', '--namesrv-port', '0', '--proxy-port', '0', '--no-dashboard'];
 
@@ -32,4 +34,18 @@ test('the test of docs/start/first-test.md passes', async () => {
   const args = ['--test-reporter=tap', '--input-type=module', '-e', code];
   const { stdout } = await promisify(execFile)(process.execPath, args, { env: {} });
   assert.match(stdout, /^# pass 1$/m);
+});
+
+test("the README's programs print the message that they send, and the number of those that are due", async (t) => {
+  const broker = await startBroker();
+  t.after(() => broker.stop());
+  const printed: string[] = [];
+  for (const code of matches(read('README.md'), /```ts\n([\s\S]*?)```/g)) {
+    const args = ['--input-type=module', '-e', code.replace('127.0.0.1:9876', broker.namesrvAddress)];
+    const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'], timeout: 60_000 });
+    // The consumer runs until it is stopped.
+    printed.push((await createInterface(child.stdout)[Symbol.asyncIterator]().next()).value);
+    child.kill();
+  }
+  assert.deepEqual(printed, ['hello', '1']);
 });
