@@ -15,7 +15,7 @@ import { startController } from './failover.ts';
 import { createForShop } from './features.ts';
 import type { WorkloadResult } from './report.ts';
 import type { RowDependencies } from './rows.ts';
-import { type Figures, REFUSED, refused } from './workloads.ts';
+import type { Figures } from './workloads.ts';
 
 const REPLICAS = 3;
 const NAME = 'production';
@@ -64,13 +64,15 @@ async function measureGroup(
       const before = cpu();
       const { sends, reads } = await loadOn(target, { send: SEND, read: READ, warmup: 0, seconds: effort.seconds });
       const sent = sends.figures();
+      if (sent.messages === 0) throw new Error(`nothing was acknowledged: ${JSON.stringify(sends.remarks)}`);
       rounds.push({
         'sends/s': sent.perSecond,
         'CPU of all brokers µs/msg': (cpu() - before) / sent.accepted,
         'master CPU µs/msg': sent.serverCpuMicros / sent.messages,
         'generator CPU µs/msg': sent.clientCpuMicros / sent.messages,
         'end-to-end p99 ms': reads.figures().p99Ms,
-        [REFUSED]: refused(sent),
+        // An overloaded group also answers that a sync or a replica was too slow.
+        errors: Object.values(sent.errors).reduce((sum, count) => sum + count, 0),
       });
       say(`${NAME} round ${rounds.length} ${system.kind}: ${JSON.stringify(rounds.at(-1))}`);
     }
