@@ -1,6 +1,6 @@
 import { useData } from 'vitepress';
 import DefaultTheme from 'vitepress/theme';
-import { watchPostEffect } from 'vue';
+import { onMounted, watchEffect } from 'vue';
 import './style.css';
 
 export default {
@@ -8,8 +8,10 @@ export default {
   // Both languages share one site and one search, so the language is set for each page. It chooses the glyphs.
   setup() {
     const { page } = useData();
-    watchPostEffect(() => {
-      document.documentElement.lang = /zh-CN|\/zh\//.test(page.value.relativePath) ? 'zh-CN' : 'en';
+    onMounted(() => {
+      watchEffect(() => {
+        document.documentElement.lang = /zh-CN|\/zh\//.test(page.value.relativePath) ? 'zh-CN' : 'en';
+      });
     });
   },
 };
