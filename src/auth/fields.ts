@@ -1,6 +1,6 @@
 // Reads parsed JSON or YAML of an unknown shape. A value of the wrong type is refused, never skipped.
 
-import { GantryError, parseJson } from '../common/index.ts';
+import { GantryError, isJsonObject, parseJson } from '../common/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
@@ -12,8 +12,7 @@ export function refuse(reason: string): never {
 
 export function objectOf(value: unknown, name: string): Fields {
   if (value === undefined || value === null) return {};
-  const isObject = typeof value === 'object' && !Array.isArray(value) && !(value instanceof Map);
-  return isObject ? (value as Fields) : refuse(`${name} is not an object`);
+  return isJsonObject(value) ? (value as Fields) : refuse(`${name} is not an object`);
 }
 
 export function parseObject(json: Uint8Array | string, references = true): Fields {

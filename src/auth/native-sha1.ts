@@ -28,10 +28,6 @@ const END_MARK = 0x80;
 const LENGTH_BYTES = 8;
 
 type Update = (context: number, data: number, length: number) => number;
-interface Koffi {
-  load(path: null): { func(prototype: string): unknown };
-  address(buffer: ArrayBuffer): bigint;
-}
 
 export class NativeSha1 {
   readonly #memory = new ArrayBuffer(TEXT_AT + MAX_TEXT_BYTES + 2 * BLOCK);
@@ -47,7 +43,7 @@ export class NativeSha1 {
   /** @throws if koffi is not installed, or if this runtime does not export OpenSSL's function. */
   constructor() {
     if (getFips() === 1) throw new Error('in FIPS mode, all hashes must go through node:crypto');
-    const koffi = loadKoffi() as Koffi;
+    const koffi = loadKoffi();
     // Addresses are passed as numbers, which costs koffi much less than finding the memory of an array.
     this.#update = koffi.load(null).func('int SHA1_Update(uintptr_t context, uintptr_t data, size_t length)') as Update;
     this.#address = Number(koffi.address(this.#memory));

@@ -14,6 +14,7 @@ import {
   raiseFinding,
   reportBroken,
   SeldomWarning,
+  SharedRun,
   spareTime,
   type Timer,
 } from '../common/index.ts';
@@ -85,7 +86,7 @@ export class ColdUpkeep {
   #bytesReadBefore = Infinity;
   /** Whether the last look has failed. */
   #hasFailed = false;
-  #looking: Promise<void> | undefined;
+  readonly #looking = new SharedRun();
   #timers: Timer[] = [];
   #isStopped = false;
 
@@ -114,12 +115,7 @@ export class ColdUpkeep {
 
   /** Does what is due, or joins the work that is under way. It never rejects: a failure becomes a finding. */
   look(): Promise<void> {
-    this.#looking ??= this.#work()
-      .catch((error: unknown) => this.#failed(error))
-      .finally(() => {
-        this.#looking = undefined;
-      });
-    return this.#looking;
+    return this.#looking.run(() => this.#work().catch((error: unknown) => this.#failed(error)));
   }
 
   async #work(): Promise<void> {

@@ -1,7 +1,7 @@
 // What this broker knows of the cold tier: the newest catalog that it has loaded or saved, and how far that catalog
 // describes this store's log. The bucket may hold the log of another store, or messages that an election has dropped.
 
-import { clearFinding, GantryError, raiseFinding } from '../common/index.ts';
+import { clearFinding, GantryError, raiseFinding, SharedRun } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import { hasBytes } from '../replication/history/index.ts';
 import type { MessageStore } from '../store/index.ts';
@@ -32,7 +32,7 @@ export class MissingBackup extends GantryError {}
 export class ColdView {
   readonly #deps: ColdViewDependencies;
   #catalog: Catalog | 'unknown' | 'none' = 'unknown';
-  #refreshing: Promise<void> | undefined;
+  readonly #refreshing = new SharedRun();
   #refreshedAt = Number.NEGATIVE_INFINITY;
   /** The id of the backup whose bytes were found equal to this store's. */
   #provenId: string | undefined;
@@ -173,20 +173,17 @@ export class ColdView {
    */
   async refreshIfDue(): Promise<void> {
     const isDue = this.ageMs >= MIN_REFRESH_MS || this.#loadedAtMinimum !== this.#deps.store.watermarks.minimum;
-    await (isDue ? this.refresh() : this.#refreshing);
+    await (isDue ? this.refresh() : this.#refreshing.current);
   }
 
   /** Loads the newest catalog, or joins the load that is under way. @throws GantryError BUCKET */
   refresh(): Promise<void> {
-    this.#refreshing ??= this.#load().finally(() => {
-      this.#refreshing = undefined;
-    });
-    return this.#refreshing;
+    return this.#refreshing.run(() => this.#load());
   }
 
   /** Like `refresh`, but it joins no load that began before this call, since that one may miss the newest catalog. */
   async refreshAnew(): Promise<void> {
-    await this.#refreshing?.catch(() => {});
+    await this.#refreshing.current?.catch(() => {});
     await this.refresh();
   }
 

@@ -8,7 +8,7 @@ export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
 export { clientSecurity, type SecurityOptions } from './connection/client-security.ts';
-export type { BrokerData, TopicRoute } from './connection/route.ts';
+export type { BrokerData, QueueData, TopicRoute } from './connection/route.ts';
 export type { ConsumeStatus, MessageListener } from './consumer/consume-service.ts';
 export { PullConsumer } from './consumer/pull-consumer.ts';
 export { PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';

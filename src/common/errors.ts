@@ -58,3 +58,22 @@ export function errorText(error: unknown): string {
     return 'something without a text';
   }
 }
+
+/** Returns what `work` returns, or undefined if it throws. For failures that nobody needs to hear of. */
+export function attempt<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch {
+    return undefined;
+  }
+}
+
+/** Like `attempt`, but only for operating failures. Other errors are bugs, and are thrown on. */
+export function unlessFailing<T>(work: () => T): T | undefined {
+  try {
+    return work();
+  } catch (error) {
+    if (error instanceof GantryError) return undefined;
+    throw error;
+  }
+}

@@ -15,10 +15,10 @@ export {
   writeI64,
 } from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
-export { getOrCreate, groupBy, innerList, innerMap, innerSet } from './collections.ts';
+export { getOrCreate, groupBy, innerList, innerMap, innerSet, sumBy } from './collections.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
-export { ErrorCode, errorText, GantryError } from './errors.ts';
+export { attempt, ErrorCode, errorText, GantryError, unlessFailing } from './errors.ts';
 export { Fifo } from './fifo.ts';
 export { clearFinding, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
 export { firstFindings } from './first-findings.ts';
@@ -28,7 +28,14 @@ export { IdTable } from './id-table.ts';
 export { javaHashUtf8, javaStringHash } from './java-hash.ts';
 export { FieldError } from './json/field-error.ts';
 export { type Kept, keptOf, unknownFields, withKept } from './json/kept.ts';
-export { type JsonObject, type JsonValue, lineAt, type ParseJsonOptions, parseJson } from './json/parse.ts';
+export {
+  isJsonObject,
+  type JsonObject,
+  type JsonValue,
+  lineAt,
+  type ParseJsonOptions,
+  parseJson,
+} from './json/parse.ts';
 export {
   type PrettyBean,
   type PrettyDocument,
@@ -38,7 +45,7 @@ export {
   prettyJson,
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
-export { loadKoffi } from './koffi.ts';
+export { type Koffi, loadKoffi } from './koffi.ts';
 export { type Lag, NOT_READ_MS, totalLag } from './lag.ts';
 export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';
@@ -49,6 +56,7 @@ export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } fr
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
 export { withRunbook } from './runbooks.ts';
+export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';
 export { SeldomWarning } from './seldom.ts';
 export { ENCODING_BYTES, textEncoding } from './text-encoding.ts';

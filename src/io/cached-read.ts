@@ -1,7 +1,7 @@
 // Reads from a file only what the system has in memory, so that the event loop never waits for a disk. That is Linux's
 // preadv2 with RWF_NOWAIT, called by FFI (koffi, optional).
 
-import { assert, loadKoffi } from '../common/index.ts';
+import { assert, attempt, loadKoffi } from '../common/index.ts';
 
 const RWF_NOWAIT = 8;
 /** On these architectures, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
@@ -9,13 +9,9 @@ const ARCHITECTURES = ['x64', 'arm64'];
 const TWO_32 = 2 ** 32;
 
 type Preadv2 = (fd: number, vector: number, count: number, position: number, flags: number) => number;
-interface Koffi {
-  load(path: null): { func(prototype: string): unknown };
-  address(buffer: ArrayBufferView): bigint;
-}
 
 class CachedReader {
-  readonly #koffi = loadKoffi() as Koffi;
+  readonly #koffi = loadKoffi();
   readonly #preadv2 = this.#koffi
     .load(null)
     .func('intptr_t preadv2(int fd, uintptr_t vector, int count, int64_t position, int flags)') as Preadv2;
@@ -47,11 +43,7 @@ let isLoaded = false;
 
 function load(): CachedReader | undefined {
   if (process.platform !== 'linux' || !ARCHITECTURES.includes(process.arch)) return undefined;
-  try {
-    return new CachedReader();
-  } catch {
-    return undefined;
-  }
+  return attempt(() => new CachedReader());
 }
 
 /** Implements `FileHandle.readCached`. */

@@ -14,6 +14,7 @@ export { StateFile } from './state-file.ts';
 export {
   makeDirectoryDurably,
   readWhole,
+  removeDurably,
   replaceWhole,
   saveDurably,
   withFile,

@@ -4,6 +4,7 @@ import {
   errorText,
   FieldError,
   GantryError,
+  isJsonObject,
   type JsonObject,
   type Kept,
   keptOf,
@@ -88,7 +89,7 @@ function takeText(text: string, take: TakeJson, notes: string[]): Kept | undefin
     exactLongs: true,
     repeated: (field, line) => notes.push(`line ${line}: "${field}" stands there again, and this one counts`),
   });
-  if (json === null || typeof json !== 'object' || Array.isArray(json) || json instanceof Map) {
+  if (!isJsonObject(json)) {
     throw new GantryError('CONFIG_FILE', 'it holds no JSON object');
   }
   try {

@@ -6,7 +6,7 @@
 // folder's own name durable, an asynchronous write is seen when it completes and not before, and a failed sync loses
 // what it covered.
 
-import { assert, type Clock, GantryError, type Random, systemClock } from '../common/index.ts';
+import { assert, attempt, type Clock, GantryError, type Random, systemClock } from '../common/index.ts';
 import type { DoneMapping, FileMapper, Mapping } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode, SyncLane } from './file-system.ts';
 import { SimulatedEngine } from './memory-database/simulated-engine.ts';
@@ -542,11 +542,8 @@ export class MemoryFileSystem implements FileSystem {
     this.#inFlight.clear();
     this.#interrupted = interrupted;
     for (const entry of interrupted) {
-      try {
-        entry.leave?.(random);
-      } catch {
-        // The folder was removed meanwhile, so nothing remains.
-      }
+      // The folder was removed meanwhile, so nothing remains.
+      attempt(() => entry.leave?.(random));
     }
     this.#epoch++;
     this.#openHandles = 0;

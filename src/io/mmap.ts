@@ -30,10 +30,6 @@ interface Native<A extends unknown[], R> {
   (...args: A): R;
   async(...args: [...A, (error: unknown, result: R) => void]): void;
 }
-interface Koffi {
-  load(path: null): { func(prototype: string): unknown };
-  view(address: Address, length: number): ArrayBuffer;
-}
 interface System {
   view: (address: Address, length: number) => ArrayBuffer;
   mmap: Native<[Address | null, number, number, number, number, number], Address>;
@@ -52,7 +48,7 @@ interface Slot {
 export function loadFileMapper(): FileMapper | undefined {
   if (process.platform !== 'linux' || !SIXTY_FOUR_BIT.includes(process.arch)) return undefined;
   try {
-    const koffi = loadKoffi() as Koffi;
+    const koffi = loadKoffi();
     const library = koffi.load(null);
     const native = <A extends unknown[], R>(prototype: string): Native<A, R> => library.func(prototype) as Native<A, R>;
     const pageSize = native<[], number>('int getpagesize()');

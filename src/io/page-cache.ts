@@ -12,7 +12,7 @@ let isLoaded = false;
 function load(): typeof system {
   if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return undefined;
   try {
-    const library = (loadKoffi() as { load(path: null): { func(prototype: string): Call } }).load(null);
+    const library = (loadKoffi() as unknown as { load(path: null): { func(prototype: string): Call } }).load(null);
     return {
       getpagesize: library.func('int getpagesize()'),
       mmap: library.func('intptr_t mmap(intptr_t at, size_t length, int prot, int flags, int fd, int64_t offset)'),

@@ -1,6 +1,7 @@
 // Tells whether a process still runs, for files that name their owner by its id.
 
 import { readFileSync } from 'node:fs';
+import { attempt } from '../common/index.ts';
 
 /** Whether a process has this id. Ids are reused, so it may not be the process that the caller has in mind. */
 export function isAlive(pid: number): boolean {
@@ -19,13 +20,11 @@ export function isAlive(pid: number): boolean {
 
 /** Returns the fields of /proc/PID/stat from the third on, or undefined if there is no such file. */
 function statFields(pid: number): string[] | undefined {
-  try {
+  return attempt(() => {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     // The second field is a name in parentheses, which may hold anything.
     return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 /**

@@ -1,6 +1,6 @@
 // Tells Linux how a file is used: posix_fadvise, called by FFI (koffi, optional).
 
-import { loadKoffi } from '../common/index.ts';
+import { attempt, loadKoffi } from '../common/index.ts';
 
 export const Advice = {
   /** Turns read-ahead off. It can be as large as 8 MiB, and a sync on the same disk waits until all of it is read. */
@@ -15,13 +15,10 @@ let isLoaded = false;
 
 function load(): Fadvise | undefined {
   if (process.platform !== 'linux') return undefined;
-  try {
-    const koffi = loadKoffi() as { load(path: null): { func(prototype: string): unknown } };
+  return attempt(() => {
     const prototype = 'int posix_fadvise(int fd, int64_t offset, int64_t length, int advice)';
-    return koffi.load(null).func(prototype) as Fadvise;
-  } catch {
-    return undefined;
-  }
+    return loadKoffi().load(null).func(prototype) as Fadvise;
+  });
 }
 
 /** Returns whether the system has taken the advice. A length of 0 means up to the end of the file. */

@@ -95,3 +95,10 @@ export function replaceWhole(fs: FileSystem, path: string, content: Uint8Array |
   fs.rename(`${path}.tmp`, path);
   fs.syncDirectory(parentOf(path));
 }
+
+/** Removes the file for good, if it exists. */
+export function removeDurably(fs: FileSystem, path: string): void {
+  if (fs.stat(path) === undefined) return;
+  fs.remove(path);
+  fs.syncDirectory(parentOf(path));
+}

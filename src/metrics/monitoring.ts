@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import type { Broker } from '../broker/index.ts';
-import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger, SharedRun } from '../common/index.ts';
 import { addressText } from '../remoting/index.ts';
 import type { MetricSource } from './family.ts';
 import type { MetricsConfig } from './metrics-config.ts';
@@ -32,7 +32,7 @@ export class Monitoring {
   #process: ProcessMetrics | undefined;
   #page: (() => Promise<string>) | undefined;
   /** Scrapes that come at the same time share one collection. */
-  #scrape: Promise<string> | undefined;
+  readonly #scrape = new SharedRun<string>();
   #stopPush: (() => Promise<void>) | undefined;
 
   constructor(config: MetricsConfig, clock: Clock, logger: Logger) {
@@ -137,7 +137,7 @@ export class Monitoring {
   async unwatch(): Promise<void> {
     this.#whyNotReady = () => 'stopping';
     this.#page = undefined;
-    await Promise.allSettled([this.#scrape, this.#stopPush?.()]);
+    await Promise.allSettled([this.#scrape.current, this.#stopPush?.()]);
     this.#stopPush = undefined;
   }
 
@@ -188,9 +188,6 @@ export class Monitoring {
     if (path !== '/metrics' || !withMetrics)
       return [404, `try ${withMetrics ? '/metrics, ' : ''}/healthz or /readyz\n`];
     if (this.#page === undefined) return [503, `${why ?? 'metrics are off; the log says why'}\n`];
-    this.#scrape ??= this.#page().finally(() => {
-      this.#scrape = undefined;
-    });
-    return [200, await this.#scrape];
+    return [200, await this.#scrape.run(() => this.#page!())];
   }
 }

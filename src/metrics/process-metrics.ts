@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
-import { BUILD, type Clock, type Timer } from '../common/index.ts';
+import { attempt, BUILD, type Clock, type Timer } from '../common/index.ts';
 import { Buckets, counter, type Family, gauge, histogram, type MetricSource, merged } from './family.ts';
 
 const SAMPLE_MS = 100;
@@ -70,7 +70,7 @@ export class ProcessMetrics {
       counter('process_cpu_system_seconds_total', 'CPU time in the kernel', one(systemCPUTime / 1e6)),
       gauge('process_start_time_seconds', 'When the process started', one(this.#startSeconds)),
       gauge('process_resident_memory_bytes', 'Resident memory, with mapped files', one(rss)),
-      gauge('process_open_fds', 'Open file descriptors', one(ifKnown(() => readdirSync('/proc/self/fd').length))),
+      gauge('process_open_fds', 'Open file descriptors', one(attempt(() => readdirSync('/proc/self/fd').length))),
       gauge('process_max_fds', 'Limit of descriptors', one(numberIn('/proc/self/limits', /^Max open files +(\d+)/m))),
       counter('process_major_pagefaults_total', 'Page faults that had to read from disk', one(majorPageFault)),
       counter(
@@ -90,18 +90,10 @@ export class ProcessMetrics {
 }
 
 function ioPressureFile(): string {
-  const group = ifKnown(() => /^0::(.*)/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1]);
+  const group = attempt(() => /^0::(.*)/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1]);
   return `/sys/fs/cgroup${group ?? ''}/io.pressure`;
 }
 
 function numberIn(path: string, pattern: RegExp): number | undefined {
-  return ifKnown(() => Number(pattern.exec(readFileSync(path, 'utf8'))![1]));
-}
-
-function ifKnown<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
+  return attempt(() => Number(pattern.exec(readFileSync(path, 'utf8'))![1]));
 }

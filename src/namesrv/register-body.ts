@@ -11,7 +11,7 @@
 // The short text of a topic has no topicSysFlag. As in Java, numbers may come as strings, and fields may be missing.
 
 import { inflateSync } from 'node:zlib';
-import { errorText, GantryError, viewOf } from '../common/index.ts';
+import { errorText, GantryError, isJsonObject, viewOf } from '../common/index.ts';
 import { type JsonValue, PeerVersion, parseJson } from '../remoting/index.ts';
 import type { DataVersion, QueueData, QueueMappingInfo, RegisteredTables, RegisteredTopic } from './route-data.ts';
 
@@ -110,7 +110,7 @@ function badBody(what: string, cause: unknown): GantryError {
 
 /** Returns a JSON object, or throws an error that names what is not one. */
 function object(value: JsonValue | undefined, what: string): Record<string, JsonValue> {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Map)) return value;
+  if (isJsonObject(value)) return value;
   throw new Error(`${what} is not an object`);
 }
 

@@ -90,15 +90,10 @@ export interface ExpiredBroker {
   minBrokerChange: MinBrokerChange | undefined;
 }
 
-interface Live {
-  clusterName: string;
-  brokerName: string;
-  brokerAddr: string;
+interface Live extends Omit<ExpiredBroker, 'minBrokerChange'> {
   lastUpdate: number;
-  timeoutMs: number;
   dataVersion: DataVersion;
   term: number | undefined;
-  channelId: number;
   haServerAddr: string | undefined;
 }
 
@@ -402,8 +397,7 @@ export class RouteInfo {
   }
 
   #removeUnlisted(brokerName: string, listed: readonly RegisteredTopic[]): void {
-    const names = new Set<string>();
-    for (const topic of listed) names.add(topic.topicName);
+    const names = new Set(Array.from(listed, (topic) => topic.topicName));
     for (const topic of [...this.#topics.keys()]) {
       if (!names.has(topic)) this.#removeQueues(topic, brokerName);
     }

@@ -4,6 +4,7 @@ import {
   CollectingLogger,
   errorText,
   GantryError,
+  isJsonObject,
   type JsonObject,
   type JsonValue,
   type PrettyValue,
@@ -15,11 +16,11 @@ type EntryCheck = (entry: JsonValue, key: string) => boolean;
 
 const isWhole = (value: JsonValue | undefined): boolean =>
   /^-?\d+$/.test(typeof value === 'object' ? '' : String(value));
-const isOffsets: EntryCheck = (entry) => isObject(entry) && Object.entries(entry).flat().every(isWhole);
+const isOffsets: EntryCheck = (entry) => isJsonObject(entry) && Object.entries(entry).flat().every(isWhole);
 const hasNumbers =
   (...fields: string[]): EntryCheck =>
   (entry) =>
-    isObject(entry) && fields.every((field) => isWhole(entry[field] ?? 0));
+    isJsonObject(entry) && fields.every((field) => isWhole(entry[field] ?? 0));
 
 /** Names the table of each file, and says what a valid entry is. A broker regenerates a `renewed` file by itself. */
 const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renewed?: true }>> = {
@@ -28,12 +29,12 @@ const FILES: Readonly<Record<string, { table: string; isEntry: EntryCheck; renew
   'consumerOffset.json': { table: 'offsetTable', isEntry: isOffsets },
   'lmqConsumerOffset.json': { table: 'offsetTable', isEntry: isOffsets },
   'delayOffset.json': { table: 'offsetTable', isEntry: (offset, level) => isWhole(offset) && isWhole(level) },
-  'messageRequestMode.json': { table: 'messageRequestModeMap', isEntry: isObject },
-  'topicQueueMapping.json': { table: 'topicQueueMappingInfoMap', isEntry: isObject },
-  'consumerFilter.json': { table: 'filterDataByTopic', isEntry: isObject, renewed: true },
+  'messageRequestMode.json': { table: 'messageRequestModeMap', isEntry: isJsonObject },
+  'topicQueueMapping.json': { table: 'topicQueueMappingInfoMap', isEntry: isJsonObject },
+  'consumerFilter.json': { table: 'filterDataByTopic', isEntry: isJsonObject, renewed: true },
   'consumerOrderInfo.json': {
     table: 'table',
-    isEntry: (entry) => isObject(entry) && Object.values(entry).every(isObject),
+    isEntry: (entry) => isJsonObject(entry) && Object.values(entry).every(isJsonObject),
     renewed: true,
   },
   timermetrics: { table: 'timingCount', isEntry: hasNumbers('count'), renewed: true },
@@ -47,10 +48,6 @@ export interface ConfigFile {
   /** What is wrong with the file itself. */
   readonly fault: string | undefined;
   readonly isRenewed: boolean;
-}
-
-export function isObject(value: JsonValue | undefined): value is JsonObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Map);
 }
 
 export function readConfigFiles(fs: FileSystem, root: string): ConfigFile[] {
@@ -84,7 +81,7 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
   // A table may be left out. But if the file has other fields instead, it is the wrong kind of file.
   const table =
     json[name] ?? (Object.keys(json).every((key) => key === 'dataVersion' || key === name) ? {} : undefined);
-  if (!isObject(table)) throw new GantryError('CONFIG_FILE', `it has no table ${name}`);
+  if (!isJsonObject(table)) throw new GantryError('CONFIG_FILE', `it has no table ${name}`);
   for (const [key, entry] of Object.entries(table)) {
     if (!isEntry(entry, key)) throw new GantryError('CONFIG_FILE', `the entry ${JSON.stringify(key)} is not valid`);
   }
@@ -93,8 +90,8 @@ function checkTable(json: JsonObject, name: string, isEntry: EntryCheck): void {
 /** Returns the entries of a file's table, leaving out any that is not an object. */
 export function entriesOf(json: JsonObject | undefined, name: string): Map<string, JsonObject> {
   const table = json?.[name];
-  const entries = isObject(table) ? Object.entries(table) : [];
-  return new Map(entries.filter((entry): entry is [string, JsonObject] => isObject(entry[1])));
+  const entries = isJsonObject(table) ? Object.entries(table) : [];
+  return new Map(entries.filter((entry): entry is [string, JsonObject] => isJsonObject(entry[1])));
 }
 
 /** Returns the text of a file with its table `name` replaced by `table`. The file's other fields are kept. */

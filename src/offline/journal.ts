@@ -4,8 +4,15 @@
 
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
-import { crc32, errorText, GantryError } from '../common/index.ts';
-import { copyPermissions, type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../io/index.ts';
+import { attempt, crc32, errorText, GantryError } from '../common/index.ts';
+import {
+  copyPermissions,
+  type FileSystem,
+  makeDirectoryDurably,
+  readWhole,
+  removeDurably,
+  writeWhole,
+} from '../io/index.ts';
 import { allFolders, type FolderList, hasSeveralFolders, refuseHalfChangedStore } from '../store/index.ts';
 import { changeFile, copyRange, moveDurably } from './file-changes.ts';
 import type { StoreDirectory } from './store-directory.ts';
@@ -229,9 +236,7 @@ function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resol
     fs.removeTree(path);
     moveDurably(fs, resolve(entry.to), path);
   } else if (entry.op === 'create') {
-    if (fs.stat(path) === undefined) return;
-    fs.remove(path);
-    fs.syncDirectory(dirname(path));
+    removeDurably(fs, path);
   } else {
     if (entry.op === 'keep')
       copyRange(fs, { path: resolve(entry.copy), byte: 0 }, { path, byte: entry.byte }, entry.length);
@@ -280,14 +285,12 @@ function readEntries(fs: FileSystem, folder: string): Array<Entry & { at: number
 }
 
 function parseEntry(line: string): Entry | undefined {
-  try {
+  return attempt(() => {
     const { crc, ...entry } = JSON.parse(line);
     const names = [entry.path, entry.to, entry.copy].flatMap((path) => path?.split('/') ?? []);
     const staysInside = names.every((name) => !/^\.{0,2}$/.test(name));
     return staysInside && crc === crcOf(entry) ? entry : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 function crcOf(entry: Entry): number {

@@ -1,10 +1,9 @@
 // Turns a message into one line of JSON, and back (docs/formats/message-lines.md).
 
 import { isUtf8 } from 'node:buffer';
-import { errorText, GantryError, type JsonObject, type JsonValue } from '../common/index.ts';
+import { errorText, GantryError, isJsonObject, type JsonObject, type JsonValue } from '../common/index.ts';
 import { hostField, PropertyName, type StoredMessage, SysFlag } from '../message/index.ts';
 import { canBeFolder } from '../store/index.ts';
-import { isObject } from './config-files.ts';
 
 /** What is kept when a message is copied into another store. */
 export type CopiedMessage = Omit<
@@ -93,7 +92,7 @@ function parseLine(line: string): JsonObject {
   } catch (error) {
     refuse(`each line must be one JSON object (${errorText(error)})`);
   }
-  return isObject(json) ? json : refuse('it must be one JSON object');
+  return isJsonObject(json) ? json : refuse('it must be one JSON object');
 }
 
 function textOf(json: JsonObject, name: string, otherwise?: string): string {
@@ -104,7 +103,7 @@ function textOf(json: JsonObject, name: string, otherwise?: string): string {
 }
 
 function propertiesOf(json: JsonValue): Map<string, string> {
-  if (!isObject(json)) refuse('"properties" must be an object');
+  if (!isJsonObject(json)) refuse('"properties" must be an object');
   const properties = new Map(Object.keys(json).map((name) => [name, textOf(json, name)]));
   for (const [name, value] of properties) {
     if (name.includes('\x01') || `${name}${value}`.includes('\x02'))

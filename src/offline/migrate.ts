@@ -4,11 +4,10 @@
 // The new queues are built from the log, since files lack the store times that rows need. They are compared with the
 // old ones, and only then swapped for them. All of it goes through the journal.
 
-import { countOf, GantryError } from '../common/index.ts';
+import { countOf, GantryError, isJsonObject } from '../common/index.ts';
 import { SCHEDULE_TOPIC } from '../protocol/index.ts';
 import { isLightQueue, queueName } from '../store/index.ts';
 import { layoutOf, layoutsIn, TABLE_NAMES, type TableLayout } from '../tables/index.ts';
-import { isObject } from './config-files.ts';
 import { journaled, undoLast, unfinishedJournal } from './journal.ts';
 import { buildInto, checkCanBuild, installPart, requireLogFiles } from './rebuild.ts';
 import { knownSettings, settingsOf } from './settings.ts';
@@ -124,7 +123,7 @@ function requireReadable(store: StoreDirectory): void {
 function requirePlainTopics(store: StoreDirectory): void {
   const isCompacted = (topic: string): boolean => {
     const attributes = store.topics.get(topic)?.['attributes'];
-    return isObject(attributes) && attributes['cleanup.policy'] === 'COMPACTION';
+    return isJsonObject(attributes) && attributes['cleanup.policy'] === 'COMPACTION';
   };
   const topics = new Set([...store.topics.keys(), ...store.queues.map(({ topic }) => topic)]);
   const others = [...topics].filter((topic) => store.isBatchTopic(topic) || isCompacted(topic));

@@ -1,11 +1,10 @@
 // Gives the tools read access to a store's directory. Each part is read once, when it is first needed. A RocksDB with
 // queues is opened read-only, which takes no lock, and stays open until the tool ends.
 
-import { type Clock, GantryError, type JsonObject, systemClock } from '../common/index.ts';
+import { type Clock, GantryError, isJsonObject, type JsonObject, systemClock } from '../common/index.ts';
 import type { FileSystem } from '../io/index.ts';
 import { isInternalTopic } from '../protocol/index.ts';
 import { allFolders, type FolderList, isLightQueue, sharedFolders, withTopicFolders } from '../store/index.ts';
-import { isObject } from './config-files.ts';
 import type { StoreSettings } from './settings.ts';
 import { SavedTables } from './tables.ts';
 import {
@@ -146,7 +145,7 @@ export class StoreDirectory {
 
   isBatchTopic(topic: string): boolean | undefined {
     const attributes = this.topics.get(topic)?.['attributes'];
-    return isObject(attributes) ? attributes['queue.type'] === 'BatchCQ' : this.#kinds.get(topic);
+    return isJsonObject(attributes) ? attributes['queue.type'] === 'BatchCQ' : this.#kinds.get(topic);
   }
 
   get #kinds(): ReadonlyMap<string, boolean> {

@@ -1,22 +1,17 @@
 // Builds the services behind the proxy's port. They are created when the first client connects.
 
 import type { Socket } from 'node:net';
-import { type BaseDependencies, errorText, type Random } from '../common/index.ts';
-import type { Brokers, RemotingService } from './brokers/brokers.ts';
+import { errorText } from '../common/index.ts';
+import type { RemotingService } from './brokers/brokers.ts';
+import type { ProxyDependencies } from './calls/proxy-dependencies.ts';
 import { AutoRenewal } from './clients/auto-renewal.ts';
 import { ClientSessions } from './clients/client-sessions.ts';
 import { MessageWatches } from './clients/message-watches.ts';
 import { MessagingService } from './messaging-service.ts';
-import type { ProxyConfig } from './proxy-config.ts';
 import { RateLimit } from './rate-limit.ts';
 import { GrpcServer } from './transport/grpc-server.ts';
 
-export interface ServiceDependencies extends BaseDependencies {
-  readonly config: ProxyConfig;
-  readonly random: Random;
-  readonly brokers: Brokers;
-  readonly pushPollMs: number;
-}
+export type ServiceDependencies = Omit<ProxyDependencies, 'liteAdds' | 'renewal' | 'sessions' | 'watches'>;
 
 /** The parts that exist from the first connection on. */
 export interface Service {

@@ -25,7 +25,7 @@
 //   - A function returns a position as a small integer. Where a flag goes with it, both are packed into one number
 //     (see `scanString`), so that nothing is allocated.
 
-import { GantryError, type JsonValue, parseJson, setOwn, toJson } from '../common/index.ts';
+import { GantryError, isJsonObject, type JsonValue, parseJson, setOwn, toJson } from '../common/index.ts';
 import { LANGUAGE_NAMES, LanguageCode } from './codes.ts';
 import type { HeaderLayouts } from './header-layouts.ts';
 import { type HeaderView, MAX_RANGES } from './header-view.ts';
@@ -418,7 +418,7 @@ export function parseJsonHeader(buffer: Buffer, start: number, end: number, view
   } catch (error) {
     throw new GantryError('FRAME', `the header is not JSON: ${(error as Error).message}`, { cause: error });
   }
-  if (typeof root !== 'object' || root === null || Array.isArray(root) || root instanceof Map) {
+  if (!isJsonObject(root)) {
     throw new GantryError('FRAME', 'the header is not a JSON object');
   }
   view.code = headerInt('code', root['code']);
@@ -455,7 +455,7 @@ function textOf(value: JsonValue | undefined): string | undefined {
 function fieldsOf(value: JsonValue | undefined): Record<string, string> {
   const fields: Record<string, string> = {};
   if (value === undefined || value === null) return fields;
-  if (typeof value !== 'object' || Array.isArray(value) || value instanceof Map) {
+  if (!isJsonObject(value)) {
     throw new GantryError('FRAME', "the header's extFields are not an object");
   }
   for (const key of Object.keys(value)) {

@@ -140,7 +140,9 @@ test('both ends of a connection get the buffer sizes that are set', {
       .join('\n'),
   );
   await ask(ECHO);
-  const koffi = loadKoffi() as { load(path: null): { func(prototype: string): (...args: unknown[]) => number } };
+  const koffi = loadKoffi() as unknown as {
+    load(path: null): { func(prototype: string): (...args: unknown[]) => number };
+  };
   const getsockopt = koffi.load(null).func('int getsockopt(int fd, int level, int name, void *value, void *bytes)');
   const size = (fd: number, name: number): number => {
     const value = Int32Array.of(0);

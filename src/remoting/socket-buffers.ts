@@ -39,7 +39,7 @@ function loadSetter(sendBytes: number, receiveBytes: number): (fd: number) => vo
   const numbers = OPTIONS[process.platform];
   if (numbers === undefined) throw new Error('that needs Linux or macOS');
   const [level, send, receive] = numbers;
-  const koffi = loadKoffi() as Koffi;
+  const koffi = loadKoffi() as unknown as Koffi;
   const setsockopt = koffi.load(null).func('int setsockopt(int fd, int level, int name, void *value, uint32_t bytes)');
   const set = (fd: number, name: number, bytes: number): void => {
     if (bytes > 0 && setsockopt(fd, level, name, Int32Array.of(bytes), Int32Array.BYTES_PER_ELEMENT) !== 0) {

@@ -11,7 +11,7 @@ import {
   systemClock,
   systemRandom,
 } from '../common/index.ts';
-import { type FileSystem, nodeFileSystem } from '../io/index.ts';
+import { type DiskDependencies, type FileSystem, nodeFileSystem } from '../io/index.ts';
 import type { StoreCheckpoint } from './checkpoint/index.ts';
 import { checkCompactionFiles } from './compaction/index.ts';
 import { CQ_UNIT_BYTES, type QueueKinds } from './consume-queue/index.ts';
@@ -72,11 +72,8 @@ const LOG_BLOCK_BYTES = 256 * 1024;
 const QUEUE_BLOCK_BYTES = 1638 * CQ_UNIT_BYTES;
 
 /** The parts of an open store. */
-export interface StoreParts {
+export interface StoreParts extends DiskDependencies {
   config: MessageStoreConfig;
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
   memoryBytes: number;
   random: Random;
   isCompactionTopic: (topic: string) => boolean;

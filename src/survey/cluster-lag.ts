@@ -5,7 +5,7 @@
 // lag.
 
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../broker/index.ts';
-import { totalLag } from '../common/index.ts';
+import { groupBy, sumBy, totalLag } from '../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../protocol/index.ts';
 import { type AdminRequests, PROMPT_MS, type QueueProgress, type QueueRange } from './requests.ts';
 
@@ -63,7 +63,7 @@ export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>
       consumeEnable: parts.every((part) => part.consumeEnable),
       mode: parts.find((part) => part.mode !== undefined)?.mode,
       clients,
-      deadLetters: sum(parts, (part) => part.deadLetters),
+      deadLetters: sumBy(parts, (part) => part.deadLetters),
       topics,
       ...totalLag(topics),
     };
@@ -71,7 +71,7 @@ export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>
 }
 
 function mergeTopic(parts: TopicLag[]): TopicLag {
-  const [messagesOut, rateOut] = [sum(parts, (part) => part.messagesOut), sum(parts, (part) => part.rateOut)];
+  const [messagesOut, rateOut] = [sumBy(parts, (part) => part.messagesOut), sumBy(parts, (part) => part.rateOut)];
   return { ...parts[0]!, messagesOut, rateOut, queues: [], ...totalLag(parts) };
 }
 
@@ -161,13 +161,7 @@ function topicLag(topic: string, queues: QueueLag[]): TopicLag {
   return { topic, isRetry, retryOf: undefined, messagesOut: 0, rateOut: 0, queues, ...totalLag(queues) };
 }
 
-function sum<T>(items: readonly T[], value: (item: T) => number): number {
-  return items.reduce((total, item) => total + value(item), 0);
-}
-
 /** Groups the items by their keys, in the order in which the keys first appear. */
 export function byKey<T>(items: Iterable<T>, keyOf: (item: T) => string): T[][] {
-  const lists = new Map<string, T[]>();
-  for (const item of items) if (!lists.get(keyOf(item))?.push(item)) lists.set(keyOf(item), [item]);
-  return [...lists.values()];
+  return [...groupBy(items, keyOf).values()];
 }

@@ -1,6 +1,6 @@
 // Describes the four ways in which RocketMQ keeps topics, groups and consumer offsets (docs/formats/config-files.md).
 
-import type { JsonObject, JsonValue } from '../common/index.ts';
+import { isJsonObject, type JsonObject, type JsonValue } from '../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../io/index.ts';
 import { isLightQueue } from '../store/index.ts';
 
@@ -95,8 +95,7 @@ export function groupAt(key: string): number {
 /** An absent value is treated as an empty object. @throws for any other value that is not an object. */
 export function objectOf(value: JsonValue | undefined): JsonObject {
   if (value === undefined || value === null) return {};
-  if (typeof value !== 'object' || Array.isArray(value) || value instanceof Map)
-    throw new Error('an object is expected');
+  if (!isJsonObject(value)) throw new Error('an object is expected');
   return value;
 }
 

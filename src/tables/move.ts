@@ -5,7 +5,7 @@
 // newer than the one just written.
 
 import { errorText, type JsonObject } from '../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, saveDurably } from '../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, removeDurably, saveDurably } from '../io/index.ts';
 import { fileText, keepDamaged, readCopy, writeTable } from './copies.ts';
 import {
   layoutsIn,
@@ -104,10 +104,7 @@ export async function moveTables(
   checks: Partial<Record<TableName, CheckEntry | undefined>>,
 ): Promise<void> {
   await moveAll(deps, root, settings, checks);
-  if (deps.fs.stat(`${root}/${MOVING}`) !== undefined) {
-    deps.fs.remove(`${root}/${MOVING}`);
-    deps.fs.syncDirectory(`${root}/config`);
-  }
+  removeDurably(deps.fs, `${root}/${MOVING}`);
 }
 
 async function moveAll(

@@ -3,7 +3,16 @@
 // Represents a running test broker. It has its addresses, and helpers for messages, progress, time, faults and crashes.
 
 import type { Broker } from '../broker/index.ts';
-import { type Clock, checkArgument, GantryError, is, type Random, SeededRandom, type Warn } from '../common/index.ts';
+import {
+  type Clock,
+  checkArgument,
+  GantryError,
+  is,
+  type Random,
+  SeededRandom,
+  type Warn,
+  WorkQueue,
+} from '../common/index.ts';
 import type { MemoryFileSystem } from '../io/index.ts';
 import type { NameServer } from '../namesrv/index.ts';
 import { type GrpcProxy, localBrokers } from '../proxy/index.ts';
@@ -48,7 +57,7 @@ export class TestBroker extends TestHelpers {
   readonly #publisher: Publisher;
   #stopped: Promise<void> | undefined;
   /** Resolves when the last restart, crash or stop that was asked for is over. */
-  #lastTurn: Promise<unknown> = Promise.resolve();
+  readonly #turns = new WorkQueue();
 
   /** @internal */
   constructor(deps: TestBrokerDependencies) {
@@ -90,14 +99,7 @@ export class TestBroker extends TestHelpers {
   /** Restarts the broker on the same addresses. Without `kind` it stops cleanly. A crash needs a disk in memory. */
   async restart(kind?: CrashKind): Promise<void> {
     if (this.#stopped !== undefined) throw new GantryError('CLIENT_STATE', 'the test broker is stopped');
-    await this.#inTurn(() => this.#restart(kind));
-  }
-
-  /** Restarts, crashes and the stop follow one another, even if a test does not await them. */
-  #inTurn<T>(step: () => Promise<T>): Promise<T> {
-    const result = this.#lastTurn.then(step);
-    this.#lastTurn = result.catch(() => {});
-    return result;
+    await this.#turns.run(() => this.#restart(kind));
   }
 
   async #restart(kind: CrashKind | undefined): Promise<void> {
@@ -116,7 +118,7 @@ export class TestBroker extends TestHelpers {
    */
   async crash(kind: CrashKind, seed?: number): Promise<MemoryFileSystem> {
     if (seed !== undefined) checkArgument('seed', seed, is.number());
-    const survivor = await this.#inTurn(() =>
+    const survivor = await this.#turns.run(() =>
       this.#end(kind, seed === undefined ? this.#deps.random : new SeededRandom(seed)),
     );
     await this.stop().catch(() => {});
@@ -140,7 +142,7 @@ export class TestBroker extends TestHelpers {
    * called twice.
    */
   stop(): Promise<void> {
-    this.#stopped ??= this.#inTurn(() => this.#stop());
+    this.#stopped ??= this.#turns.run(() => this.#stop());
     return this.#stopped;
   }
 

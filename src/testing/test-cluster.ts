@@ -3,7 +3,16 @@
 // Represents a running test cluster. It has its addresses, the helpers of a test broker, and the faults of a cluster.
 
 import type { Broker } from '../broker/index.ts';
-import { checkArgument, checkFields, GantryError, is, type Rules, shown, systemClock } from '../common/index.ts';
+import {
+  checkArgument,
+  checkFields,
+  GantryError,
+  is,
+  type Rules,
+  shown,
+  systemClock,
+  WorkQueue,
+} from '../common/index.ts';
 import type { Member, TestMember } from './cluster-member.ts';
 import { masterOf, statesOf, whyNotReady } from './cluster-state.ts';
 import { CRASH_KIND, type CrashKind } from './crash.ts';
@@ -50,7 +59,7 @@ export class TestCluster extends TestHelpers {
   #sides = 0;
   #stopped: Promise<void> | undefined;
   /** Resolves when the last kill, restart or stop that was asked for is over. */
-  #lastTurn: Promise<unknown> = Promise.resolve();
+  readonly #turns = new WorkQueue();
 
   /** @internal */
   constructor(deps: TestClusterDependencies) {
@@ -83,7 +92,7 @@ export class TestCluster extends TestHelpers {
   async waitUntilReady(given: { timeoutMs?: number } = {}): Promise<void> {
     const check = { what: 'the options of waitUntilReady', warn: this.#deps.warn };
     const { timeoutMs = READY_MS } = checkFields(given, READY_RULES, check);
-    await this.#lastTurn;
+    await this.#turns.ended;
     const groups = [...this.#deps.groups.values()];
     await this.#ready(
       groups.filter((group) => group.some(({ state }) => state === 'running')),
@@ -176,7 +185,7 @@ export class TestCluster extends TestHelpers {
 
   /** Stops everything, including paused and partitioned brokers, and leaves no handle open. It may be called twice. */
   stop(): Promise<void> {
-    this.#stopped ??= this.#lastTurn.then(() => this.#deps.close());
+    this.#stopped ??= this.#turns.ended.then(() => this.#deps.close());
     return this.#stopped;
   }
 
@@ -188,9 +197,7 @@ export class TestCluster extends TestHelpers {
   /** Kills, restarts, failovers and the stop follow one another, even if a test does not await them. */
   #inTurn<T>(step: () => Promise<T>): Promise<T> {
     this.#expectRunning();
-    const result = this.#lastTurn.then(step);
-    this.#lastTurn = result.catch(() => {});
-    return result;
+    return this.#turns.run(step);
   }
 
   #expectRunning(): void {

@@ -3,7 +3,7 @@
 import { rmdirSync, statSync } from 'node:fs';
 import type { Broker } from '../broker/index.ts';
 import type { Settings } from '../common/config/index.ts';
-import { type Logger, systemClock, systemRandom } from '../common/index.ts';
+import { attempt, type Logger, systemClock, systemRandom } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
 import type { Monitoring } from '../metrics/index.ts';
 import { zoneIn } from '../protocol/index.ts';
@@ -92,11 +92,8 @@ export function takeStore(plan: BrokerPlan, running: Running): { keep(): void } 
 }
 
 function removeIfEmpty(folder: string): void {
-  try {
-    rmdirSync(folder);
-  } catch {
-    // The directory is not empty, so it stays.
-  }
+  // The directory is not empty, so it stays.
+  attempt(() => rmdirSync(folder));
 }
 
 /** What differs for a broker that shares its machine with others. */

@@ -3,6 +3,7 @@
 
 import { realpathSync } from 'node:fs';
 import { delimiter, join, relative, sep } from 'node:path';
+import { attempt } from '../common/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
 /** `script` is the file that Node runs, and `cwd` the working directory. */
@@ -26,9 +27,5 @@ export function ownCommand(script: string, cwd: string, environment: Environment
 }
 
 function realPath(path: string): string | undefined {
-  try {
-    return realpathSync(path);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => realpathSync(path));
 }

@@ -3,6 +3,7 @@
 
 import { execFile, execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { attempt } from '../common/index.ts';
 import { parentOf } from '../io/index.ts';
 
 const MAX_ASK_MS = 10_000;
@@ -34,12 +35,10 @@ export async function factsOf(pid: number): Promise<ProcessFacts | undefined> {
  */
 export function secondsRunning(pid: number): number | undefined {
   const [program, words] = question(pid, ['etime'], '[int]((Get-Date) - $_.CreationDate).TotalSeconds');
-  try {
+  return attempt(() => {
     const options = { timeout: MAX_ASK_MS, windowsHide: true, encoding: 'utf8' } as const;
     return parseElapsed(execFileSync(program, words, { ...options, stdio: ['ignore', 'pipe', 'ignore'] }));
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 /** Reads `[[[days-]hours:]minutes:]seconds`. */

@@ -14,7 +14,7 @@
 
 import * as fs from 'node:fs';
 import { resolve, toNamespacedPath } from 'node:path';
-import { loadKoffi } from '../common/index.ts';
+import { attempt, loadKoffi } from '../common/index.ts';
 
 /** Locks byte 0 of files for this process. */
 export interface RecordLocks {
@@ -57,12 +57,10 @@ interface Koffi {
 /** Returns the record locks of this system, or undefined if koffi is not installed or the system is unknown. */
 export function loadRecordLocks(): RecordLocks | undefined {
   const layout = SIXTY_FOUR_BIT.includes(process.arch) ? LAYOUTS[process.platform] : undefined;
-  try {
-    if (process.platform === 'win32') return windowsLocks(loadKoffi() as Koffi);
-    return layout === undefined ? undefined : fcntlLocks(loadKoffi() as Koffi, layout);
-  } catch {
-    return undefined;
-  }
+  return attempt(() => {
+    if (process.platform === 'win32') return windowsLocks(loadKoffi() as unknown as Koffi);
+    return layout === undefined ? undefined : fcntlLocks(loadKoffi() as unknown as Koffi, layout);
+  });
 }
 
 function fcntlLocks(koffi: Koffi, layout: Layout): RecordLocks {
@@ -172,11 +170,7 @@ export function lockHolderInProc(path: string, locks: string = readProcLocks()):
 }
 
 function readProcLocks(): string {
-  try {
-    return fs.readFileSync('/proc/locks', 'utf8');
-  } catch {
-    return '';
-  }
+  return attempt(() => fs.readFileSync('/proc/locks', 'utf8')) ?? '';
 }
 
 function major(device: number): number {

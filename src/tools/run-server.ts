@@ -3,7 +3,7 @@
 
 import { writeSync } from 'node:fs';
 import type { Settings } from '../common/config/index.ts';
-import { BUILD, buildText, reportBroken, systemClock, withFailStop } from '../common/index.ts';
+import { attempt, BUILD, buildText, reportBroken, systemClock, withFailStop } from '../common/index.ts';
 import { banner, readyLine, type ServerFacts } from './banner.ts';
 import { ExitCode } from './exit.ts';
 import { notifySystemd, startWatchdog } from './health/index.ts';
@@ -16,11 +16,8 @@ import { untilSignal } from './signals.ts';
 
 /** Failing to write stdout, as on a full disk, must not stop the server. */
 function printBanner(text: string): void {
-  try {
-    writeSync(1, text);
-  } catch {
-    // Clients are served all the same.
-  }
+  // Clients are served all the same.
+  attempt(() => writeSync(1, text));
 }
 
 /**

@@ -3,7 +3,7 @@
 // on Linux we see one that is running.
 
 import * as fs from 'node:fs';
-import { errorText, GantryError } from '../common/index.ts';
+import { attempt, errorText, GantryError } from '../common/index.ts';
 import { isAlive, startMark } from '../io/index.ts';
 import { secondsRunning } from './processes.ts';
 import { loadRecordLocks, lockHolderInProc, type RecordLocks } from './record-lock.ts';
@@ -118,13 +118,11 @@ interface Owner {
 }
 
 function readPidFile(path: string): Owner | undefined {
-  try {
+  return attempt(() => {
     const [pid = '', started, kind, fd] = fs.readFileSync(path, 'utf8').trim().split('\n');
     if (!/^[1-9]\d*$/.test(pid)) return undefined;
     return { pid: Number(pid), started, kind, fd, writtenMs: fs.statSync(path).mtimeMs };
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 /**

@@ -101,7 +101,7 @@ test('a flush ends only when it is durable, even if RocksDB does not wait for it
   const options = new ArrayBuffer(128);
   t.mock.method(library, 'flushAll', (...args: Parameters<typeof flushAll>) => {
     const call = flushAll(...args);
-    call.args[1] = (loadKoffi() as Koffi).address(options);
+    call.args[1] = (loadKoffi() as unknown as Koffi).address(options);
     return call;
   });
   for (const flush of ['flush', 'flushSync'] as const) {

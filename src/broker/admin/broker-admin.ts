@@ -8,7 +8,7 @@ import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '..
 import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { checkQueueLayout, type DoubleWriteContext, registerDoubleWriteAdmin } from './double-write-admin.ts';
@@ -86,10 +86,7 @@ function queryConsumeQueue(context: Context, request: Request): void {
   const { store } = context;
   const min = store.minOffsetInQueue(topic, queueId);
   const max = store.maxOffsetInQueue(topic, queueId);
-  if (!store.hasQueue(topic, queueId)) {
-    request.respond(ResponseCode.SYSTEM_ERROR, `${queueId}@${topic} is not exist!`);
-    return;
-  }
+  if (!store.hasQueue(topic, queueId)) refuse(ResponseCode.SYSTEM_ERROR, `${queueId}@${topic} is not exist!`);
   const subscription = group === undefined ? undefined : context.consumers.subscription(group, topic)?.data;
   const offline = group === undefined ? undefined : `${group}@${topic} is not online!`;
   const body = {

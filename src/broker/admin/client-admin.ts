@@ -1,6 +1,6 @@
 // These admin requests list connected clients, or are forwarded to a client. RocketMQ has them in AdminBrokerProcessor.
 
-import { errorText, GantryError, wallTimeOf } from '../../common/index.ts';
+import { errorText, GantryError, unlessFailing, wallTimeOf } from '../../common/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
 import {
   type ExtFields,
@@ -9,11 +9,10 @@ import {
   RequestCode,
   type Responder,
   ResponseCode,
-  toJsonBytes,
 } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'peerClock' | 'producers' | 'store' | 'topics'>;
 
@@ -30,7 +29,7 @@ export function registerClientAdmin(registry: HandlerRegistry, context: Context)
     const group = request.header.required('group');
     const topic = request.header.required('topic');
     const subscriptionData = context.consumers.subscription(group, topic)?.data;
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ group, topic, subscriptionData }));
+    answerJson(request, { group, topic, subscriptionData });
   });
 }
 
@@ -47,10 +46,7 @@ function connection(client: ClientChannelInfo): object {
 function getConsumerConnections(context: Context, request: Request): void {
   const name = request.header.required('consumerGroup');
   const group = context.consumers.find(name);
-  if (group === undefined) {
-    request.respond(ResponseCode.CONSUMER_NOT_ONLINE, `the consumer group[${name}] not online`);
-    return;
-  }
+  if (group === undefined) refuse(ResponseCode.CONSUMER_NOT_ONLINE, `the consumer group[${name}] not online`);
   const wantsOwn = request.header.bool('gantrySubscriptions', false);
   const body = {
     connectionSet: Array.from(group.channels.values(), (client) => {
@@ -63,18 +59,15 @@ function getConsumerConnections(context: Context, request: Request): void {
     messageModel: group.behaviour.messageModel,
     subscriptionTable: new Map([...group.subscriptions].map(([topic, live]) => [topic, live.data])),
   };
-  request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
+  answerJson(request, body);
 }
 
 function getProducerConnections(context: Context, request: Request): void {
   const name = request.header.required('producerGroup');
   const channels = context.producers.find(name);
-  if (channels === undefined) {
-    request.respond(ResponseCode.SYSTEM_ERROR, `the producer group[${name}] not exist`);
-    return;
-  }
+  if (channels === undefined) refuse(ResponseCode.SYSTEM_ERROR, `the producer group[${name}] not exist`);
   const connectionSet = [...channels.values()].map(connection);
-  request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ connectionSet }));
+  answerJson(request, { connectionSet });
 }
 
 function getAllProducers(context: Context, request: Request): void {
@@ -92,7 +85,7 @@ function getAllProducers(context: Context, request: Request): void {
       })),
     );
   }
-  request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ data }));
+  answerJson(request, { data });
 }
 
 /** A question for one client of a group. */
@@ -104,19 +97,15 @@ interface Question {
 }
 
 /** Returns the client that a request names. If it can't be asked, responds with the reason and returns undefined. */
-function clientOf(context: Context, request: Request, group: string): ClientChannelInfo | undefined {
+function clientOf(context: Context, request: Request, group: string): ClientChannelInfo {
   const clientId = request.header.get('clientId') ?? 'null';
   const client = context.consumers.find(group)?.findClient(clientId);
-  if (client === undefined) {
-    request.respond(ResponseCode.SYSTEM_ERROR, `The Consumer <${group}> <${clientId}> not online`);
-    return undefined;
-  }
+  if (client === undefined) refuse(ResponseCode.SYSTEM_ERROR, `The Consumer <${group}> <${clientId}> not online`);
   if (client.version < PeerVersion.V3_1_8_SNAPSHOT) {
-    request.respond(
+    refuse(
       ResponseCode.SYSTEM_ERROR,
       `The Consumer <${clientId}> Version <${client.version}> too low to finish, please upgrade it to V3_1_8_SNAPSHOT`,
     );
-    return undefined;
   }
   return client;
 }
@@ -140,7 +129,6 @@ async function passOn(client: ClientChannelInfo, question: Question, responder: 
 function getRunningInfo(context: Context, request: Request): void {
   const group = request.header.required('consumerGroup');
   const client = clientOf(context, request, group);
-  if (client === undefined) return;
   const question: Question = { code: request.code, ext: request.header.toObject(), body: null, group };
   answerLater(request, (responder) => passOn(client, question, responder));
 }
@@ -151,21 +139,11 @@ function getRunningInfo(context: Context, request: Request): void {
  */
 async function messageWithId(context: Context, topic: string, msgId: string): Promise<Uint8Array | undefined> {
   const { store } = context;
-  const offset = offsetIn(msgId);
+  const offset = unlessFailing(() => decodeOffsetMessageId(msgId).offset);
   const record = offset === undefined ? undefined : await store.recordAt(offset);
   if (record !== undefined) return record;
   const found = await store.queryMessage(topic, msgId, 1, 0, Number.MAX_SAFE_INTEGER, 'U');
   return found.records[0];
-}
-
-/** Returns the physical offset in an offset id, or undefined if `msgId` is not an offset id. */
-function offsetIn(msgId: string): number | undefined {
-  try {
-    return decodeOffsetMessageId(msgId).offset;
-  } catch (error) {
-    if (error instanceof GantryError) return undefined;
-    throw error;
-  }
 }
 
 /** Asks a client to consume one message now. The message is sent as the body. */
@@ -173,7 +151,6 @@ function consumeDirectly(context: Context, request: Request): void {
   const { header } = request;
   const group = header.required('consumerGroup');
   const client = clientOf(context, request, group);
-  if (client === undefined) return;
   const msgId = header.required('msgId');
   const topic = header.get('topic') ?? '';
   const ext: ExtFields = {
@@ -184,10 +161,7 @@ function consumeDirectly(context: Context, request: Request): void {
   };
   answerLater(request, async (responder) => {
     const record = await messageWithId(context, topic, msgId);
-    if (record === undefined) {
-      responder.respond(ResponseCode.SYSTEM_ERROR, `can not find message by the id, ${msgId}`);
-      return;
-    }
+    if (record === undefined) refuse(ResponseCode.SYSTEM_ERROR, `can not find message by the id, ${msgId}`);
     await passOn(client, { code: RequestCode.CONSUME_MESSAGE_DIRECTLY, ext, body: record, group }, responder);
   });
 }

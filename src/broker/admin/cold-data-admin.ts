@@ -2,9 +2,9 @@
 // AdminBrokerProcessor.
 
 import { decodeProperties, parseProperties } from '../../common/config/index.ts';
-import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerJson, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'coldData' | 'logger' | 'store'>;
 
@@ -20,7 +20,7 @@ export function registerColdDataAdmin(registry: HandlerRegistry, context: Contex
   });
   registry.register(RequestCode.GET_COLD_DATA_FLOW_CTR_INFO, (request) => {
     // The fields keep the order in which RocketMQ sets them, because mqadmin shows them in that order.
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(new Map(Object.entries(context.coldData.info()))));
+    answerJson(request, new Map(Object.entries(context.coldData.info())));
   });
   registry.register(RequestCode.SET_COMMITLOG_READ_MODE, (request) => setReadMode(context, request));
 }
@@ -38,14 +38,10 @@ function setThresholds(context: Context, request: Request): void {
 
 function setReadMode(context: Context, request: Request): void {
   const text = request.header.get('READ_AHEAD_MODE') ?? request.header.get('readAheadMode') ?? '';
-  if (!/^-?\d+$/.test(text)) {
-    request.respond(ResponseCode.SYSTEM_ERROR, 'set commitlog readahead mode failed');
-    return;
-  }
+  if (!/^-?\d+$/.test(text)) refuse(ResponseCode.SYSTEM_ERROR, 'set commitlog readahead mode failed');
   const mode = Number(text);
   if (mode !== READ_AHEAD && mode !== READ_AT_RANDOM) {
-    request.respond(ResponseCode.INVALID_PARAMETER, 'set commitlog readahead mode param value error');
-    return;
+    refuse(ResponseCode.INVALID_PARAMETER, 'set commitlog readahead mode param value error');
   }
   context.store.config.dataReadAheadEnable = mode === READ_AHEAD;
   request.respond(ResponseCode.SUCCESS, `set commitlog readahead mode success, mode: ${mode}`);

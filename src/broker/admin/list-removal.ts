@@ -6,7 +6,7 @@ import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';
 import { readBoolean, readList, readText } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { type GroupRemovalContext, removeGroup, removeTopic } from './removal.ts';
 import { deletionFault } from './topic-admin.ts';
 
@@ -22,7 +22,7 @@ export function registerListRemoval(registry: HandlerRegistry, context: Context)
   registry.register(RequestCode.DELETE_TOPIC_IN_BROKER_LIST, (request) => {
     const topics = namesIn(bodyObject(request.bodyCopy()), 'topicList', 'topic');
     const fault = topics.map((topic) => deletionFault(context, topic)).find(Boolean);
-    if (fault !== undefined) refuse(fault);
+    if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
     removeAll(context, request, topics, context.config.batchDeleteTopicMaxRate, (topic) => removeTopic(context, topic));
   });
   registry.register(RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST, (request) => {
@@ -34,16 +34,14 @@ export function registerListRemoval(registry: HandlerRegistry, context: Context)
   });
 }
 
-function refuse(remark: string): never {
-  throw new GantryError('BODY', remark, { responseCode: ResponseCode.INVALID_PARAMETER });
-}
-
 function namesIn(body: JsonObject, field: string, noun: string): string[] {
   const list = readList(body, field) ?? [];
-  if (list.length === 0) refuse(`The specified ${noun} list is blank.`);
-  if (list.length > MAX_NAMES) refuse(`${field} has ${list.length} names, the limit is ${MAX_NAMES}`);
+  if (list.length === 0) refuse(ResponseCode.INVALID_PARAMETER, `The specified ${noun} list is blank.`);
+  if (list.length > MAX_NAMES)
+    refuse(ResponseCode.INVALID_PARAMETER, `${field} has ${list.length} names, the limit is ${MAX_NAMES}`);
   const names = list.map((name) => readText({ [field]: name } as JsonObject, field) ?? '');
-  if (names.some((name) => name.trim() === '')) refuse(`The specified ${noun} is blank.`);
+  if (names.some((name) => name.trim() === ''))
+    refuse(ResponseCode.INVALID_PARAMETER, `The specified ${noun} is blank.`);
   return [...new Set(names)];
 }
 

@@ -1,9 +1,9 @@
 // These admin requests list, copy and compare consumer offsets. RocketMQ has them in AdminBrokerProcessor.
 
-import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bytesInTurns } from '../in-turns.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'consumers' | 'offsets' | 'schedule' | 'store' | 'topics'>;
 
@@ -18,8 +18,7 @@ export function registerOffsetAdmin(registry: HandlerRegistry, context: Context)
   });
   registry.register(RequestCode.GET_ALL_DELAY_OFFSET, (request) => {
     const offsetTable = new Map([...context.schedule.progress()].map(({ level, offset }) => [level, offset]));
-    const body = { dataVersion: context.schedule.offsets.dataVersion.fields(), offsetTable };
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
+    answerJson(request, { dataVersion: context.schedule.offsets.dataVersion.fields(), offsetTable });
   });
 }
 
@@ -62,5 +61,5 @@ function queryCorrectionOffset(context: Context, request: Request): void {
     const known = lowest.get(queueId);
     if (known !== undefined && known > offset) lowest.set(queueId, LONG_MAX);
   }
-  request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ correctionOffsets: lowest }));
+  answerJson(request, { correctionOffsets: lowest });
 }

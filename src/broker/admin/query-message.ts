@@ -2,7 +2,7 @@
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'store'>;
 
@@ -55,10 +55,7 @@ function viewMessage(context: Context, request: Request): void {
   answerLater(request, async (responder) => {
     const { store } = context;
     const record = offset < store.replication.limit ? await store.recordAt(offset) : undefined;
-    if (record === undefined) {
-      responder.respond(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`);
-      return;
-    }
+    if (record === undefined) refuse(ResponseCode.SYSTEM_ERROR, `can not find message by the offset, ${offset}`);
     responder.respond(ResponseCode.SUCCESS, null, null, record);
   });
 }

@@ -1,8 +1,8 @@
 // Requests about replication, as a broker without replicas answers them. role/replication.ts has the other answers.
 
-import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerJson, type HandlerRegistry } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'role' | 'store'>;
 
@@ -17,14 +17,13 @@ const NO_SLAVE = {
 
 export function registerReplicaAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.GET_BROKER_HA_STATUS, (request) => {
-    const body = {
+    answerJson(request, {
       haClientRuntimeInfo: NO_SLAVE,
       haConnectionInfo: [],
       inSyncSlaveNums: 0,
       master: !context.role.isSlave,
       masterCommitLogMaxOffset: context.store.watermarks.wrote,
-    };
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
+    });
   });
   registry.register(RequestCode.GET_BROKER_EPOCH_CACHE, (request) => {
     request.respond(ResponseCode.SYSTEM_ERROR, 'this request only for controllerMode ');

@@ -5,7 +5,7 @@
 //       └ else, or if the group broadcasts ─► RESET_CONSUMER_CLIENT_OFFSET (220) to every client, which moves itself
 //   223 ─► GET_CONSUMER_STATUS_FROM_CLIENT (221) to one client or all, their answers in one body
 
-import { errorText, GantryError } from '../../common/index.ts';
+import { errorText, GantryError, isJsonObject } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import {
   type JsonValue,
@@ -22,7 +22,7 @@ import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
 import { messageQueue } from '../client/message-queues.ts';
 import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
 import { noteReset } from '../offset/group-positions.ts';
-import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -103,14 +103,8 @@ function resetHere(context: Context, request: Request): void {
   const dryRun = isDryRun(request);
   const wantsRemark = header.get('gantryDryRun') !== undefined;
   const config = context.topics.select(topic);
-  if (config === undefined) {
-    request.respond(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`);
-    return;
-  }
-  if (!context.groups.has(group)) {
-    request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`);
-    return;
-  }
+  if (config === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`);
+  if (!context.groups.has(group)) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`);
   const wish: ResetWish = {
     topic,
     queueId: header.intOr('queueId', -1),
@@ -121,8 +115,7 @@ function resetHere(context: Context, request: Request): void {
   answerLater(request, async (responder) => {
     const targets = await resetTargets(context, wish);
     if (typeof targets === 'string' || targets.size === 0) {
-      responder.respond(ResponseCode.SYSTEM_ERROR, typeof targets === 'string' ? targets : 'No queues to reset.');
-      return;
+      refuse(ResponseCode.SYSTEM_ERROR, typeof targets === 'string' ? targets : 'No queues to reset.');
     }
     const online = context.consumers.find(group);
     const members = [...(online?.channels.values() ?? [])];
@@ -187,8 +180,7 @@ function resetAtClients(context: Context, request: Request): void {
   const config = context.topics.select(topic);
   if (config === undefined) {
     const remark = `[reset-offset] reset offset failed, no topic in this broker. topic=${topic}`;
-    request.respond(ResponseCode.TOPIC_NOT_EXIST, remark);
-    return;
+    refuse(ResponseCode.TOPIC_NOT_EXIST, remark);
   }
   const { writeQueueNums } = config;
   // C++ clients expect the offsets as a list, and all others as a map.
@@ -197,10 +189,7 @@ function resetAtClients(context: Context, request: Request): void {
     const offsetTable = new Map<MessageQueue, number>();
     for (let queueId = 0; queueId < writeQueueNums; queueId++) {
       const before = context.offsets.query(group, topic, queueId);
-      if (before === -1) {
-        responder.respond(ResponseCode.SYSTEM_ERROR, `THe consumer group <${group}> not exist`);
-        return;
-      }
+      if (before === -1) refuse(ResponseCode.SYSTEM_ERROR, `THe consumer group <${group}> not exist`);
       const target = Math.max(0, await offsetByTime(context, topic, queueId, timestamp));
       const offset = isForce || target < before ? target : before;
       offsetTable.set(messageQueue(topic, context.config.brokerName, queueId), offset);
@@ -208,15 +197,11 @@ function resetAtClients(context: Context, request: Request): void {
     const clients = [...(context.consumers.find(group)?.channels.values() ?? [])];
     if (clients.length === 0) {
       const remark = `Consumer not online, so can not reset offset, Group: ${group} Topic: ${topic} Timestamp: ${timestamp}`;
-      responder.respond(ResponseCode.CONSUMER_NOT_ONLINE, remark);
-      return;
+      refuse(ResponseCode.CONSUMER_NOT_ONLINE, remark);
     }
     // If any client is too old, no client is notified. RocketMQ still notifies the clients that precede it in the list.
     const old = clients.find(isTooOld);
-    if (old !== undefined) {
-      responder.respond(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
-      return;
-    }
+    if (old !== undefined) refuse(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
     noteReset(context, group, topic, new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset])));
     const body = toJsonBytes({ offsetTable: asList ? listOf(offsetTable) : offsetTable });
     const ext = { topic, group, timestamp, isForce: false, queueId: -1 };
@@ -224,7 +209,7 @@ function resetAtClients(context: Context, request: Request): void {
     context.logger.info(`${clients.length} clients of group ${group} are told to reset their offsets on ${topic}`, {
       queues: toJson([...offsetTable.values()]),
     });
-    responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ offsetTable }));
+    answerJson(responder, { offsetTable });
   });
 }
 
@@ -251,15 +236,11 @@ function consumerStatus(context: Context, request: Request): void {
   const all = [...(context.consumers.find(group)?.channels.values() ?? [])];
   if (all.length === 0) {
     const remark = `No Any Consumer online in the consumer group: [${group}]`;
-    request.respond(ResponseCode.SYSTEM_ERROR, remark);
-    return;
+    refuse(ResponseCode.SYSTEM_ERROR, remark);
   }
   const clients = wanted.trim() === '' ? all : all.filter((client) => client.clientId === wanted);
   const old = clients.find(isTooOld);
-  if (old !== undefined) {
-    request.respond(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
-    return;
-  }
+  if (old !== undefined) refuse(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
   answerLater(request, async (responder) => {
     const consumerTable = new Map<string, JsonValue>();
     const tables = await Promise.all(clients.map((client) => statusOf(context, client, topic, group)));
@@ -286,7 +267,7 @@ async function statusOf(
     );
     if (answer.code !== ResponseCode.SUCCESS || answer.body.length === 0) return undefined;
     const json = parseJson(answer.body);
-    if (json === null || typeof json !== 'object' || Array.isArray(json) || json instanceof Map) return undefined;
+    if (!isJsonObject(json)) return undefined;
     return json['messageQueueTable'];
   } catch (error) {
     if (!(error instanceof GantryError)) throw error;

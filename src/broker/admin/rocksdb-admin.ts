@@ -2,7 +2,7 @@
 
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'topics' | 'groups' | 'offsets'>;
 
@@ -12,10 +12,7 @@ export function registerRocksDbAdmin(registry: HandlerRegistry, { topics, groups
   registry.register(RequestCode.EXPORT_ROCKSDB_CONFIG_TO_JSON, (request) => {
     const types = request.header.required('configType').split(';');
     const unknown = types.find((type) => type !== '' && tableOf(type) === undefined);
-    if (unknown !== undefined) {
-      request.respond(ResponseCode.SYSTEM_ERROR, `Unknown config type: ${unknown}`);
-      return;
-    }
+    if (unknown !== undefined) refuse(ResponseCode.SYSTEM_ERROR, `Unknown config type: ${unknown}`);
     answerLater(request, async (responder) => {
       for (const table of new Set(types.map(tableOf))) await table?.exportToJson();
       responder.respond(ResponseCode.SUCCESS, 'export done.');

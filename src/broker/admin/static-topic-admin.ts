@@ -6,10 +6,10 @@ import { GantryError } from '../../common/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { readObject } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../requests/handler-registry.ts';
 import { readDetail, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
-import { queuesFault, topicFault } from './topic-admin.ts';
+import { filterTypeIn, queueFieldsIn, queuesFault, topicFault } from './topic-admin.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -23,22 +23,10 @@ export function registerStaticTopicAdmin(registry: HandlerRegistry, context: Con
 function updateStaticTopic(context: Context, request: Request): void {
   const { header } = request;
   const name = header.get('topic') ?? '';
-  const filterType = header.required('topicFilterType');
-  if (filterType !== 'SINGLE_TAG' && filterType !== 'MULTI_TAG') {
-    throw new GantryError('HEADER', `topicFilterType "${filterType}" is neither SINGLE_TAG nor MULTI_TAG`);
-  }
-  const topic = new TopicConfig(name, {
-    readQueueNums: header.int('readQueueNums'),
-    writeQueueNums: header.int('writeQueueNums'),
-    perm: header.int('perm'),
-    topicFilterType: filterType,
-    topicSysFlag: header.intOr('topicSysFlag', 0),
-  });
+  const topicFilterType = filterTypeIn(header);
+  const topic = new TopicConfig(name, { ...queueFieldsIn(header), topicFilterType });
   const fault = topicFault(context, name) ?? queuesFault(topic);
-  if (fault !== undefined) {
-    request.respond(ResponseCode.INVALID_PARAMETER, fault);
-    return;
-  }
+  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
   const detail = detailOf(request, name);
   const { topics, mappings } = context;
   const checked = detail && mappings.checked(detail, header.bool('force', false));

@@ -3,10 +3,10 @@
 
 import { GantryError, nextTurn } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
-import { type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode, toJson } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { messageQueue } from '../client/message-queues.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -30,29 +30,25 @@ export function registerStatsAdmin(registry: HandlerRegistry, context: Context):
   registry.register(RequestCode.QUERY_TOPIC_CONSUME_BY_WHO, (request) => {
     const topic = request.header.required('topic');
     const groups = new Set([...context.consumers.groupsOfTopic(topic), ...context.offsets.groupsOf(topic)]);
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ groupList: groups }));
+    answerJson(request, { groupList: groups });
   });
   registry.register(RequestCode.QUERY_TOPICS_BY_CONSUMER, (request) => {
     const topicList = context.offsets.topicsOf(request.header.required('group'));
-    const body = { brokerAddr: context.brokerAddress, topicList };
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
+    answerJson(request, { brokerAddr: context.brokerAddress, topicList });
   });
   registry.register(RequestCode.VIEW_BROKER_STATS_DATA, (request) => {
     const name = request.header.required('statsName');
     const key = request.header.required('statsKey');
     const view = context.traffic.view(name, key);
     if (view === undefined) request.respond(ResponseCode.SYSTEM_ERROR, `The stats <${name}> <${key}> not exist`);
-    else request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(view));
+    else answerJson(request, view);
   });
 }
 
 function getTopicStats(context: Context, request: Request): void {
   const name = request.header.required('topic');
   const topic = context.topics.select(name);
-  if (topic === undefined) {
-    request.respond(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
-    return;
-  }
+  if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
   const { store, config } = context;
   answerLater(request, async (responder) => {
     const offsetTable = new Map<MessageQueue, object>();
@@ -65,12 +61,7 @@ function getTopicStats(context: Context, request: Request): void {
         minOffset: store.minOffsetInQueue(name, queueId),
       });
     }
-    responder.respond(
-      ResponseCode.SUCCESS,
-      null,
-      null,
-      toJsonBytes({ offsetTable, topicPutTps: context.traffic.puts.tps(name) }),
-    );
+    answerJson(responder, { offsetTable, topicPutTps: context.traffic.puts.tps(name) });
   });
 }
 
@@ -130,7 +121,7 @@ function getConsumeStats(context: Context, request: Request): void {
         offsetTable.set(queue, await standOf(context, group, topic, queueId));
       }
     }
-    responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ consumeTps, offsetTable }));
+    answerJson(responder, { consumeTps, offsetTable });
   });
 }
 
@@ -171,10 +162,7 @@ function getConsumeTimeSpan(context: Context, request: Request): void {
   const name = request.header.required('topic');
   const group = request.header.required('group');
   const topic = context.topics.select(name);
-  if (topic === undefined) {
-    request.respond(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
-    return;
-  }
+  if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${name}] not exist`);
   const { store, offsets, clock, config } = context;
   answerLater(request, async (responder) => {
     const consumeTimeSpanSet: object[] = [];
@@ -194,6 +182,6 @@ function getConsumeTimeSpan(context: Context, request: Request): void {
         minTimeStamp,
       });
     }
-    responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ consumeTimeSpanSet }));
+    answerJson(responder, { consumeTimeSpanSet });
   });
 }

@@ -1,15 +1,12 @@
 // These admin requests create, change, delete and show consumer groups. RocketMQ has them in AdminBrokerProcessor.
 
+import type { JsonObject } from '../../common/index.ts';
 import { groupNameFault } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import { readText } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
-import {
-  groupFields,
-  readGroupConfig,
-  type SubscriptionGroupConfig,
-} from '../subscription/subscription-group-config.ts';
+import { answerJson, answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
+import { groupFields, readGroupConfig } from '../subscription/subscription-group-config.ts';
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../topic/topic-config.ts';
 import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
@@ -21,16 +18,10 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
       request.respond(ResponseCode.SUCCESS);
       return;
     }
-    const json = bodyObject(request.bodyCopy());
-    update(context, request, [readGroupConfig(json, readText(json, 'groupName') ?? '')]);
+    update(context, request, [bodyObject(request.bodyCopy())]);
   });
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST, (request) => {
-    const list = objectsOf(bodyObject(request.bodyCopy()), 'groupConfigList');
-    update(
-      context,
-      request,
-      list.map((json) => readGroupConfig(json, readText(json, 'groupName') ?? '')),
-    );
+    update(context, request, objectsOf(bodyObject(request.bodyCopy()), 'groupConfigList'));
   });
   registry.register(RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG, (request) => getAllGroups(context, request));
   registry.register(RequestCode.DELETE_SUBSCRIPTIONGROUP, (request) => {
@@ -46,11 +37,8 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
     // An unknown group gets the defaults, which Java's proxy needs. Unlike Gantry, RocketMQ also creates the group,
     // even if its name is just a typo.
     const group = context.groups.findOrDefault(request.header.required('group'));
-    if (group === undefined) {
-      request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker');
-      return;
-    }
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(groupFields(group)));
+    if (group === undefined) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'No group in this broker');
+    answerJson(request, groupFields(group));
   });
   registry.register(RequestCode.UPDATE_AND_GET_GROUP_FORBIDDEN, (request) => {
     const { header } = request;
@@ -64,7 +52,8 @@ export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Co
   });
 }
 
-function update(context: Context, request: Request, wishes: readonly SubscriptionGroupConfig[]): void {
+function update(context: Context, request: Request, list: readonly JsonObject[]): void {
+  const wishes = list.map((json) => readGroupConfig(json, readText(json, 'groupName') ?? ''));
   const names = wishes.map(({ groupName }) => groupName);
   for (const wish of wishes) {
     // A negative retryQueueNums is allowed, and acts like 0: failed messages are dropped.
@@ -72,10 +61,7 @@ function update(context: Context, request: Request, wishes: readonly Subscriptio
       groupNameFault(wish.groupName) ??
       context.groups.diskFault(wish.groupName, names) ??
       queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums));
-    if (fault !== undefined) {
-      request.respond(ResponseCode.INVALID_PARAMETER, fault);
-      return;
-    }
+    if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
   }
   context.groups.update(wishes);
   request.respond(ResponseCode.SUCCESS);

@@ -2,7 +2,7 @@
 
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import type { HandlerRegistry } from '../requests/handler-registry.ts';
+import { type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'settings' | 'store' | 'timer'>;
 
@@ -28,16 +28,15 @@ function switchEngine(context: Context, request: Request): void {
   const engine = request.header.get(ENGINE_FIELD);
   const toRows = engine === ROCKSDB_ENGINE;
   const { timerRocksDBEnable } = context.store.config;
-  const refuse = (remark: string): void => request.respond(ResponseCode.INVALID_PARAMETER, remark);
-  if (!context.config.timerWheelEnable) refuse('broker timerWheelEnable is false');
-  else if (engine !== FILE_ENGINE && engine !== ROCKSDB_ENGINE) refuse('param error');
-  else if (toRows && !timerRocksDBEnable) refuse('timerRocksDBEnable must be configured true when broker start');
-  else {
-    if (timerRocksDBEnable || context.config.timerStopEnqueue) {
-      const lines = `timerStopEnqueue=${toRows}\ntimerRocksDBStopScan=${!toRows}\n`;
-      context.settings.update(Buffer.from(lines), 'switchTimerEngine', context.clock.now());
-    }
-    context.timer.noted();
-    request.respond(ResponseCode.SUCCESS, 'switch timer engine success');
+  const invalid = ResponseCode.INVALID_PARAMETER;
+  if (!context.config.timerWheelEnable) refuse(invalid, 'broker timerWheelEnable is false');
+  if (engine !== FILE_ENGINE && engine !== ROCKSDB_ENGINE) refuse(invalid, 'param error');
+  if (toRows && !timerRocksDBEnable) refuse(invalid, 'timerRocksDBEnable must be configured true when broker start');
+
+  if (timerRocksDBEnable || context.config.timerStopEnqueue) {
+    const lines = `timerStopEnqueue=${toRows}\ntimerRocksDBStopScan=${!toRows}\n`;
+    context.settings.update(Buffer.from(lines), 'switchTimerEngine', context.clock.now());
   }
+  context.timer.noted();
+  request.respond(ResponseCode.SUCCESS, 'switch timer engine success');
 }

@@ -2,15 +2,15 @@
 
 import { GantryError } from '../../common/index.ts';
 import { KEEP_ATTRIBUTE, topicNameFault } from '../../protocol/index.ts';
-import { parseJson, type Request, RequestCode, ResponseCode, toJson, toJsonBytes } from '../../remoting/index.ts';
+import { parseJson, type Request, RequestCode, ResponseCode, toJson } from '../../remoting/index.ts';
 import { bodyObject, objectsOf } from '../client/heartbeat-data.ts';
 import type { DataVersion } from '../data-version.ts';
 import { bytesInTurns, mapPieces } from '../in-turns.ts';
 import { readText } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../requests/handler-registry.ts';
 import { detailFields } from '../statictopic/topic-queue-mapping.ts';
 import { parseAttributes } from '../topic/attributes.ts';
-import { queueNumsFault, TopicConfig } from '../topic/topic-config.ts';
+import { queueNumsFault, TopicConfig, type TopicConfigFields } from '../topic/topic-config.ts';
 import { readTopicConfig, topicFields } from '../topic/topic-json.ts';
 import { keepFault } from '../topic/topic-keeping.ts';
 import { type TopicRemovalContext as Context, removeTopic } from './removal.ts';
@@ -23,7 +23,7 @@ export function registerTopicAdmin(registry: HandlerRegistry, context: Context):
   registry.register(RequestCode.GET_TOPIC_CONFIG, (request) => getTopic(context, request));
   registry.register(RequestCode.GET_SYSTEM_TOPIC_LIST_FROM_BROKER, (request) => {
     const topicList = context.topics.systemTopics.names();
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ topicList }));
+    answerJson(request, { topicList });
   });
 }
 
@@ -57,38 +57,38 @@ function attributeFault(context: Context, attributes: ReadonlyMap<string, string
     : keepFault(context, attributes.get(`+${KEEP_ATTRIBUTE}`));
 }
 
+export function filterTypeIn(header: Request['header']): string {
+  const type = header.required('topicFilterType');
+  if (type === 'SINGLE_TAG' || type === 'MULTI_TAG') return type;
+  throw new GantryError('HEADER', `topicFilterType "${type}" is neither SINGLE_TAG nor MULTI_TAG`);
+}
+
+export function queueFieldsIn(header: Request['header']): TopicConfigFields {
+  return {
+    readQueueNums: header.int('readQueueNums'),
+    writeQueueNums: header.int('writeQueueNums'),
+    perm: header.int('perm'),
+    topicSysFlag: header.intOr('topicSysFlag', 0),
+  };
+}
+
 function updateTopic(context: Context, request: Request): void {
   const { header } = request;
   const name = header.required('topic');
   const fault = topicFault(context, name);
-  if (fault !== undefined) {
-    request.respond(ResponseCode.INVALID_PARAMETER, fault);
-    return;
-  }
-  const filterType = header.required('topicFilterType');
-  if (filterType !== 'SINGLE_TAG' && filterType !== 'MULTI_TAG') {
-    throw new GantryError('HEADER', `topicFilterType "${filterType}" is neither SINGLE_TAG nor MULTI_TAG`);
-  }
+  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+  const topicFilterType = filterTypeIn(header);
   const attributes = parseAttributes(header.get('attributes'));
   const refusal = attributeFault(context, attributes);
-  if (refusal !== undefined) {
-    request.respond(ResponseCode.INVALID_PARAMETER, refusal);
-    return;
-  }
+  if (refusal !== undefined) refuse(ResponseCode.INVALID_PARAMETER, refusal);
   const topic = new TopicConfig(name, {
-    readQueueNums: header.int('readQueueNums'),
-    writeQueueNums: header.int('writeQueueNums'),
-    perm: header.int('perm'),
-    topicFilterType: filterType,
-    topicSysFlag: header.intOr('topicSysFlag', 0),
+    ...queueFieldsIn(header),
+    topicFilterType,
     order: header.bool('order', false),
     attributes,
   });
   const queues = queuesFault(topic);
-  if (queues !== undefined) {
-    request.respond(ResponseCode.INVALID_PARAMETER, queues);
-    return;
-  }
+  if (queues !== undefined) refuse(ResponseCode.INVALID_PARAMETER, queues);
   const existing = context.topics.select(name);
   // A topic propagated from another broker never changes an existing one.
   const unwanted = existing !== undefined && header.bool('gantryOnlyIfAbsent', false);
@@ -107,10 +107,7 @@ function updateTopicList(context: Context, request: Request): void {
     const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
     const fault =
       topicFault(context, topic.topicName, names) ?? attributeFault(context, topic.attributes) ?? queuesFault(topic);
-    if (fault !== undefined) {
-      request.respond(ResponseCode.INVALID_PARAMETER, fault);
-      return;
-    }
+    if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
     names.push(topic.topicName);
     // Unlike Gantry, RocketMQ reports success as soon as it meets an unchanged topic, and does not create the other
     // topics.
@@ -137,10 +134,7 @@ export function deletionFault(
 function deleteTopic(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   const fault = deletionFault(context, topic);
-  if (fault !== undefined) {
-    request.respond(ResponseCode.INVALID_PARAMETER, fault);
-    return;
-  }
+  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
   answerLater(request, async (responder) => {
     responder.respond(ResponseCode.SUCCESS, (await removeTopic(context, topic)) ?? null);
   });
@@ -205,12 +199,9 @@ export function pageStart(current: DataVersion, wanted: number, seen: string | u
 function getTopic(context: Context, request: Request): void {
   const name = request.header.required('topic');
   const topic = context.topics.select(name);
-  if (topic === undefined) {
-    request.respond(ResponseCode.TOPIC_NOT_EXIST, `No topic in this broker. topic: ${name}`);
-    return;
-  }
+  if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `No topic in this broker. topic: ${name}`);
   const detail = request.header.bool('lo', false) ? context.mappings.find(name) : undefined;
   const fields =
     detail === undefined ? topicFields(topic) : { ...topicFields(topic), mappingDetail: detailFields(detail) };
-  request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(fields));
+  answerJson(request, fields);
 }

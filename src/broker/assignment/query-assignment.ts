@@ -3,11 +3,11 @@
 import { GantryError } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import { allocateForPop, compareQueues, isLightQueue, isRetryTopic, STRATEGIES } from '../../protocol/index.ts';
-import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';
 import { readText } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../requests/handler-registry.ts';
 import { type RequestModeSetting, readRequestMode } from './message-request-mode-manager.ts';
 import type { TopicRoutes } from './topic-routes.ts';
 
@@ -27,7 +27,7 @@ export function registerQueryAssignment(registry: HandlerRegistry, context: Cont
   registry.register(RequestCode.QUERY_ASSIGNMENT, (request) => queryAssignment(context, routes, request));
   registry.register(RequestCode.SET_MESSAGE_REQUEST_MODE, (request) => setMessageRequestMode(context, request));
   registry.register(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE, (request) => {
-    request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(requestModes.toJson()));
+    answerJson(request, requestModes.toJson());
   });
   // mqadmin exportPopRecord moves pop records from RocksDB to the revive topic.
   registry.register(RequestCode.POP_ROLLBACK, (request) =>
@@ -40,22 +40,16 @@ export function registerQueryAssignment(registry: HandlerRegistry, context: Cont
 
 function queryAssignment(context: Context, routes: TopicRoutes, request: Request): void {
   const wanted = readAssignmentRequest(request);
-  const answer = (respond: Request['respond'], known: readonly MessageQueue[] | undefined): void => {
+  const answer = (responder: Responder, known: readonly MessageQueue[] | undefined): void => {
     const setting = modeOf(context, wanted);
     const queues = assigned(context, wanted, setting, known);
     // As in RocketMQ, a missing list tells the client to keep its queues, and an empty list tells it that it has none.
     const messageQueueAssignments = queues?.map((messageQueue) => ({ messageQueue, mode: setting.mode }));
-    respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ messageQueueAssignments }));
+    answerJson(responder, { messageQueueAssignments });
   };
   const known = isLightQueue(wanted.topic) ? lightQueue(context, wanted.topic) : routes.find(wanted.topic);
-  if (known !== undefined) {
-    answer((...response) => request.respond(...response), known);
-    return;
-  }
-  answerLater(request, async (responder) => {
-    const found = await routes.queuesOf(wanted.topic);
-    answer((...response) => responder.respond(...response), found);
-  });
+  if (known !== undefined) answer(request, known);
+  else answerLater(request, async (responder) => answer(responder, await routes.queuesOf(wanted.topic)));
 }
 
 /** @throws GantryError JSON or CONFIG_FILE (answered with code 1) if the topic or the group is missing. */
@@ -116,17 +110,10 @@ function assigned(
 function setMessageRequestMode({ topics, groups, requestModes }: Context, request: Request): void {
   const setting = readRequestMode(bodyObject(request.bodyCopy()));
   const { topic, consumerGroup } = setting;
-  if (isRetryTopic(topic)) {
-    request.respond(ResponseCode.NO_PERMISSION, 'retry topic is not allowed to set mode');
-    return;
-  }
-  if (!topics.has(topic)) {
-    request.respond(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist`);
-    return;
-  }
+  if (isRetryTopic(topic)) refuse(ResponseCode.NO_PERMISSION, 'retry topic is not allowed to set mode');
+  if (!topics.has(topic)) refuse(ResponseCode.TOPIC_NOT_EXIST, `topic[${topic}] not exist`);
   if (groups.findOrCreate(consumerGroup) === undefined) {
-    request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'subscription group does not exist');
-    return;
+    refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, 'subscription group does not exist');
   }
   requestModes.set(setting);
   request.respond(ResponseCode.SUCCESS);

@@ -10,7 +10,7 @@ import { compileExpression } from '../filter/expression-filter.ts';
 import { heavyExpressions, prepareInTurns, restAfter } from '../filter/heavy-expressions.ts';
 import { readObject, readText } from '../json-fields.ts';
 import { noPropertyFilter } from '../refusal-remarks.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
@@ -150,10 +150,7 @@ class ClientManageProcessor {
       request.respond(ResponseCode.SUCCESS);
       return;
     }
-    if (!this.#context.config.enablePropertyFilter) {
-      request.respond(ResponseCode.SYSTEM_ERROR, noPropertyFilter(type));
-      return;
-    }
+    if (!this.#context.config.enablePropertyFilter) refuse(ResponseCode.SYSTEM_ERROR, noPropertyFilter(type));
     const expression = readText(subscription, 'subString') ?? '';
     try {
       compileExpression(type!, expression);

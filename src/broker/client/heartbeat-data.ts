@@ -1,7 +1,7 @@
 // Reads the body of a heartbeat. Java and Go clients send enums as names. C++ clients send them as numbers, write
 // numbers as text, and leave out empty sets. RocketMQ has this in HeartbeatData, ConsumerData and ProducerData.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, isJsonObject } from '../../common/index.ts';
 import { buildSubscription, isTagType, type SubscriptionData } from '../../filter/index.ts';
 import { type JsonObject, parseJson } from '../../remoting/index.ts';
 import { readBoolean, readInteger, readList, readObject, readStringMap, readText } from '../json-fields.ts';
@@ -52,7 +52,7 @@ function readEnum<T extends string>(json: JsonObject, field: string, names: read
 /** Parses a body that must be a JSON object. @throws GantryError JSON or CONFIG_FILE. */
 export function bodyObject(body: Uint8Array): JsonObject {
   const json = body.length === 0 ? undefined : parseJson(body);
-  if (json === null || typeof json !== 'object' || Array.isArray(json) || json instanceof Map) {
+  if (!isJsonObject(json)) {
     throw new GantryError('JSON', 'the body holds no JSON object', { responseCode: 1 });
   }
   return json;

@@ -6,6 +6,7 @@ import { isOrderHandle, parseReceiptHandle } from '../../message/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';
 import { type HeaderView, type Request, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { refuse } from '../requests/handler-registry.ts';
 import { bindTopicOf } from './lite-metadata.ts';
 import { Acked } from './lite-order.ts';
 
@@ -25,32 +26,19 @@ export function ackLite(context: Context, request: Request): void {
   const queueId = header.int('queueId');
   const offset = header.long('offset');
   if (bindTopicOf(groups.find(group)) !== topic) {
-    request.respond(ResponseCode.INVALID_PARAMETER, 'group type or bind topic not match.');
-    return;
+    refuse(ResponseCode.INVALID_PARAMETER, 'group type or bind topic not match.');
   }
-  if (offset > lite.endOf(queue)) {
-    request.respond(ResponseCode.NO_MESSAGE, 'ack offset illegal.');
-    return;
-  }
+  if (offset > lite.endOf(queue)) refuse(ResponseCode.NO_MESSAGE, 'ack offset illegal.');
   const handle = parseReceiptHandle(header.required('extraInfo'));
-  if (typeof handle === 'string') {
-    request.respond(ResponseCode.SYSTEM_ERROR, handle);
-    return;
-  }
-  if (queueId !== 0 || !isOrderHandle(handle)) {
-    request.respond(ResponseCode.INVALID_PARAMETER, 'ack queue illegal.');
-    return;
-  }
+  if (typeof handle === 'string') refuse(ResponseCode.SYSTEM_ERROR, handle);
+  if (queueId !== 0 || !isOrderHandle(handle)) refuse(ResponseCode.INVALID_PARAMETER, 'ack queue illegal.');
   const committed = offsets.query(group, queue, 0);
   if (offset < committed) {
     request.respond(ResponseCode.SUCCESS);
     return;
   }
   const next = lite.order.ack(queue, group, offset, handle.popTime, committed);
-  if (next === Acked.ILLEGAL) {
-    request.respond(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
-    return;
-  }
+  if (next === Acked.ILLEGAL) refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
   if (next >= 0) {
     if (!offsets.hasReset(group, queue, 0)) offsets.commit(request.channel.remoteAddress, group, queue, 0, next);
     if (!lite.order.isBlocked(undefined, queue, group, handle.invisibleTimeMs)) lite.events.dispatch(group, queue);
@@ -75,10 +63,7 @@ export function changeLiteInvisible(context: Context, request: Request): void {
     request.respond(ResponseCode.NO_MESSAGE, null, { invisibleTime: 0, popTime: 0, reviveQid: 0 });
     return;
   }
-  if (typeof handle === 'string') {
-    request.respond(ResponseCode.SYSTEM_ERROR, handle);
-    return;
-  }
+  if (typeof handle === 'string') refuse(ResponseCode.SYSTEM_ERROR, handle);
   if (offset < offsets.query(group, queue, 0)) {
     request.respond(ResponseCode.SUCCESS, null, { invisibleTime: 0, popTime: 0, reviveQid: 0 });
     return;

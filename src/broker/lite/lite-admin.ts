@@ -3,11 +3,11 @@
 // RocketMQ calls this LiteManagerProcessor.
 
 import { lightQueueOf } from '../../protocol/index.ts';
-import { type Request, RequestCode, type Responder, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { forEachInTurns } from '../in-turns.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerJson, answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 import { bindTopicOf, boundGroups, isLiteTopic, isWildcardGroup, liteExpiration, topicTtls } from './lite-metadata.ts';
@@ -27,10 +27,6 @@ export function registerLiteAdmin(registry: HandlerRegistry, context: Context): 
   registry.register(RequestCode.TRIGGER_LITE_DISPATCH, (request) => triggerLiteDispatch(context, request));
 }
 
-function answer(responder: Responder, body: object): void {
-  responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
-}
-
 function getBrokerLiteInfo(context: Context, request: Request): void {
   const { clock, groups, lite, offsets, store, topics } = context;
   answerLater(request, async (responder) => {
@@ -44,7 +40,7 @@ function getBrokerLiteInfo(context: Context, request: Request): void {
     await forEachInTurns(clock, offsets.entries(), ({ committed }) => {
       if (committed.size > 0) offsetTableSize++;
     });
-    answer(responder, {
+    answerJson(responder, {
       cqTableSize: tables.size,
       currentLmqNum,
       eventMapSize: lite.events.size,
@@ -60,38 +56,30 @@ function getBrokerLiteInfo(context: Context, request: Request): void {
 }
 
 /** Returns the parent topic. If it is missing or its type is not LITE, sends an error and returns undefined. */
-function parentOf({ topics }: Context, request: Request, name: string | undefined): TopicConfig | undefined {
+function parentOf({ topics }: Context, name: string | undefined): TopicConfig {
   const topic = name === undefined ? undefined : topics.select(name);
-  if (topic === undefined) request.respond(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name ?? null}] not exist.`);
-  else if (isLiteTopic(topic)) return topic;
-  else request.respond(ResponseCode.INVALID_PARAMETER, `Topic [${name}] type not match.`);
-  return undefined;
+  if (topic === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `Topic [${name ?? null}] not exist.`);
+  return isLiteTopic(topic) ? topic : refuse(ResponseCode.INVALID_PARAMETER, `Topic [${name}] type not match.`);
 }
 
 /** Returns the group. If it is missing, sends an error and returns undefined. */
-function groupOf({ groups }: Context, request: Request, name: string): SubscriptionGroupConfig | undefined {
-  const group = groups.find(name);
-  if (group === undefined) request.respond(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group [${name}] not exist.`);
-  return group;
+function groupOf({ groups }: Context, name: string): SubscriptionGroupConfig {
+  return groups.find(name) ?? refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group [${name}] not exist.`);
 }
 
 /**
  * Returns the parent topic of a lite group. If the group is missing or of another kind, sends an error and returns
  * undefined.
  */
-function boundTopicOf(context: Context, request: Request, name: string): string | undefined {
-  const group = groupOf(context, request, name);
-  const topic = bindTopicOf(group) ?? '';
-  if (group === undefined || topic !== '') return topic === '' ? undefined : topic;
-  request.respond(ResponseCode.INVALID_PARAMETER, `Group [${name}] is not a LITE group.`);
-  return undefined;
+function boundTopicOf(context: Context, name: string): string {
+  const topic = bindTopicOf(groupOf(context, name));
+  return topic || refuse(ResponseCode.INVALID_PARAMETER, `Group [${name}] is not a LITE group.`);
 }
 
 function getParentTopicInfo(context: Context, request: Request): void {
   const { groups, lite } = context;
-  const topic = parentOf(context, request, request.header.required('topic'));
-  if (topic === undefined) return;
-  answer(request, {
+  const topic = parentOf(context, request.header.required('topic'));
+  answerJson(request, {
     groups: boundGroups(groups).get(topic.topicName),
     liteTopicCount: lite.lifecycle.queuesOf(topic.topicName).length,
     lmqNum: lite.lifecycle.lightQueues,
@@ -102,8 +90,7 @@ function getParentTopicInfo(context: Context, request: Request): void {
 
 function getLiteTopicInfo(context: Context, request: Request): void {
   const { groups, lite, store } = context;
-  const parent = parentOf(context, request, request.header.get('parentTopic'));
-  if (parent === undefined) return;
+  const parent = parentOf(context, request.header.get('parentTopic'));
   const { topicName: parentTopic } = parent;
   const liteTopic = request.header.get('liteTopic') ?? '';
   const queue = lightQueueOf(parentTopic, liteTopic);
@@ -116,7 +103,7 @@ function getLiteTopicInfo(context: Context, request: Request): void {
       if (isWildcardGroup(groups.find(group))) subscriber.push({ clientId: '*', group });
       else for (const { clientId } of clients) subscriber.push({ clientId, group });
     }
-    answer(responder, {
+    answerJson(responder, {
       liteTopic: liteTopic === '' ? undefined : liteTopic,
       parentTopic,
       shardingToBroker: lite.sharding.isOwn(parentTopic, queue),
@@ -133,24 +120,18 @@ function getLiteTopicInfo(context: Context, request: Request): void {
 function getLiteClientInfo(context: Context, request: Request): void {
   const { lite } = context;
   const { header } = request;
-  const parent = parentOf(context, request, header.get('parentTopic'));
-  if (parent === undefined) return;
+  const parent = parentOf(context, header.get('parentTopic'));
   const name = header.required('group');
-  const group = groupOf(context, request, name);
-  if (group === undefined) return;
+  const group = groupOf(context, name);
   if (bindTopicOf(group) !== parent.topicName) {
     const remark = `Subscription [${name}]-[${parent.topicName}] not match.`;
-    request.respond(ResponseCode.INVALID_PARAMETER, remark);
-    return;
+    refuse(ResponseCode.INVALID_PARAMETER, remark);
   }
   const clientId = header.required('clientId');
   const maxCount = header.intOr('maxCount', DEFAULT_NAMED);
-  if (maxCount <= 0) {
-    request.respond(ResponseCode.SYSTEM_ERROR, '[maxCount] field invalid');
-    return;
-  }
+  if (maxCount <= 0) refuse(ResponseCode.SYSTEM_ERROR, '[maxCount] field invalid');
   const queues = lite.subscriptions.of(clientId)?.queues;
-  answer(request, {
+  answerJson(request, {
     clientId,
     group: name,
     lastAccessTime: lite.events.lastAccess(clientId),
@@ -164,13 +145,12 @@ function getLiteClientInfo(context: Context, request: Request): void {
 function getLiteGroupInfo(context: Context, request: Request): void {
   const { header } = request;
   const group = header.required('group');
-  const parentTopic = boundTopicOf(context, request, group);
-  if (parentTopic === undefined) return;
+  const parentTopic = boundTopicOf(context, group);
   const liteTopic = header.get('liteTopic') ?? '';
   const topK = header.intOr('topK', 0);
   const common = { group, parentTopic, liteTopic: header.get('liteTopic') };
   answerLater(request, async (responder) => {
-    answer(
+    answerJson(
       responder,
       liteTopic === ''
         ? { ...common, ...(await groupLag(context, group, parentTopic, topK)) }
@@ -210,7 +190,7 @@ async function topicLag({ lite, offsets, store }: Context, group: string, queue:
 function triggerLiteDispatch(context: Context, request: Request): void {
   const { events } = context.lite;
   const group = request.header.required('group');
-  if (boundTopicOf(context, request, group) === undefined) return;
+  boundTopicOf(context, group);
   const clientId = request.header.get('clientId') ?? '';
   if (clientId === '') events.fullForGroup(group);
   else events.fullForClient(clientId, group);

@@ -4,13 +4,11 @@
 // Unlike RocketMQ's AbstractLiteLifecycleManager, this class loses no message that arrives between the check and the
 // deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
-import { type BaseDependencies, errorText, nextTurn } from '../../common/index.ts';
+import { type BaseDependencies, errorText, nextTurn, SharedRun } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { isLightQueue } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
-import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
-import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
 import type { LiteLags } from './lite-lag.ts';
 import { boundGroups, topicTtls } from './lite-metadata.ts';
 import { isLiteQueueOf, liteParts } from './lite-names.ts';
@@ -26,12 +24,9 @@ const MINUTE_MS = 60_000;
 /** After this many queues are checked, other work gets a turn. */
 const QUEUES_PER_TURN = 2000;
 
-export interface LiteLifecycleOptions extends BaseDependencies {
+export interface LiteLifecycleOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & Pick<BrokerConfig, 'disappearTimeAfterStart'>;
   readonly store: MessageStore;
-  readonly topics: TopicConfigManager;
-  readonly groups: SubscriptionGroupManager;
-  readonly offsets: ConsumerOffsetManager;
   readonly order: LiteOrder;
   readonly subscriptions: LiteSubscriptions;
   readonly lags: LiteLags;
@@ -51,7 +46,7 @@ export class LiteLifecycle {
   /** How many checks in a row have found a queue empty. */
   #empty = new Map<string, number>();
   readonly #startedAt: number;
-  #running: Promise<void> | undefined;
+  readonly #running = new SharedRun();
   #stopped = false;
 
   constructor(options: LiteLifecycleOptions) {
@@ -80,10 +75,7 @@ export class LiteLifecycle {
   clean(): Promise<void> {
     const { clock, config } = this.#options;
     if (clock.now() - this.#startedAt < config.minLiteTTl || this.#stopped) return Promise.resolve();
-    this.#running ??= this.#clean().finally(() => {
-      this.#running = undefined;
-    });
-    return this.#running;
+    return this.#running.run(() => this.#clean());
   }
 
   /** Deletes all lite topics of a parent. @throws GantryError IO, DISK_FULL; the remaining ones are unchanged. */
@@ -96,7 +88,7 @@ export class LiteLifecycle {
 
   async stop(): Promise<void> {
     this.#stopped = true;
-    await this.#running;
+    await this.#running.current;
   }
 
   async #clean(): Promise<void> {

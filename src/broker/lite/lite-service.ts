@@ -9,11 +9,9 @@
 import { type BaseDependencies, type Clock, everyLive, type Random, type Timer } from '../../common/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
 import type { PollingLimits } from '../longpolling/waiting-request.ts';
 import type { NameServers } from '../name-servers.ts';
-import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
-import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
-import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import { LiteEvents } from './lite-events.ts';
 import { LiteHold } from './lite-hold.ts';
 import { LiteLags } from './lite-lag.ts';
@@ -28,16 +26,13 @@ import { writeQueues } from './write-queues.ts';
 /** The time in ms between two cleanups of `order`. */
 const ORDER_CLEAN_MS = 5 * 60_000;
 
-export interface LiteServiceOptions extends BaseDependencies {
+export interface LiteServiceOptions extends BaseDependencies, ConsumptionTables {
   readonly config: LiteSettings & PollingLimits & Pick<BrokerConfig, 'brokerName' | 'disappearTimeAfterStart'>;
   /** Measures how long clients wait. */
   readonly peerClock: Clock;
   readonly random: Random;
   readonly reach: NameServers;
   readonly store: MessageStore;
-  readonly topics: TopicConfigManager;
-  readonly groups: SubscriptionGroupManager;
-  readonly offsets: ConsumerOffsetManager;
 }
 
 export class LiteService {

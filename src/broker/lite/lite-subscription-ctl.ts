@@ -6,7 +6,7 @@ import { type JsonObject, type Request, RequestCode, type Responder, ResponseCod
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject, objects } from '../client/heartbeat-data.ts';
 import { readInteger, readList, readObject, readText } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { isWildcardGroup } from './lite-metadata.ts';
 import { liteTopicFault } from './lite-names.ts';
 import type { OffsetOption } from './lite-subscriptions.ts';
@@ -31,15 +31,9 @@ export function registerLiteSubscriptionCtl(registry: HandlerRegistry, context: 
 }
 
 function handle(context: Context, request: Request): void {
-  if (request.bodyEnd === request.bodyStart) {
-    request.respond(ResponseCode.ILLEGAL_OPERATION, 'Request body is null.');
-    return;
-  }
+  if (request.bodyEnd === request.bodyStart) refuse(ResponseCode.ILLEGAL_OPERATION, 'Request body is null.');
   const wishes = objects(bodyObject(request.bodyCopy()), 'subscriptionSet').map(readWish);
-  if (wishes.length === 0) {
-    request.respond(ResponseCode.ILLEGAL_OPERATION, 'LiteSubscriptionCtlRequestBody is empty.');
-    return;
-  }
+  if (wishes.length === 0) refuse(ResponseCode.ILLEGAL_OPERATION, 'LiteSubscriptionCtlRequestBody is empty.');
   const { sharding } = context.lite;
   const topics = [...new Set(wishes.map(({ topic }) => topic))].filter((topic) => topic.trim() !== '');
   if (topics.every((topic) => sharding.isKnown(topic))) {
@@ -62,11 +56,7 @@ function follow(context: Context, responder: Responder, wishes: readonly Wish[])
       );
       continue;
     }
-    const refusal = followOne(context, responder, wish);
-    if (refusal !== undefined) {
-      responder.respond(refusal.code, refusal.remark);
-      return;
-    }
+    followOne(context, responder, wish);
   }
   responder.respond(ResponseCode.SUCCESS);
 }
@@ -75,45 +65,45 @@ function followOne(
   { groups, lite: { subscriptions } }: Context,
   { channel }: Responder,
   { action, clientId, group, topic, queues, from }: Wish,
-): { code: number; remark: string } | undefined {
+): void {
   switch (action) {
     case 'PARTIAL_ADD':
     case 'COMPLETE_ADD': {
       const config = groups.find(group);
-      if (config === undefined) return illegal('Consumer group is not allowed to consume.');
+      if (config === undefined) illegal('Consumer group is not allowed to consume.');
       if (!config.consumeEnable)
-        return illegal('Consumer group is not allowed to consume. (consumeEnable of the group is false)');
+        illegal('Consumer group is not allowed to consume. (consumeEnable of the group is false)');
       subscriptions.heardFrom(clientId, channel);
       const whole = action === 'COMPLETE_ADD';
       if (whole && isWildcardGroup(config)) {
         subscriptions.replace(clientId, group, topic, queues);
-        return undefined;
+        return;
       }
       const quota = subscriptions.overQuota(clientId, group, topic, queues, whole);
       if (quota !== undefined) {
         if (whole) subscriptions.renew(clientId);
         const remark = `org.apache.rocketmq.broker.lite.LiteQuotaException: ${quota}`;
-        return { code: ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, remark };
+        refuse(ResponseCode.LITE_SUBSCRIPTION_QUOTA_EXCEEDED, remark);
       }
-      if (isWildcardGroup(config)) return illegal('subscribe lite operation is not supported for this group');
+      if (isWildcardGroup(config)) illegal('subscribe lite operation is not supported for this group');
       if (whole) subscriptions.replace(clientId, group, topic, queues);
       else subscriptions.add(clientId, group, topic, queues, from);
-      return undefined;
+      return;
     }
     case 'PARTIAL_REMOVE':
       subscriptions.remove(clientId, group, topic, queues);
-      return undefined;
+      return;
     case 'COMPLETE_REMOVE':
       subscriptions.removeAll(clientId);
-      return undefined;
+      return;
     default:
       // Unlike RocketMQ, which throws a NullPointerException here, we say what is wrong.
-      return { code: ResponseCode.SYSTEM_ERROR, remark: 'the lite subscription has no action that is known' };
+      refuse(ResponseCode.SYSTEM_ERROR, 'the lite subscription has no action that is known');
   }
 }
 
-function illegal(text: string): { code: number; remark: string } {
-  return { code: ResponseCode.ILLEGAL_OPERATION, remark: `java.lang.IllegalStateException: ${text}` };
+function illegal(text: string): never {
+  refuse(ResponseCode.ILLEGAL_OPERATION, `java.lang.IllegalStateException: ${text}`);
 }
 
 /**

@@ -3,7 +3,7 @@
 // client behind a proxy starts at the offset of the slowest client. Every five seconds the lowest offset of a group's
 // live clients is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
 
-import type { Clock, Timer } from '../../common/index.ts';
+import { type Clock, getOrCreate, type Timer } from '../../common/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { broadcastGroup, type ConsumerOffsetManager } from './consumer-offset-manager.ts';
@@ -59,11 +59,7 @@ export class BroadcastOffsetManager {
   /** Records the offset of a client's pull. */
   update(topic: string, group: string, queueId: number, offset: number, clientId: string, fromProxy: boolean): void {
     const key = `${topic}@${group}`;
-    let known = this.#groups.get(key);
-    if (known === undefined) {
-      known = { topic, group, clients: new Map() };
-      this.#groups.set(key, known);
-    }
+    const known = getOrCreate(this.#groups, key, () => ({ topic, group, clients: new Map() }));
     const client = clientOf(known, clientId, fromProxy, this.#clock.now());
     client.lastPullMs = this.#clock.now();
     client.fromProxy = fromProxy;
@@ -120,10 +116,5 @@ export class BroadcastOffsetManager {
 }
 
 function clientOf(group: BroadcastGroup, clientId: string, fromProxy: boolean, now: number): ClientOffsets {
-  let client = group.clients.get(clientId);
-  if (client === undefined) {
-    client = { lastPullMs: now, fromProxy, offsets: new Map() };
-    group.clients.set(clientId, client);
-  }
-  return client;
+  return getOrCreate(group.clients, clientId, () => ({ lastPullMs: now, fromProxy, offsets: new Map() }));
 }

@@ -1,6 +1,7 @@
 // Consumers use these requests to ask for the members of their group, their offsets, and the bounds of queues. RocketMQ
 // has them in ConsumerManageProcessor and AdminBrokerProcessor.
 
+import { attempt } from '../../common/index.ts';
 import { isRetryTopic, lightQueueOf } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -74,12 +75,12 @@ function updateConsumerOffset(context: Context, request: Request): void {
     request.respond(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} not exist!`, {});
     return;
   }
-  const queueId = numberOrNone(() => header.int('queueId'));
+  const queueId = attempt(() => header.int('queueId'));
   if (queueId === undefined) {
     request.respond(ResponseCode.INVALID_PARAMETER, `QueueId is null, topic is ${topic}`, {});
     return;
   }
-  const commitOffset = numberOrNone(() => header.long('commitOffset'));
+  const commitOffset = attempt(() => header.long('commitOffset'));
   if (commitOffset === undefined) {
     request.respond(ResponseCode.INVALID_PARAMETER, `Offset is null, topic is ${topic}`, {});
     return;
@@ -91,15 +92,6 @@ function updateConsumerOffset(context: Context, request: Request): void {
   context.beginnings.noteReading(group, topic);
   context.offsets.commit(request.channel.remoteAddress, group, topic, queueId, commitOffset);
   request.respond(ResponseCode.SUCCESS, null, {});
-}
-
-/** As in RocketMQ, an invalid or out-of-range number counts as missing. */
-function numberOrNone(read: () => number): number | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }
 
 function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, request: Request): void {

@@ -1,6 +1,8 @@
 // The pops of one queue that still have unacknowledged messages. Only diagnosis uses this, so it need not be
 // exact, and it is not saved.
 
+import { sumBy } from '../../common/index.ts';
+
 /** An entry is dropped this long after its messages were to come back, in case their return was never reported. */
 const STALE_MS = 60_000;
 
@@ -69,8 +71,6 @@ export class OpenPops {
   }
 
   get retrying(): number {
-    let sum = 0;
-    for (const { count } of this.#failed.values()) sum += count;
-    return sum;
+    return sumBy(this.#failed.values(), ({ count }) => count);
   }
 }

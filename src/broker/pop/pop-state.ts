@@ -42,10 +42,8 @@
 import type { Clock, Logger } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { type AckMsg, normalTopicOf } from '../../message/index.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
 import type { Arrivals } from '../longpolling/arrivals.ts';
-import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
-import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
-import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import { type KvPut, openKvStore } from './kv/kv-put.ts';
 import { PopBufferMerge } from './pop-buffer-merge.ts';
 import { PopLongPolling } from './pop-long-polling.ts';
@@ -54,16 +52,13 @@ import type { QueueLevelConsumerManager } from './queue-level-consumer-manager.t
 import { RevivePut, type RevivePutDependencies } from './revive-put.ts';
 import { UnstoredPops } from './unstored-pops.ts';
 
-export interface PopStateDependencies extends RevivePutDependencies {
+export interface PopStateDependencies extends RevivePutDependencies, ConsumptionTables {
   readonly fs: FileSystem;
   /** Measures how long clients wait. */
   readonly peerClock: Clock;
   readonly logger: Logger;
   readonly arrivals: Arrivals;
   readonly orders: QueueLevelConsumerManager;
-  readonly offsets: ConsumerOffsetManager;
-  readonly topics: TopicConfigManager;
-  readonly groups: SubscriptionGroupManager;
 }
 
 export class PopState {

@@ -23,22 +23,19 @@ import {
   reviveTopic,
 } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
-import type { BrokerConfig } from '../broker-config.ts';
+import { PutMessageStatus, PutRequest, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerStats } from '../broker-stats.ts';
+import type { PutDependencies } from '../dependencies.ts';
 import { OwnLog } from '../own-log.ts';
 import type { TimerMessageService } from '../timer/timer-message-service.ts';
 import { timerSlotOf } from '../timer/timer-put.ts';
 import type { PopWants } from './pop.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 
-export interface RevivePutDependencies {
-  readonly config: BrokerConfig;
+export interface RevivePutDependencies extends PutDependencies {
   readonly clock: Clock;
   readonly random: Random;
-  readonly store: MessageStore;
   readonly timer: TimerMessageService;
-  readonly storeHost: Uint8Array;
   readonly stats: BrokerStats;
 }
 

@@ -1,7 +1,7 @@
 // Processors register their handlers here. The server implements this interface, and so can a test or an in-process
 // proxy.
 
-import { errorText, GantryError, reportBroken } from '../../common/index.ts';
+import { errorText, GantryError, reportBroken, toJsonBytes } from '../../common/index.ts';
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../remoting/index.ts';
 
 export interface HandlerRegistry {
@@ -24,4 +24,16 @@ export function answerLater(request: Request, work: (responder: Responder) => Pr
     const code = error instanceof GantryError ? (error.responseCode ?? ResponseCode.SYSTEM_ERROR) : undefined;
     responder.respond(code ?? ResponseCode.SYSTEM_ERROR, errorText(error));
   });
+}
+
+/**
+ * Ends a handler, or the work of `answerLater`, with this answer. Refusals that are frequent, such as those of sends and
+ * pops, are written with `respond` instead, which costs less.
+ */
+export function refuse(responseCode: number, remark: string): never {
+  throw new GantryError('RESPONSE', remark, { responseCode });
+}
+
+export function answerJson(responder: Responder, body: unknown): void {
+  responder.respond(ResponseCode.SUCCESS, null, null, toJsonBytes(body));
 }

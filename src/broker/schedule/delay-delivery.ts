@@ -4,10 +4,10 @@
 import { type Logger, SeldomWarning } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isHalfTopic, isRetryTopic, topicNameFault } from '../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
-import type { BrokerConfig } from '../broker-config.ts';
+import { PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
 import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
+import type { PutDependencies } from '../dependencies.ts';
 import { copyOf, parseJavaInt, toPutRequest } from '../internal-put.ts';
 import type { OwnLog } from '../own-log.ts';
 import type { TrafficStats } from '../traffic-stats.ts';
@@ -20,9 +20,7 @@ export const RETRY = -1;
 const MAX_LOGGED = 1000;
 
 /** The parts of the broker that the delay levels use. */
-export interface ScheduleDependencies {
-  readonly config: BrokerConfig;
-  readonly store: MessageStore;
+export interface ScheduleDependencies extends PutDependencies {
   /** The address of this broker, as records store it. */
   readonly storeHost: Uint8Array;
   readonly stats: BrokerStats;

@@ -8,7 +8,7 @@ import { PutMessageStatus, type PutResult, putStatusName } from '../../store/ind
 import type { BrokerContext } from '../broker-context.ts';
 import { applyDelayLevel, copyOf, type InternalMessage, putInternal } from '../internal-put.ts';
 import { byBrokerPermission, byMissingGroup, byTopicPermission } from '../refusal-remarks.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
 import { buildTopicSysFlag, isWriteable, Perm } from '../topic/topic-config.ts';
@@ -43,16 +43,11 @@ function sendBack(context: Context, request: Request): void {
   const ownMax = header.intOr('maxReconsumeTimes', Number.NaN);
   const group = context.groups.findOrCreate(name);
   if (group === undefined) {
-    request.respond(
-      ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST,
-      byMissingGroup(`subscription group not exist, ${name}`, name),
-    );
-    return;
+    refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, byMissingGroup(`subscription group not exist, ${name}`, name));
   }
   if (!isWriteable(context.config.brokerPermission)) {
     const text = `the broker[${context.config.brokerIP1}] sending message is forbidden`;
-    request.respond(ResponseCode.NO_PERMISSION, byBrokerPermission(text, context.config));
-    return;
+    refuse(ResponseCode.NO_PERMISSION, byBrokerPermission(text, context.config));
   }
   if (group.retryQueueNums <= 0) {
     request.respond(ResponseCode.SUCCESS);
@@ -62,11 +57,7 @@ function sendBack(context: Context, request: Request): void {
   const sysFlag = header.bool('unitMode', false) ? buildTopicSysFlag(false, true) : 0;
   const topic = context.topics.createInSendBack(retry, group.retryQueueNums, Perm.READ | Perm.WRITE, false, sysFlag);
   if (!isWriteable(topic.perm)) {
-    request.respond(
-      ResponseCode.NO_PERMISSION,
-      byTopicPermission(`the topic[${retry}] sending message is forbidden`, topic),
-    );
-    return;
+    refuse(ResponseCode.NO_PERMISSION, byTopicPermission(`the topic[${retry}] sending message is forbidden`, topic));
   }
   const wish: Wish = {
     group: name,
@@ -81,10 +72,7 @@ function sendBack(context: Context, request: Request): void {
   const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, wish.offset);
-    if (message === undefined) {
-      responder.respond(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${wish.offset}`);
-      return;
-    }
+    if (message === undefined) refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${wish.offset}`);
     const copy = makeCopy(context, message, wish, queueId);
     for (const name of [retry, copy.topic]) await context.topics.durable(name);
     putInternal(context.store, copy, context.storeHost, (status, result, reason) => {

@@ -1,7 +1,7 @@
 // Counts the messages that pulling consumers have sent back, and that wait in a delay level for their retry. It reads
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
-import { type Clock, within } from '../../common/index.ts';
+import { type Clock, SharedRun, within } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../protocol/index.ts';
@@ -49,7 +49,7 @@ export class WaitingRetries {
   readonly #clock: Clock;
   readonly #store: MessageStore;
   #levels: Level[] = [];
-  #reading: Promise<boolean> | undefined;
+  readonly #reading = new SharedRun<boolean>();
 
   constructor(clock: Clock, store: MessageStore) {
     this.#clock = clock;
@@ -62,10 +62,12 @@ export class WaitingRetries {
 
   /** @param progress gives the offset of the first message of a delay level that is not delivered */
   async count(progress: { of(level: number): number }): Promise<RetryCounts> {
-    this.#reading ??= this.#readLevels(progress).finally(() => {
-      this.#reading = undefined;
-    });
-    const isComplete = await within(this.#clock, MAX_READ_MS, this.#reading, false);
+    const isComplete = await within(
+      this.#clock,
+      MAX_READ_MS,
+      this.#reading.run(() => this.#readLevels(progress)),
+      false,
+    );
     const byQueue = new Map<string, number>();
     for (const [id, level] of this.#levels.entries()) {
       // A truncation during the reading leaves holes.

@@ -2,7 +2,7 @@
 // them. Addresses come from the name servers: they are asked for an unknown broker, and again after a broker didn't
 // answer. Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
 
-import { type Clock, GantryError } from '../../common/index.ts';
+import { type Clock, GantryError, SharedRun } from '../../common/index.ts';
 import {
   type ExtFields,
   type JsonObject,
@@ -26,7 +26,7 @@ export class BrokerPeers {
   readonly #deps: BrokerPeersDependencies;
   #addresses = new Map<string, string>();
   #askedAt = Number.NEGATIVE_INFINITY;
-  #asking: Promise<void> | undefined;
+  readonly #asking = new SharedRun();
 
   constructor(deps: BrokerPeersDependencies) {
     this.#deps = deps;
@@ -68,13 +68,11 @@ export class BrokerPeers {
 
   async #ask(brokerName: string, timeoutMs: number): Promise<string> {
     const now = this.#deps.clock.monotonic();
-    if (this.#asking === undefined && now - this.#askedAt >= ASK_AGAIN_MS) {
+    if (this.#asking.current === undefined && now - this.#askedAt >= ASK_AGAIN_MS) {
       this.#askedAt = now;
-      this.#asking = this.#learn(timeoutMs).finally(() => {
-        this.#asking = undefined;
-      });
+      void this.#asking.run(() => this.#learn(timeoutMs));
     }
-    await this.#asking;
+    await this.#asking.current;
     const address = this.#addresses.get(brokerName);
     if (address === undefined) {
       throw new GantryError('RESPONSE', `cannot find addr for broker ${brokerName}`, { responseCode: 1 });

@@ -3,7 +3,7 @@
 // files are deleted (deleteWhen). It asks the brokers concerned; if one doesn't answer, nothing is removed. RocketMQ
 // calls this TopicQueueMappingCleanService.
 
-import { type BaseDependencies, errorText, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, errorText, SharedRun, type Timer } from '../../common/index.ts';
 import {
   type JsonObject,
   type JsonValue,
@@ -39,7 +39,7 @@ type Places = Map<number, readonly LogicQueueMappingItem[] | undefined>;
 export class MappingCleanService {
   readonly #deps: MappingCleanDependencies;
   #timer: Timer | undefined;
-  #running: Promise<void> | undefined;
+  readonly #running = new SharedRun();
 
   constructor(deps: MappingCleanDependencies) {
     this.#deps = deps;
@@ -49,16 +49,14 @@ export class MappingCleanService {
     const { clock, mappings, deleteWhen } = this.#deps;
     this.#timer = clock.every(PERIOD_MS, () => {
       if (mappings.size === 0 || !isTimeToDelete(deleteWhen.deleteWhen, clock.now())) return;
-      this.#running ??= this.clean().finally(() => {
-        this.#running = undefined;
-      });
+      void this.#running.run(() => this.clean());
     });
   }
 
   async stop(): Promise<void> {
     this.#timer?.cancel();
     this.#timer = undefined;
-    await this.#running;
+    await this.#running.current;
   }
 
   /** Checks all static topics once, at any hour. Never rejects. */

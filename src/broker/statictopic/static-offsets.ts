@@ -11,7 +11,7 @@ import {
   ResponseCode,
 } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { unexpected } from './broker-peers.ts';
 import { type AnswerChange, MappedRequest } from './mapped-request.ts';
 import { itemAt, type LogicQueue, logicQueueOf, notLeaderText, staticTopicOf } from './mapping-context.ts';
@@ -59,10 +59,7 @@ class StaticOffsets {
       return;
     }
     const queue = logicQueueOf(detail, header.int('queueId'));
-    if (queue.leader === undefined) {
-      request.respond(ResponseCode.NOT_LEADER_FOR_QUEUE, notLeaderText(queue));
-      return;
-    }
+    if (queue.leader === undefined) refuse(ResponseCode.NOT_LEADER_FOR_QUEUE, notLeaderText(queue));
     const pass = (item: LogicQueueMappingItem, change: AnswerChange, fields = {}): void =>
       this.#pass(request, handler, queue, item, fields, change);
     switch (request.code) {

@@ -1,7 +1,7 @@
 // Knows which slots have rows in RocksDB, and how many. So the timer can sleep until the next such slot without asking
 // the database.
 
-import { firstReached } from '../../common/index.ts';
+import { firstReached, sumBy } from '../../common/index.ts';
 export interface RowSlot {
   count: number;
   /**
@@ -37,9 +37,7 @@ export class RowSlots {
   }
 
   countFrom(fromMs: number): number {
-    let total = 0;
-    for (const [slotMs, { count }] of this.#slots) if (slotMs >= fromMs) total += count;
-    return total;
+    return sumBy(this.#slots, ([slotMs, { count }]) => (slotMs >= fromMs ? count : 0));
   }
 
   forgetBefore(timeMs: number): void {

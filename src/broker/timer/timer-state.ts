@@ -1,11 +1,12 @@
 // What the parts of the running timer share: broker parts, the timer's files and its progress.
 
-import { type Clock, type Logger, nextTurn, SeldomWarning } from '../../common/index.ts';
+import { type Clock, type Logger, nextTurn, pause, SeldomWarning } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { MessageStore, RecoveredTimer, TimerLog, TimerWheel } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { BrokerStats } from '../broker-stats.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
+import type { PutDependencies } from '../dependencies.ts';
 import type { OwnLog } from '../own-log.ts';
 import { Timeline } from './timeline.ts';
 import type { TimerFigures } from './timer-figures.ts';
@@ -15,10 +16,7 @@ import { TimerSlots } from './timer-slots.ts';
 /** The time in ms until a failed step is repeated. */
 export const RETRY_MS = 500;
 
-export interface TimerDependencies {
-  readonly config: BrokerConfig;
-  readonly store: MessageStore;
-  readonly storeHost: Uint8Array;
+export interface TimerDependencies extends PutDependencies {
   readonly stats: BrokerStats;
 }
 
@@ -189,6 +187,6 @@ export class TimerState {
   }
 
   pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.clock.after(ms, resolve));
+    return pause(this.clock, ms);
   }
 }

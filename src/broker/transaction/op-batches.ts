@@ -9,8 +9,8 @@
 import type { BaseDependencies, Timer } from '../../common/index.ts';
 import { PropertyName, propertiesTextInJavaOrder } from '../../message/index.ts';
 import { TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
-import type { BrokerConfig } from '../broker-config.ts';
+import { PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
+import type { PutDependencies } from '../dependencies.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 
 export const REMOVE_TAG = 'd';
@@ -28,11 +28,7 @@ interface Gathered {
   lastWriteMs: number;
 }
 
-export interface OpDependencies extends BaseDependencies {
-  readonly config: BrokerConfig;
-  readonly store: MessageStore;
-  readonly storeHost: Uint8Array;
-}
+export interface OpDependencies extends BaseDependencies, PutDependencies {}
 
 export class OpBatches {
   readonly #deps: OpDependencies;

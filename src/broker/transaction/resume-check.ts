@@ -1,11 +1,12 @@
 // Handles RESUME_CHECK_HALF_MESSAGE (323): an operator asks for new checks of a half message, or of a parked one.
 // RocketMQ calls this AdminBrokerProcessor#resumeCheckHalfMessage.
 
+import { attempt } from '../../common/index.ts';
 import { decodeOffsetMessageId } from '../../message/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { PutMessageStatus, putStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
 
 type Context = Pick<BrokerContext, 'store' | 'transactions'>;
@@ -19,19 +20,10 @@ export function registerResumeCheck(registry: HandlerRegistry, context: Context)
 
 function resumeCheck(context: Context, request: Request): void {
   const id = request.header.required('msgId');
-  let offset: number;
-  try {
-    ({ offset } = decodeOffsetMessageId(id));
-  } catch {
-    request.respond(ResponseCode.SYSTEM_ERROR, RESUME_THROWN);
-    return;
-  }
+  const { offset } = attempt(() => decodeOffsetMessageId(id)) ?? refuse(ResponseCode.SYSTEM_ERROR, RESUME_THROWN);
   answerLater(request, async (responder) => {
     const half = await messageAt(context.store, offset);
-    if (half === undefined) {
-      responder.respond(ResponseCode.SYSTEM_ERROR, RESUME_THROWN);
-      return;
-    }
+    if (half === undefined) refuse(ResponseCode.SYSTEM_ERROR, RESUME_THROWN);
     const resumed = context.transactions.resume(half, (status, reason) => {
       if (status === PutMessageStatus.PUT_OK) responder.respond(ResponseCode.SUCCESS);
       else responder.respond(ResponseCode.SYSTEM_ERROR, `${RESUME_FAILED} (${putStatusName(status)} ${reason})`);

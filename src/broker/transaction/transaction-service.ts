@@ -15,10 +15,10 @@ import {
   TRANS_HALF_TOPIC,
   TRANS_OP_HALF_TOPIC,
 } from '../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
-import type { BrokerConfig } from '../broker-config.ts';
+import { PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
+import type { PutDependencies } from '../dependencies.ts';
 import { putInternal } from '../internal-put.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { OwnLog } from '../own-log.ts';
@@ -42,13 +42,10 @@ const MAX_TURNS = 1000;
  */
 const MIN_EARLY_GAP_MS = 1000;
 
-export interface TransactionDependencies {
-  readonly config: BrokerConfig;
-  readonly store: MessageStore;
+export interface TransactionDependencies extends PutDependencies {
   readonly offsets: ConsumerOffsetManager;
   readonly producers: ProducerManager;
   readonly topics: TopicConfigManager;
-  readonly storeHost: Uint8Array;
   readonly brokerAddress: string;
 }
 

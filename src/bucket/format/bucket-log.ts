@@ -1,7 +1,7 @@
 // Reads the log from a bucket by physical offset. Every byte that it returns has passed a checksum. It only reads, so
 // slaves and tools can use it just as a master does. Its memory does not depend on the size of the bucket.
 
-import { GantryError, viewOf } from '../../common/index.ts';
+import { GantryError, SharedRun, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, RecordOutcome, RecordView, readFrame, Verify } from '../../message/index.ts';
 import type { Bucket, ScanOptions, TakeBytes } from '../target/index.ts';
 import { scanBlocks } from './blocks.ts';
@@ -21,7 +21,7 @@ export class BucketLog {
   readonly bucket: Bucket;
   readonly #index: LogIndex;
   #manifest: Manifest;
-  #refreshing: Promise<void> | undefined;
+  readonly #refreshing = new SharedRun();
 
   constructor(bucket: Bucket, manifest: Manifest) {
     this.bucket = bucket;
@@ -47,12 +47,9 @@ export class BucketLog {
 
   /** Looks for a newer manifest, with one listing and one GET. @throws as `newestManifest` */
   refresh(): Promise<void> {
-    this.#refreshing ??= newestManifest(this.bucket, () => {})
-      .then((manifest) => manifest && this.use(manifest))
-      .finally(() => {
-        this.#refreshing = undefined;
-      });
-    return this.#refreshing;
+    return this.#refreshing.run(() =>
+      newestManifest(this.bucket, () => {}).then((manifest) => manifest && this.use(manifest)),
+    );
   }
 
   /** Returns whether the manifest has all of [from, to). */

@@ -1,7 +1,7 @@
 // The file `gantry/bucket.json` in a store. It names this store's backup: the one that the store has written, or was
 // restored from, or that it has learned of while it was a slave.
 
-import { isRecord } from '../../common/index.ts';
+import { attempt, isRecord } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 
 export interface StoreNote {
@@ -29,11 +29,7 @@ export interface StoreNote {
 /** Returns undefined if there is no such file, or it can't be read. The logs are then compared without its help. */
 export function readStoreNote(fs: FileSystem, root: string): StoreNote | undefined {
   const bytes = readWhole(fs, `${root}/gantry/bucket.json`) ?? readWhole(fs, `${root}/gantry/bucket.json.bak`);
-  try {
-    return noteOf(JSON.parse(Buffer.from(bytes ?? []).toString()));
-  } catch {
-    return undefined;
-  }
+  return attempt(() => noteOf(JSON.parse(Buffer.from(bytes ?? []).toString())));
 }
 
 function noteOf(json: unknown): StoreNote | undefined {

@@ -1,7 +1,7 @@
 // Fetches the log into its files, several ranges at a time. A range is a piece, or a part of a long one.
 
 import { dirname } from 'node:path';
-import { countOf, GantryError, type Logger } from '../../common/index.ts';
+import { countOf, GantryError, type Logger, SharedRun } from '../../common/index.ts';
 import { type FileHandle, type FileSystem, syncFile, syncFolder, withFile, writeAt } from '../../io/index.ts';
 import { BLOCK_BYTES, BucketDamage, type Piece, sharedEnd } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
@@ -51,7 +51,7 @@ export class LogFetch {
   /** Lets a `readBack` that waits look at `#written` again. */
   #wake = (): void => {};
   #doneBytes: number;
-  #saving: Promise<void> | undefined;
+  readonly #saving = new SharedRun();
   #failure: { error: unknown } | undefined;
   #damage: { count: number; start: number; end: number } | undefined;
   /** A piece counts once, however many of its ranges are damaged. */
@@ -79,7 +79,7 @@ export class LogFetch {
     await Promise.all(Array.from({ length: LANES }, () => this.#lane(ranges).catch(this.#fail)));
     this.isOver = true;
     this.#wake();
-    await this.#saving;
+    await this.#saving.current;
     // Don't sync again after a disk failure: a second sync could report success for bytes that are lost.
     if (!isOfDisk(this.#failure?.error)) await this.#save().catch(this.#fail);
     await following;
@@ -132,7 +132,7 @@ export class LogFetch {
       }
       this.#doneBytes += end - start;
       progress(this.#doneBytes, logEnd - from);
-      if (this.#files.size > MAX_OPEN_FILES) await this.#saving;
+      if (this.#files.size > MAX_OPEN_FILES) await this.#saving.current;
     }
   }
 
@@ -165,11 +165,7 @@ export class LogFetch {
     const unsaved = this.#written - this.#work.state!.fetched;
     if (unsaved < this.#deps.saveEveryBytes && this.#files.size < MAX_OPEN_FILES) return;
     if (this.#failure !== undefined) return;
-    this.#saving ??= this.#save()
-      .catch(this.#fail)
-      .finally(() => {
-        this.#saving = undefined;
-      });
+    void this.#saving.run(() => this.#save().catch(this.#fail));
   }
 
   async #save(): Promise<void> {

@@ -6,8 +6,8 @@
 // Every attempt makes a new plan from the newest manifest, and keeps what an earlier one has done as far as it fits.
 // So an attempt may be killed at any step, and the next may even ask for another point in time.
 
-import { bytesText, type Clock, crc32, GantryError, type Logger, silentLogger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { bytesText, crc32, GantryError, type Logger, silentLogger } from '../../common/index.ts';
+import type { DiskDependencies, FileSystem } from '../../io/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
 import { checkAhead } from '../../store/index.ts';
 import { epochOf, manifestKey, wholeFrom } from '../format/index.ts';
@@ -29,9 +29,7 @@ export interface RestoreOptions extends RestoreWishes {
   readonly rangeBytes?: number;
 }
 
-export interface RestoreDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
+export interface RestoreDependencies extends DiskDependencies {
   /** Receives reports of damage, of what was left out, and of the progress of building. */
   readonly logger: Logger;
   /** Called with the number of log bytes fetched so far, and the total to fetch. */

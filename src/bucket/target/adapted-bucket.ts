@@ -2,7 +2,7 @@
 // conditional PUT (ballots.ts). The first PUT is preceded by a probe that finds out which of the two is needed. A
 // client that only reads needs neither, and so never writes.
 
-import type { Clock, Logger, Random } from '../../common/index.ts';
+import { type Clock, type Logger, type Random, SharedRun, WorkQueue } from '../../common/index.ts';
 import { putByBallots } from './ballots.ts';
 import { type Bucket, type BucketCounts, faultOf, type PutOptions, uniqueName } from './bucket.ts';
 import { ListingBarrier } from './listing-barrier.ts';
@@ -28,8 +28,8 @@ export class AdaptedBucket implements Bucket {
   readonly #listings: ListingBarrier;
   #condition: Condition | undefined;
   #probedAtMs = 0;
-  #lastByBallots: Promise<unknown> = Promise.resolve();
-  #probing: Promise<void> | undefined;
+  readonly #ballots = new WorkQueue();
+  readonly #probing = new SharedRun();
 
   /** With `listsLate`, listings count as late even if none was seen to be. */
   constructor(server: Bucket, deps: AdaptedBucketDependencies, listsLate = false) {
@@ -47,10 +47,7 @@ export class AdaptedBucket implements Bucket {
   async put(key: string, body: Uint8Array | readonly Uint8Array[], options: PutOptions = {}): Promise<boolean> {
     const isOld = this.#deps.clock.monotonic() - this.#probedAtMs >= TRUST_CONDITION_MS;
     if (this.#condition === undefined || (options.ifAbsent && this.#condition === 'honoured' && isOld)) {
-      this.#probing ??= this.#probe().finally(() => {
-        this.#probing = undefined;
-      });
-      await this.#probing;
+      await this.#probing.run(() => this.#probe());
     }
     const byBallots = options.ifAbsent && this.#condition !== 'honoured';
     const isStored = await (byBallots ? this.#putByBallots(key, body) : this.#server.put(key, body, options));
@@ -78,9 +75,7 @@ export class AdaptedBucket implements Bucket {
 
   /** These puts run one at a time, so that those of one client never outbid each other. */
   #putByBallots(key: string, body: Uint8Array | readonly Uint8Array[]): Promise<boolean> {
-    const put = this.#lastByBallots.then(() => putByBallots(this, key, body, uniqueName(this.#deps.random)));
-    this.#lastByBallots = put.catch(() => {});
-    return put;
+    return this.#ballots.run(() => putByBallots(this, key, body, uniqueName(this.#deps.random)));
   }
 
   async #probe(): Promise<void> {

@@ -1,6 +1,6 @@
 // Reads credentials out of files and out of the answers of services. No error quotes what was read.
 
-import { type Clock, isRecord } from '../../common/index.ts';
+import { attempt, type Clock, isRecord } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
 import { type Environment, PRINTABLE } from './s3-address.ts';
 
@@ -52,12 +52,8 @@ export function fieldsOf(text: string): Record<string, unknown> {
       ...['Response', 'Error', 'Credentials', 'credential'].map((key) => flat(value[key])),
     );
   };
-  try {
-    return flat(JSON.parse(text));
-  } catch {
-    // The parser's error is dropped, because it would quote the secrets in the text.
-    return {};
-  }
+  // The parser's error is dropped, because it would quote the secrets in the text.
+  return attempt(() => flat(JSON.parse(text))) ?? {};
 }
 
 /** Knows the names that AWS, Alibaba, Tencent and Huawei give the fields, in that order. */

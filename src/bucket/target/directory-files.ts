@@ -135,7 +135,7 @@ function filesOn(fs: FileSystem): DirectoryFiles {
     list: async (folder) => fs.list(folder),
     async read(path, start, length) {
       if (fs.stat(path) === undefined) return undefined;
-      withFile(fs, path, 'read', (file) => {
+      return withFile(fs, path, 'read', (file) => {
         const bytes = Buffer.alloc(Math.max(0, Math.min(file.size() - start, length)));
         return bytes.subarray(0, bytes.length === 0 ? 0 : file.readSync(bytes, 0, bytes.length, start));
       });

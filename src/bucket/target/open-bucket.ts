@@ -2,7 +2,7 @@
 
 import { sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { GantryError, type Logger } from '../../common/index.ts';
+import { attempt, GantryError, type Logger } from '../../common/index.ts';
 import { AdaptedBucket } from './adapted-bucket.ts';
 import type { Bucket } from './bucket.ts';
 import { DirectoryBucket, type DirectoryBucketDependencies } from './directory-bucket.ts';
@@ -35,9 +35,5 @@ export function openBucket(url: string, access: BucketAccess, deps: BucketDepend
 function directoryOf(url: string): string | undefined {
   // A URL's path would end at `?` or `#`, and the wrong directory would silently be used.
   if (!/^file:\/\/\/[^?#\0]+$/.test(url)) return undefined;
-  try {
-    return fileURLToPath(url).replaceAll(sep, '/');
-  } catch {
-    return undefined;
-  }
+  return attempt(() => fileURLToPath(url).replaceAll(sep, '/'));
 }

@@ -1,7 +1,7 @@
 // Reads what an S3 server answers: the XML of a listing, and what an error means for the caller.
 
 import { XMLParser } from 'fast-xml-parser';
-import { isRecord } from '../../common/index.ts';
+import { attempt, isRecord } from '../../common/index.ts';
 import type { BucketFault, ListedObject } from './bucket.ts';
 import type { HttpAnswer } from './http-exchange.ts';
 
@@ -31,12 +31,10 @@ const MAX_MESSAGE_LENGTH = 200;
 function elementOf(body: Buffer, root: string): Record<string, unknown> | undefined {
   const text = body.toString();
   if (text.includes('<!DOCTYPE') || !text.trimEnd().endsWith(`${root}>`)) return undefined;
-  try {
+  return attempt(() => {
     const element: unknown = parser.parse(text)[root];
     return isRecord(element) ? element : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 function textOf(value: unknown): string {

@@ -2,7 +2,7 @@
 // file is read again once a minute, and whenever the credentials expire or are refused. A service is asked again before
 // they expire. If that fails, the previous credentials stay in use until the server refuses them.
 
-import { durationText, errorText, timeText } from '../../common/index.ts';
+import { durationText, errorText, SharedRun, timeText } from '../../common/index.ts';
 import { awsContainerRole, awsProfile } from './aws-roles.ts';
 import { instanceRole, podRole } from './cloud-roles.ts';
 import {
@@ -46,7 +46,7 @@ export class CredentialsSource {
   #renewAtMs = Number.NEGATIVE_INFINITY;
   #quietUntilMs = Number.NEGATIVE_INFINITY;
   #failures = 0;
-  #fetching: Promise<void> | undefined;
+  readonly #fetching = new SharedRun();
   #giveUp: (() => void) | undefined;
 
   constructor(access: BucketAccess, region: string, deps: CredentialsDependencies) {
@@ -67,14 +67,14 @@ export class CredentialsSource {
   async current(): Promise<S3Credentials | undefined> {
     const { clock } = this.#deps;
     if (clock.monotonic() >= this.#renewAtMs) this.#renew();
-    if ((this.#loaded?.credentials.expiresAt ?? 0) <= clock.now()) await this.#fetching;
+    if ((this.#loaded?.credentials.expiresAt ?? 0) <= clock.now()) await this.#fetching.current;
     return this.#loaded?.credentials;
   }
 
   /** Gets the credentials again, and returns whether they differ from those that were refused. */
   async hasOtherThan(refused: S3Credentials): Promise<boolean> {
     if (this.#deps.clock.monotonic() >= this.#quietUntilMs) this.#renew();
-    await this.#fetching;
+    await this.#fetching.current;
     return JSON.stringify(this.#loaded?.credentials) !== JSON.stringify(refused);
   }
 
@@ -84,13 +84,11 @@ export class CredentialsSource {
 
   #renew(): void {
     const { clock } = this.#deps;
-    if (this.#fetching !== undefined) return;
+    if (this.#fetching.current !== undefined) return;
     try {
       const source = this.#choose();
       if ('fetch' in source) {
-        this.#fetching = this.#fetch(source).finally(() => {
-          this.#fetching = undefined;
-        });
+        void this.#fetching.run(() => this.#fetch(source));
         return;
       }
       this.#loaded = source;

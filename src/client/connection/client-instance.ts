@@ -32,7 +32,7 @@ import { type ClientOptions, type ClientSettings, clientSettings } from './clien
 import { Coalesced } from './coalesced.ts';
 import { Connections } from './connections.ts';
 import type { GroupConsumer } from './group-consumer.ts';
-import { type ConsumerData, heartbeatBody } from './heartbeat.ts';
+import { heartbeatBody } from './heartbeat.ts';
 import { KeepAlive } from './keep-alive.ts';
 import { MasterWatch } from './master-watch.ts';
 import { NameServers } from './name-servers.ts';
@@ -402,8 +402,7 @@ export class ClientInstance {
   }
 
   #heartbeatData(): Uint8Array {
-    const consumers: ConsumerData[] = [];
-    for (const consumer of this.#consumers.values()) consumers.push(consumer.heartbeatData());
+    const consumers = Array.from(this.#consumers.values(), (consumer) => consumer.heartbeatData());
     return heartbeatBody(this.clientId, this.#producers.keys(), consumers);
   }
 

@@ -9,7 +9,7 @@
 //
 // An idle client asks nothing, and neither does a client of a healthy broker without replicas.
 
-import { type BaseDependencies, errorText, type Timer, Waiter } from '../../common/index.ts';
+import { type BaseDependencies, errorText, getOrCreate, type Timer, Waiter } from '../../common/index.ts';
 import type { Connections } from './connections.ts';
 import type { NameServers } from './name-servers.ts';
 import type { RouteTable } from './route-table.ts';
@@ -97,9 +97,7 @@ export class MasterWatch {
   #ask(brokerNames: readonly string[]): void {
     if (this.#stopped) return;
     for (const topic of this.#deps.routes.topicsCovering(brokerNames)) {
-      if (this.#asking.has(topic)) continue;
-      const asking = this.#check(topic).finally(() => this.#asking.delete(topic));
-      this.#asking.set(topic, asking);
+      void getOrCreate(this.#asking, topic, () => this.#check(topic).finally(() => this.#asking.delete(topic)));
     }
   }
 

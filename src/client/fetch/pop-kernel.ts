@@ -6,7 +6,7 @@
 //   startOffsetInfo   0 3 120;1 0 7          retry flag, queue id, first offset of the pop
 //   orderCountInfo    0 qo3%121 2;0 0 1      earlier deliveries, of one offset or a whole queue (only for ordered pops)
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, getOrCreate } from '../../common/index.ts';
 import {
   type BatchAck,
   decodeMessages,
@@ -136,11 +136,12 @@ export class PopKernel {
         alone.push(message);
         continue;
       }
-      let broker = brokers.get(handle.brokerName);
-      if (broker === undefined) {
-        broker = { first: message, handle, acks: new BatchAcks(this.#group), count: 0 };
-        brokers.set(handle.brokerName, broker);
-      }
+      const broker = getOrCreate(brokers, handle.brokerName, () => ({
+        first: message,
+        handle,
+        acks: new BatchAcks(this.#group),
+        count: 0,
+      }));
       broker.acks.add(message.topic, handle);
       broker.count++;
     }

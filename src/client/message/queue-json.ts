@@ -1,12 +1,13 @@
 // Reads and writes maps whose keys are queues. Java writes them in a form that is not valid JSON:
 // {{"brokerName":"b","queueId":0,"topic":"T"}:7}.
 
+import { attempt, isJsonObject } from '../../common/index.ts';
 import type { JsonValue } from '../../remoting/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { type MessageQueue, plainQueue } from './queues.ts';
 
 function asQueue(value: JsonValue): MessageQueue | undefined {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Map) return undefined;
+  if (!isJsonObject(value)) return undefined;
   const { topic, brokerName, queueId } = value;
   if (typeof topic !== 'string' || typeof brokerName !== 'string' || !Number.isInteger(Number(queueId)))
     return undefined;
@@ -17,11 +18,7 @@ function keyQueue(key: JsonValue): MessageQueue | undefined {
   if (typeof key !== 'string') return asQueue(key);
   // Old peers may write the key as a string.
   if (!key.startsWith('{')) return undefined;
-  try {
-    return asQueue(parseJson(key));
-  } catch {
-    return undefined;
-  }
+  return attempt(() => asQueue(parseJson(key)));
 }
 
 /** Leaves out entries whose key is not a queue. */
@@ -38,15 +35,12 @@ export function queueEntries(value: JsonValue | undefined): Array<[MessageQueue,
 
 /** Returns a Map that `toJson` writes in Java's form. */
 export function queueMap<T>(entries: Iterable<readonly [MessageQueue, T]>): Map<MessageQueue, T> {
-  const map = new Map<MessageQueue, T>();
-  for (const [queue, value] of entries) map.set(plainQueue(queue), value);
-  return map;
+  return new Map(Array.from(entries, ([queue, value]) => [plainQueue(queue), value]));
 }
 
 /** Returns a field, or undefined if `value` is not an object or has no such field. */
 export function jsonField(value: JsonValue, name: string): JsonValue | undefined {
-  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Map) return undefined;
-  return value[name];
+  return isJsonObject(value) ? value[name] : undefined;
 }
 
 export function jsonNumber(value: JsonValue | undefined, fallback = 0): number {

@@ -7,7 +7,7 @@
 //   SubAfter       requestId msgId costMs success keys resultCode time group
 //   EndTransaction time region group topic msgId tags keys broker messageType transactionId state fromCheck
 
-import { errorText, innerList, is, type Rules, type Timer } from '../../common/index.ts';
+import { errorText, groupBy, is, type Rules, type Timer } from '../../common/index.ts';
 import { PropertyName, parseProperties } from '../../message/index.ts';
 import { TRACE_TOPIC } from '../../protocol/index.ts';
 import type { RemotingResponse } from '../../remoting/index.ts';
@@ -197,10 +197,7 @@ export class MessageTrace {
   #flush(): void {
     this.#timer?.cancel();
     this.#timer = undefined;
-    const byTopic = new Map<string, Note[]>();
-    for (const note of this.#notes) {
-      innerList(byTopic, note.topic).push(note);
-    }
+    const byTopic = groupBy(this.#notes, ({ topic }) => topic);
     this.#notes = [];
     for (const notes of byTopic.values()) {
       let body = '';

@@ -266,3 +266,8 @@ class LenientParser {
     });
   }
 }
+
+/** Arrays, and the maps that stand for objects with keys other than strings, are not JSON objects. */
+export function isJsonObject(value: unknown): value is JsonObject {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Map);
+}

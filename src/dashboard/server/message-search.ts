@@ -1,5 +1,6 @@
 // Finds messages on one broker. cluster-messages.ts joins the results of all.
 
+import { attempt } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, type StoredMessage } from '../../message/index.ts';
 import type { MessageRow, Place } from '../api.ts';
 import type { Call } from './call.ts';
@@ -69,12 +70,8 @@ async function newestOfAll(call: Call): Promise<MessagePart> {
 }
 
 async function byOffsetId(shelf: Shelf, id: string): Promise<StoredMessage | undefined> {
-  let place: { address: string; offset: number };
-  try {
-    place = decodeOffsetMessageId(id);
-  } catch {
-    return undefined;
-  }
+  const place = attempt(() => decodeOffsetMessageId(id));
+  if (place === undefined) return undefined;
   const [candidate] = decodeMessages((await shelf.recordAt(place)) ?? new Uint8Array());
   // The bytes at that offset may be a body that looks like a record, or a message of a deleted topic. So the message is
   // accepted only if its queue points to it.

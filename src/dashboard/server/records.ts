@@ -2,7 +2,7 @@
 
 import { copyLater, selectLater } from '../../broker/index.ts';
 import { decompressBody } from '../../client/index.ts';
-import { errorText } from '../../common/index.ts';
+import { attempt, errorText } from '../../common/index.ts';
 import { decodeMessages, innerMessages, isInnerBatch, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { GetMessageStatus, type MessageStore } from '../../store/index.ts';
 import type { MessageRow, Place } from '../api.ts';
@@ -51,11 +51,9 @@ export function foundIn(record: Uint8Array, offset: number, next: number): Found
  */
 function memberAt(batch: StoredMessage, offset: number): StoredMessage | undefined {
   if (!isInnerBatch(batch)) return undefined;
-  try {
-    return innerMessages(batch, unpacked(batch, PREVIEW_UNPACKED_BYTES).bytes)[Math.max(0, offset - batch.queueOffset)];
-  } catch {
-    return undefined;
-  }
+  return attempt(
+    () => innerMessages(batch, unpacked(batch, PREVIEW_UNPACKED_BYTES).bytes)[Math.max(0, offset - batch.queueOffset)],
+  );
 }
 
 /** Reads the last message before a place. That is usually at the previous offset, but a gap needs a binary search. */
@@ -109,11 +107,9 @@ export function unpacked({ body, sysFlag }: StoredMessage, maxBytes: number): { 
 
 /** Returns the start of a UTF-8 text without half a character at its end, or undefined if the bytes are not text. */
 export function textOf(bytes: Uint8Array, maxBytes: number): string | undefined {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(0, maxBytes), {
+  return attempt(() =>
+    new TextDecoder('utf-8', { fatal: true }).decode(bytes.subarray(0, maxBytes), {
       stream: bytes.length > maxBytes,
-    });
-  } catch {
-    return undefined;
-  }
+    }),
+  );
 }

@@ -2,6 +2,7 @@
 // acknowledgements. Both are JSON with sorted names and no nulls. RocketMQ calls this PopCheckPoint, AckMsg and
 // BatchAckMsg.
 
+import { attempt, isJsonObject } from '../../common/index.ts';
 import { wholeNumber, wholeNumbers } from './java-numbers.ts';
 
 /** What one pop has taken from one queue. */
@@ -129,14 +130,10 @@ function tailOfAck({ brokerName, group, popTime, queueId, startOffset, topic }: 
 }
 
 function parseObject(json: string): Record<string, unknown> | undefined {
-  try {
+  return attempt(() => {
     const value: unknown = JSON.parse(json);
-    return typeof value === 'object' && value !== null && !Array.isArray(value)
-      ? (value as Record<string, unknown>)
-      : undefined;
-  } catch {
-    return undefined;
-  }
+    return isJsonObject(value) ? value : undefined;
+  });
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';

@@ -97,21 +97,20 @@ export class BatchCheck {
 
   #compare(at: number, record: UnitOf, base: number, count: number): void {
     const { view } = this.#bytes;
-    let wrong = '';
+    const wrong: string[] = [];
     const differs = (name: string, found: number, wanted: number): void => {
-      if (found !== wanted) wrong += `${wrong === '' ? '' : '; '}its ${name} is ${found}, that of the record ${wanted}`;
+      if (found !== wanted) wrong.push(`its ${name} is ${found}, that of the record ${wanted}`);
     };
     differs('physical offset', peekI64(view, at), record.offset);
     differs('size', view.getInt32(at + 8), record.size);
     const tags = tagsCodeFault(peekI64(view, at + 12), record);
-    if (tags !== undefined) wrong += `${wrong === '' ? '' : '; '}${tags}`;
+    if (tags !== undefined) wrong.push(tags);
     differs('store time', peekI64(view, at + 20), record.storeTimestamp);
     differs('base', peekI64(view, at + 28), base);
     differs('count', view.getInt16(at + 36), count);
     const [compacted, last] = [view.getInt32(at + 38), view.getInt32(at + 42)];
-    if (compacted !== -1 || last !== 0)
-      wrong += `${wrong === '' ? '' : '; '}it ends with ${compacted} and ${last}, not with -1 and 0`;
-    if (wrong !== '') this.#fault(this.#at, wrong);
+    if (compacted !== -1 || last !== 0) wrong.push(`it ends with ${compacted} and ${last}, not with -1 and 0`);
+    if (wrong.length > 0) this.#fault(this.#at, wrong.join('; '));
   }
 
   /** Called at the log's end, after the queue's last record. `isClean` says that the last stop was orderly. */

@@ -13,6 +13,7 @@ import {
   UnitBlocks,
 } from '../../store/index.ts';
 import type { Fault } from './fault.ts';
+import { indexPaths } from './index-files.ts';
 
 /** At most this many faults are named. */
 const MAX_FAULTS = 1000;
@@ -45,11 +46,7 @@ export class IndexCheck {
   constructor(fs: FileSystem, folder: string, slots: number, units: number) {
     this.#fs = fs;
     this.#layout = new IndexLayout(slots, units);
-    this.files = fs
-      .list(folder)
-      .filter((name) => /^\d{17}$/.test(name))
-      .sort()
-      .map((name) => `${folder}/${name}`);
+    this.files = indexPaths(fs, folder);
   }
 
   /**

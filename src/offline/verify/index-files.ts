@@ -26,9 +26,7 @@ export interface IndexFileInfo {
 }
 
 export function listIndexFiles(fs: FileSystem, root: string): IndexFileInfo[] {
-  const names = fs.list(`${root}/index`).filter((name) => /^\d{17}$/.test(name));
-  return names.sort().map((name) => {
-    const path = `${root}/index/${name}`;
+  return indexPaths(fs, `${root}/index`).map((path) => {
     const header = IndexHeader.decode(readAt(fs, path, 0, new Uint8Array(INDEX_HEADER_BYTES)));
     return { path, size: fs.stat(path)?.size ?? 0, header };
   });
@@ -98,4 +96,10 @@ export function keyCandidates(
     [above, n] = [n, unit.getInt32(16)];
   }
   return [...offsets].reverse();
+}
+
+/** Returns the paths of the index files in `folder`, oldest first. */
+export function indexPaths(fs: FileSystem, folder: string): string[] {
+  const names = fs.list(folder).filter((name) => /^\d{17}$/.test(name));
+  return names.sort().map((name) => `${folder}/${name}`);
 }

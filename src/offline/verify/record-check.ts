@@ -1,6 +1,6 @@
 // Compares each record of the log with what queues, index, timer and compaction logs hold of it.
 
-import { ByteTable, javaHashUtf8 } from '../../common/index.ts';
+import { ByteTable, getOrCreate, javaHashUtf8 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
   isCounted,
@@ -330,36 +330,30 @@ export class RecordCheck {
 
   #queueOf({ name, queues }: Topic, queueId: number): QueueCheck | undefined {
     if (queues === undefined) return undefined;
-    let queue = queues.get(queueId);
-    if (queue === undefined) {
-      queue = new QueueCheck(
-        this.#saved.unitsOf(name, queueId)!,
-        this.#fs,
-        `${this.#root}/consumequeue_ext/${name}/${queueId}`,
-      );
-      queues.set(queueId, queue);
-    }
-    return queue;
+    return getOrCreate(
+      queues,
+      queueId,
+      () =>
+        new QueueCheck(
+          this.#saved.unitsOf(name, queueId)!,
+          this.#fs,
+          `${this.#root}/consumequeue_ext/${name}/${queueId}`,
+        ),
+    );
   }
 
   #batchOf({ name }: Topic, batches: Map<number, BatchCheck>, queueId: number): BatchCheck {
-    let queue = batches.get(queueId);
-    if (queue === undefined) {
-      queue = new BatchCheck(this.#fs, this.#root, name, queueId, this.#logStart, this.#damaged);
-      batches.set(queueId, queue);
-    }
-    return queue;
+    return getOrCreate(
+      batches,
+      queueId,
+      () => new BatchCheck(this.#fs, this.#root, name, queueId, this.#logStart, this.#damaged),
+    );
   }
 
   #copyOf({ name }: Topic, copies: Map<number, CompactionCheck>, queueId: number): CompactionCheck | undefined {
     const compactedTo = this.#compactedTo.get(`${name}/${queueId}`);
     if (compactedTo === undefined) return undefined;
-    let copy = copies.get(queueId);
-    if (copy === undefined) {
-      copy = new CompactionCheck(this.#fs, this.#root, name, queueId, compactedTo);
-      copies.set(queueId, copy);
-    }
-    return copy;
+    return getOrCreate(copies, queueId, () => new CompactionCheck(this.#fs, this.#root, name, queueId, compactedTo));
   }
 }
 

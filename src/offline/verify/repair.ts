@@ -1,8 +1,10 @@
 // Moves damaged derived files aside, if the next start can rebuild them from the log.
 
+import { basename } from 'node:path';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import { queueDatabasePath } from '../../store/index.ts';
 import type { Fault } from './fault.ts';
+import { indexPaths } from './index-files.ts';
 
 export interface Repair {
   moved: Array<{ from: string; to: string }>;
@@ -93,12 +95,8 @@ function moveIndex(fs: FileSystem, root: string, first: string | undefined, move
   if (first === undefined) return;
   // The newest file goes first, because a file that remained after a gap would be mistaken for the next one in
   // sequence.
-  const files = fs
-    .list(`${root}/index`)
-    .filter((name) => /^\d{17}$/.test(name))
-    .sort()
-    .reverse();
-  for (const name of files) if (`${root}/index/${name}` >= first) move(`${root}/index/${name}`, `index-${name}`);
+  for (const path of indexPaths(fs, `${root}/index`).reverse())
+    if (path >= first) move(path, `index-${basename(path)}`);
 }
 
 function moveTimer(fs: FileSystem, root: string, files: readonly string[], move: Move): void {

@@ -4,6 +4,7 @@
 
 import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
+import type { QueueData } from '../../client/index.ts';
 import type { StandingFinding } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { AnswerListener, LocalFields, MemoryBudget, RemotingResponse } from '../../remoting/index.ts';
@@ -11,14 +12,7 @@ import type { ProxyConfig } from '../proxy-config.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 
 /** The queues of a topic on one broker. RocketMQ calls this QueueData. */
-export interface TopicQueues {
-  readonly brokerName: string;
-  readonly readQueueNums: number;
-  readonly writeQueueNums: number;
-  /** The permission bits: 4 allows reads and 2 allows writes. */
-  readonly perm: number;
-  readonly topicSysFlag: number;
-}
+export type TopicQueues = Readonly<QueueData>;
 
 export interface Queue {
   readonly brokerName: string;

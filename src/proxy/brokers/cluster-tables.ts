@@ -2,7 +2,7 @@
 // answers. RocketMQ calls this ClusterMetadataService.
 
 import type { BrokerData, TopicRoute } from '../../client/index.ts';
-import { GantryError } from '../../common/index.ts';
+import { GantryError, isJsonObject } from '../../common/index.ts';
 import {
   type ExtFields,
   type JsonObject,
@@ -137,8 +137,7 @@ function objectIn({ body }: RemotingResponse): JsonObject {
 }
 
 function asObject(value: JsonValue | undefined): JsonObject {
-  const isObject = typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Map);
-  return isObject ? (value as JsonObject) : {};
+  return isJsonObject(value) ? value : {};
 }
 
 function textsIn(value: JsonValue | undefined): Map<string, string> {

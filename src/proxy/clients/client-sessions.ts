@@ -19,22 +19,16 @@ const MAX_SESSIONS = 100_000;
 type SessionsDependencies = { brokers: Brokers; config: ProxyConfig; clock: Clock; logger: Logger };
 
 export class ClientSessions {
-  readonly #brokers: Brokers;
-  readonly #config: ProxyConfig;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
+  readonly #deps: SessionsDependencies;
   readonly #sessions = new Map<string, ClientSession>();
   readonly #sweeper: Timer;
   readonly #gone: (session: ClientSession) => void;
 
   /** `gone` is called for each client that has signed off or is presumed gone. */
-  constructor({ brokers, config, clock, logger }: SessionsDependencies, gone: (session: ClientSession) => void) {
+  constructor(deps: SessionsDependencies, gone: (session: ClientSession) => void) {
     this.#gone = gone;
-    this.#brokers = brokers;
-    this.#config = config;
-    this.#clock = clock;
-    this.#logger = logger;
-    this.#sweeper = clock.every(SWEEP_MS, () => this.#sweep());
+    this.#deps = deps;
+    this.#sweeper = deps.clock.every(SWEEP_MS, () => this.#sweep());
   }
 
   /**
@@ -46,8 +40,8 @@ export class ClientSessions {
     let session = this.#sessions.get(clientId);
     if (session === undefined) {
       if (this.#sessions.size >= MAX_SESSIONS) throw new ProxyError(Code.TOO_MANY_REQUESTS, 'too many clients');
-      const answerMs = this.#config.grpcProxyRelayRequestTimeoutInSeconds * 1000;
-      session = new ClientSession(clientId, callerOf(call), this.#brokers, this.#clock, answerMs);
+      const answerMs = this.#deps.config.grpcProxyRelayRequestTimeoutInSeconds * 1000;
+      session = new ClientSession(clientId, callerOf(call), this.#deps.brokers, this.#deps.clock, answerMs);
       this.#sessions.set(clientId, session);
     }
     session.heard();
@@ -71,8 +65,8 @@ export class ClientSessions {
   #sweep(): void {
     for (const session of [...this.#sessions.values()]) {
       if (session.isCutOff && session.silentMs >= CUT_OFF_MS) session.link.leave();
-      if (session.silentMs < this.#config.channelExpiredTimeout) continue;
-      this.#logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
+      if (session.silentMs < this.#deps.config.channelExpiredTimeout) continue;
+      this.#deps.logger.info(`the gRPC client ${session.clientId} is gone: nothing was heard of it`, {
         peer: session.remoteAddress,
       });
       // A Java client may reopen its stream while shutting down. It then waits until we end that stream.

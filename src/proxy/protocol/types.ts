@@ -65,15 +65,13 @@ export interface QueryRouteRequest {
   topic: Resource | null;
   endpoints: Endpoints | null;
 }
-export interface QueryRouteResponse {
-  status: Status;
+export interface QueryRouteResponse extends StatusResponse {
   messageQueues?: readonly MessageQueue[];
 }
 export interface QueryAssignmentRequest extends QueryRouteRequest {
   group: Resource | null;
 }
-export interface QueryAssignmentResponse {
-  status: Status;
+export interface QueryAssignmentResponse extends StatusResponse {
   assignments?: ReadonlyArray<{ messageQueue: MessageQueue }>;
 }
 
@@ -99,14 +97,11 @@ export interface RecallMessageRequest {
   topic: Resource | null;
   recallHandle: string;
 }
-export interface RecallMessageResponse {
-  status: Status;
+export interface RecallMessageResponse extends StatusResponse {
   messageId?: string;
 }
 
-export interface ReceiveMessageRequest {
-  group: Resource | null;
-  messageQueue: MessageQueue | null;
+export interface ReceiveMessageRequest extends GetOffsetRequest {
   filterExpression: FilterExpression | null;
   batchSize: number;
   invisibleDuration: Duration | null;
@@ -128,30 +123,19 @@ export interface AckMessageResponse {
   status: Status;
   entries?: ReadonlyArray<{ messageId: string; receiptHandle: string; status: Status }>;
 }
-export interface ForwardMessageToDeadLetterQueueRequest {
+export interface ForwardMessageToDeadLetterQueueRequest extends AckMessageEntry {
   group: Resource | null;
   topic: Resource | null;
-  receiptHandle: string;
-  messageId: string;
-  liteTopic: string | null;
 }
-export interface ChangeInvisibleDurationRequest {
-  group: Resource | null;
-  topic: Resource | null;
-  receiptHandle: string;
+export interface ChangeInvisibleDurationRequest extends ForwardMessageToDeadLetterQueueRequest {
   invisibleDuration: Duration | null;
-  messageId: string;
-  liteTopic: string | null;
   suspend: boolean | null;
 }
-export interface ChangeInvisibleDurationResponse {
-  status: Status;
+export interface ChangeInvisibleDurationResponse extends StatusResponse {
   receiptHandle?: string;
 }
 
-export interface PullMessageRequest {
-  group: Resource | null;
-  messageQueue: MessageQueue | null;
+export interface PullMessageRequest extends GetOffsetRequest {
   offset: number;
   batchSize: number;
   filterExpression: FilterExpression | null;
@@ -162,17 +146,14 @@ export interface PullMessageResponse {
   message?: Message;
   nextOffset?: number;
 }
-export interface UpdateOffsetRequest {
-  group: Resource | null;
-  messageQueue: MessageQueue | null;
+export interface UpdateOffsetRequest extends GetOffsetRequest {
   offset: number;
 }
 export interface GetOffsetRequest {
   group: Resource | null;
   messageQueue: MessageQueue | null;
 }
-export interface OffsetResponse {
-  status: Status;
+export interface OffsetResponse extends StatusResponse {
   offset?: number;
 }
 export interface QueryOffsetRequest {

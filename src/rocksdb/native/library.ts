@@ -78,7 +78,7 @@ function load(): Library | string {
   }
   let koffi: Koffi;
   try {
-    koffi = loadKoffi() as Koffi;
+    koffi = loadKoffi() as unknown as Koffi;
   } catch {
     return 'the optional package koffi to call RocksDB; install it with: npm install koffi';
   }

@@ -11,7 +11,7 @@
 // risk. The mark must be lowered before the log is truncated below it. A mark that is too low is safe, except that a
 // start may mistake damage for a torn end of the log.
 
-import { type Clock, crc32, type GantryError } from '../../common/index.ts';
+import { attempt, type Clock, crc32, type GantryError } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, makeDirectoryDurably, readWhole } from '../../io/index.ts';
 
 const SLOT_BYTES = 512;
@@ -197,10 +197,8 @@ function sum(bytes: Uint8Array): string {
 function decode(slot: Uint8Array): Saved | undefined {
   if (slot.length < SLOT_BYTES) return undefined;
   if (Buffer.from(slot.subarray(0, 8)).toString('latin1') !== sum(slot.subarray(9))) return undefined;
-  try {
+  return attempt(() => {
     const saved = JSON.parse(Buffer.from(slot.subarray(9)).toString('latin1')) as Saved;
     return saved.version === 1 && saved.checkpoint.length === 6 ? saved : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }

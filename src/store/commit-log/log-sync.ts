@@ -3,7 +3,7 @@
 //    flushed ........ target = committed when it began, at most the end of the file
 //            └── one sync ──┘     └─ its end starts the next one
 
-import { assert, type GantryError, guarded } from '../../common/index.ts';
+import { assert, attempt, type GantryError, guarded } from '../../common/index.ts';
 import { BufferedMemory, type SegmentFile, segmentAt, zeroBytes } from '../segment/index.ts';
 import type { CommitLogDependencies } from './commit-log.ts';
 
@@ -115,11 +115,8 @@ export class LogSync {
     const started = clock.monotonic();
     const end = Math.min(file.end, at - (at % AHEAD_BYTES) + 2 * AHEAD_BYTES);
     this.#hasBlocksTo = end;
-    try {
-      zeroBytes(file.handle(), at - file.base, end - at);
-    } catch {
-      // The next append reports it.
-    }
+    // The next append reports it.
+    attempt(() => zeroBytes(file.handle(), at - file.base, end - at));
     log.noteSlow(started);
   }
 

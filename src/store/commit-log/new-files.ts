@@ -4,17 +4,14 @@
 //   prepare ─► being made (─► filled with zeros) ─► ready ─► take: it joins the log
 //                                                        └─► drop: it is removed, even if it is still being made
 
-import type { Clock, GantryError, Logger } from '../../common/index.ts';
-import type { Done, FileSystem } from '../../io/index.ts';
+import type { GantryError } from '../../common/index.ts';
+import type { DiskDependencies, Done } from '../../io/index.ts';
 import type { LogFolders } from '../folders/index.ts';
 import { SegmentFile, type WarmFiles } from '../segment/index.ts';
 
 const RETRY_MS = 1000;
 
-export interface NewFilesDependencies {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface NewFilesDependencies extends DiskDependencies {
   folders: LogFolders;
   /** Each file has this many bytes. */
   fileSize: number;

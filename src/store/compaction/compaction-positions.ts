@@ -9,6 +9,7 @@ import {
   type Logger,
   type PrettyDocument,
   prettyDocument,
+  WorkQueue,
   withKept,
 } from '../../common/index.ts';
 import { type FileSystem, findSaved, makeDirectoryDurably, saveDurably } from '../../io/index.ts';
@@ -21,7 +22,7 @@ export class CompactionPositions {
   readonly #fs: FileSystem;
   #positions = new Map<string, number>();
   #kept: Kept | undefined;
-  #saving: Promise<void> = Promise.resolve();
+  readonly #saving = new WorkQueue();
   #changes = 0;
   #saved = 0;
 
@@ -62,13 +63,11 @@ export class CompactionPositions {
 
   /** Saves the current positions, after any save that is under way. @throws GantryError IO, DISK_FULL. */
   save(): Promise<void> {
-    const saving = this.#saving.then(async () => {
+    return this.#saving.run(async () => {
       const covered = this.#changes;
       await saveLater(this.#fs, this.path, this.text(), true);
       this.#saved = Math.max(this.#saved, covered);
     });
-    this.#saving = saving.catch(() => {});
-    return saving;
   }
 
   /**

@@ -8,7 +8,7 @@
 // A record without a body deletes its key, and is removed with the older records. RocketMQ does this in
 // CompactionLog#compactAndReplace and #shouldRetainMsg.
 
-import { nextTurn } from '../../common/index.ts';
+import { nextTurn, SharedRun, sumBy } from '../../common/index.ts';
 import { COMPACTING_FOLDER } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { mendRecord, mendUnits } from './mending.ts';
@@ -39,7 +39,7 @@ export class CompactionRun {
   readonly #alone: (work: () => Promise<void>) => Promise<void>;
   /** A replacement of files that has begun and must be completed. */
   #begun: { plan: ReplacementPlan; old: FilePair[]; made: PairList } | undefined;
-  #running: Promise<CompactionOutcome | undefined> | undefined;
+  readonly #running = new SharedRun<CompactionOutcome | undefined>();
 
   constructor(log: CompactionLog, maxKeys: number, alone: (work: () => Promise<void>) => Promise<void>) {
     this.#log = log;
@@ -48,12 +48,12 @@ export class CompactionRun {
   }
 
   get isRunning(): boolean {
-    return this.#running !== undefined;
+    return this.#running.current !== undefined;
   }
 
   /** Resolves when no compaction is under way. */
   async idle(): Promise<void> {
-    await this.#running?.catch(() => {});
+    await this.#running.current?.catch(() => {});
   }
 
   /** Returns whether a replacement is half done. It must be completed before any of its files is truncated. */
@@ -68,13 +68,8 @@ export class CompactionRun {
 
   /** Continues a replacement that an error interrupted. @throws GantryError IO, DISK_FULL: call it again later. */
   async goOn(): Promise<void> {
-    if (this.#begun === undefined || this.#running !== undefined) return;
-    this.#running = this.#finish()
-      .then(() => undefined)
-      .finally(() => {
-        this.#running = undefined;
-      });
-    await this.#running;
+    if (this.#begun === undefined || this.#running.current !== undefined) return;
+    await this.#running.run(() => this.#finish().then(() => undefined));
   }
 
   /**
@@ -82,10 +77,7 @@ export class CompactionRun {
    * @throws GantryError IO, DISK_FULL; it may be tried again.
    */
   run(): Promise<CompactionOutcome | undefined> {
-    this.#running ??= this.#run().finally(() => {
-      this.#running = undefined;
-    });
-    return this.#running;
+    return this.#running.run(() => this.#run());
   }
 
   async #run(): Promise<CompactionOutcome | undefined> {
@@ -98,7 +90,7 @@ export class CompactionRun {
     const fresh = old.filter((pair) => pair.lastOffset > position);
     if (fresh.length === 0) return undefined;
     const started = host.clock.monotonic();
-    const progress = new Progress(log, 2 * sum(old, (pair) => pair.units));
+    const progress = new Progress(log, 2 * sumBy(old, (pair) => pair.units));
     // Flush first: a record that a crash could still remove must not replace older records of its key.
     const { cuts } = log;
     await log.flush();
@@ -132,7 +124,7 @@ export class CompactionRun {
       this.#begun = { plan, old, made };
       await this.#finish();
       const ms = Math.round(host.clock.monotonic() - started);
-      const records = sum(old, (pair) => pair.units);
+      const records = sumBy(old, (pair) => pair.units);
       host.logger.info(
         `${log.topic} queue ${log.queueId} is compacted up to ${map.lastOffset}: ${kept} of ${records} records in ${files} of ${old.length} files, ${ms} ms`,
       );
@@ -152,7 +144,7 @@ export class CompactionRun {
     const { clock, reads, logger } = this.#log.host;
     const map = new OffsetMap(
       this.#maxKeys,
-      sum(fresh, (pair) => pair.units),
+      sumBy(fresh, (pair) => pair.units),
     );
     const key = new KeyLook();
     let isFull = false;
@@ -300,8 +292,4 @@ class Progress {
     this.#loggedAt = now;
     host.logger.info(`${topic} queue ${queueId} is being compacted: ${Math.round((100 * this.done) / this.#all)} %`);
   }
-}
-
-function sum(pairs: readonly FilePair[], of: (pair: FilePair) => number): number {
-  return pairs.reduce((total, pair) => total + of(pair), 0);
 }

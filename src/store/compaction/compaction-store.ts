@@ -14,6 +14,9 @@ import {
   nextTurn,
   type Random,
   SeldomWarning,
+  SharedRun,
+  unlessFailing,
+  WorkQueue,
 } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFolder } from '../../io/index.ts';
 import type { GetRequest, GetResult } from '../read/get.ts';
@@ -73,8 +76,8 @@ export class CompactionStore implements RetentionFloor {
   readonly #lanes: number;
   #busy = 0;
   readonly #waiting: Array<() => void> = [];
-  #replacing: Promise<void> = Promise.resolve();
-  #scanning: Promise<void> | undefined;
+  readonly #replacing = new WorkQueue();
+  readonly #scanning = new SharedRun();
   #timers: Array<{ cancel(): void }> = [];
   #isLoaded = false;
   #closed = false;
@@ -210,10 +213,7 @@ export class CompactionStore implements RetentionFloor {
 
   /** Creates the missing logs of compaction topics. */
   #scan(): Promise<void> {
-    this.#scanning ??= this.#scanQueues().finally(() => {
-      this.#scanning = undefined;
-    });
-    return this.#scanning;
+    return this.#scanning.run(() => this.#scanQueues());
   }
 
   async #scanQueues(): Promise<void> {
@@ -263,12 +263,7 @@ export class CompactionStore implements RetentionFloor {
    * why.
    */
   #mayHaveFiles(folder: string): boolean {
-    try {
-      return this.#options.fs.list(folder).length > 0;
-    } catch (error) {
-      if (!(error instanceof GantryError)) throw error;
-      return true;
-    }
+    return unlessFailing(() => this.#options.fs.list(folder).length > 0) ?? true;
   }
 
   /**
@@ -335,7 +330,9 @@ export class CompactionStore implements RetentionFloor {
 
   #add(log: CompactionLog): void {
     const { clock, config, random } = this.#options;
-    const run = new CompactionRun(log, mapEntries(config.maxOffsetMapSize / this.#lanes), (work) => this.#alone(work));
+    const run = new CompactionRun(log, mapEntries(config.maxOffsetMapSize / this.#lanes), (work) =>
+      this.#replacing.run(work),
+    );
     const entry: Entry = { log, run, timer: undefined };
     this.#queuesOf(log.topic).set(log.queueId, entry);
     // As in RocketMQ, each log has its own random interval, fixed when it is opened.
@@ -416,12 +413,6 @@ export class CompactionStore implements RetentionFloor {
       this.#busy--;
       this.#waiting.shift()?.();
     }
-  }
-
-  #alone(work: () => Promise<void>): Promise<void> {
-    const mine = this.#replacing.then(work);
-    this.#replacing = mine.catch(() => {});
-    return mine;
   }
 
   /** Repairs a record that a pull found damaged. */
@@ -529,7 +520,7 @@ export class CompactionStore implements RetentionFloor {
     log.list.close();
     // Pulls that already selected records must not open the files again.
     log.list.pairs = [];
-    if (run.isBegun) await this.#alone(() => dropPlan(fs, root));
+    if (run.isBegun) await this.#replacing.run(() => dropPlan(fs, root));
     await this.#removeFolders(log.topic, log.queueId);
   }
 
@@ -582,7 +573,7 @@ export class CompactionStore implements RetentionFloor {
     }
     for (const wake of this.#waiting.splice(0)) wake();
     for (const { run } of this.#entries()) await run.idle();
-    await this.#scanning;
+    await this.#scanning.current;
     // A log that is being rebuilt may take too long: interrupt it after CLOSE_MS.
     const patience = clock.after(CLOSE_MS, () => {
       for (const { log } of this.#entries()) log.interrupt();

@@ -7,7 +7,7 @@
 // RocketMQ's CompactionLog#replaceFiles has no plan file, so it can't start after a crash in its own replacement
 // either.
 
-import { promised } from '../../common/index.ts';
+import { attempt, promised } from '../../common/index.ts';
 import { type FileSystem, readWhole, syncFolder } from '../../io/index.ts';
 import { segmentName } from '../segment/index.ts';
 import { COMPACTING_FOLDER, DELETE_SUFFIX } from './compaction-format.ts';
@@ -38,11 +38,7 @@ export function savePlan(fs: FileSystem, root: string, plan: ReplacementPlan): P
 export function loadPlan(fs: FileSystem, root: string): ReplacementPlan | undefined {
   const bytes = readWhole(fs, planPath(root));
   if (bytes === undefined) return undefined;
-  try {
-    return JSON.parse(Buffer.from(bytes).toString('utf8')) as ReplacementPlan;
-  } catch {
-    return undefined;
-  }
+  return attempt(() => JSON.parse(Buffer.from(bytes).toString('utf8')) as ReplacementPlan);
 }
 
 /** Deletes the plan file after the replacement. @throws GantryError IO. */

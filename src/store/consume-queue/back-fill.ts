@@ -6,6 +6,7 @@
 // once, the copy moves a window over it. For each window, every queue copies the units whose records are inside it.
 
 import {
+  type BaseDependencies,
   type Clock,
   errorText,
   GantryError,
@@ -38,9 +39,7 @@ export interface FillProgress {
   isComplete: boolean;
 }
 
-export interface FillDependencies {
-  clock: Clock;
-  logger: Logger;
+export interface FillDependencies extends BaseDependencies {
   log: CommitLog;
   askFlush: () => void;
 }

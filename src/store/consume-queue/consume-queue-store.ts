@@ -7,8 +7,8 @@
 // Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may
 // the caller save a position (I5).
 
-import { assert, type Clock, Fifo, type GantryError, type Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { assert, Fifo, type GantryError, sumBy } from '../../common/index.ts';
+import type { DiskDependencies, FileSystem } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
@@ -46,10 +46,7 @@ const FLUSH_SLICE = 64;
 const FLUSH_SLICE_MS = 1;
 const PAGE_BYTES = 4096;
 
-export interface ConsumeQueueStoreOptions {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface ConsumeQueueStoreOptions extends DiskDependencies {
   /** The folder `<root>/consumequeue`. */
   root: string;
   /** The length of one file, which is rounded up to a multiple of 20. */
@@ -409,9 +406,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   }
 
   get storedBytes(): number {
-    let bytes = 0;
-    for (const queue of this.all()) for (const file of queue.files) bytes += file.size;
-    return bytes;
+    return sumBy(this.all(), ({ files }) => sumBy(files, ({ size }) => size));
   }
 
   close(): undefined {

@@ -4,8 +4,8 @@
 // order in which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists
 // only in its own build of RocksDB.
 
-import { assert, type Clock, errorText, GantryError, type Logger, SeldomWarning, viewOf } from '../../common/index.ts';
-import type { Done, FileSystem } from '../../io/index.ts';
+import { assert, errorText, GantryError, SeldomWarning, viewOf } from '../../common/index.ts';
+import type { DiskDependencies, Done } from '../../io/index.ts';
 import { type Database, isDamage } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -26,10 +26,7 @@ const COMPACTED_SHARE = 1 / 4;
 /** Flushing a queue in RocksDB costs about this fraction of flushing a queue file. */
 const FLUSH_SHARE = 1 / 8;
 
-export interface RocksDbQueuesOptions {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface RocksDbQueuesOptions extends DiskDependencies {
   config: MessageStoreConfig;
   /** Called whenever the database turns out to be damaged. */
   onDamage?: (error: GantryError) => void;

@@ -4,7 +4,7 @@
 // and share one `max` row. There is no WAL. So a crash loses the newest batches, and the start dispatches their records
 // again.
 
-import { Fifo, type Logger, viewOf, writeI64 } from '../../common/index.ts';
+import { Fifo, type Logger, SharedRun, viewOf, writeI64 } from '../../common/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
 import {
@@ -55,7 +55,7 @@ export class RowWriter {
   #sent = new WriteBatch();
   /** For each queue in `#sent`, the queue offset at which its rows will end after that batch. */
   readonly #sentTo = new Map<ConsumeQueue, number>();
-  #writing: Promise<void> | undefined;
+  readonly #writing = new SharedRun();
   readonly #value = new Uint8Array(ROW_UNIT_BYTES);
   readonly #valueView = viewOf(this.#value);
 
@@ -96,10 +96,7 @@ export class RowWriter {
 
   /** Writes one batch, or waits for the one under way. */
   step(): Promise<void> {
-    this.#writing ??= this.#write().finally(() => {
-      this.#writing = undefined;
-    });
-    return this.#writing;
+    return this.#writing.run(() => this.#write());
   }
 
   /** Writes all units and other changes that wait now. */

@@ -13,11 +13,11 @@
 //
 // Invariants: written <= end; tailStart <= written; the files have no gaps and hold [start, written).
 
-import { type Clock, GantryError, innerList, type Logger } from '../../common/index.ts';
+import { type Clock, GantryError, innerList } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import { cutSegments, type ReadCache, type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
+import { cutSegments, type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
 import { existing } from './by-queue-id.ts';
-import { QueueFolders } from './queue-folders.ts';
+import { QueueFolders, type QueueFoldersOptions } from './queue-folders.ts';
 import { UnsyncedFiles } from './unsynced-files.ts';
 
 const EMPTY = new Uint8Array(0);
@@ -30,17 +30,12 @@ const WRITES_PER_SWEEP = 32;
 const WAITING_BUDGET_BYTES = 4 * 1024 * 1024;
 const MAX_OPEN = 64;
 
-export interface StreamStoreOptions {
-  fs: FileSystem;
+export interface StreamStoreOptions extends Omit<QueueFoldersOptions, 'maxOpen'> {
   clock: Clock;
-  logger: Logger;
-  root: string;
   /** The number of bytes of one file, and the name of the setting that gives them. */
   fileSize: number;
-  setting: string;
   /** The length of one unit, if all units have the same length. */
   unitBytes?: number;
-  cache: ReadCache;
 }
 
 export class Stream {

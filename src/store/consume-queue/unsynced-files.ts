@@ -5,7 +5,7 @@
 // writing them. So every byte of the file is written again immediately, while the system still has it in memory. Until
 // that succeeds, no sync of the file can be trusted.
 
-import type { Clock, GantryError } from '../../common/index.ts';
+import { attempt, type Clock, type GantryError } from '../../common/index.ts';
 import type { Done, FileHandle, FileSystem } from '../../io/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { QueueFolders } from './queue-folders.ts';
@@ -122,11 +122,8 @@ export class UnsyncedFiles<Q extends { readonly written: number }> {
 
   #failed(file: SegmentFile, handle: FileHandle): void {
     this.#suspect.add(file);
-    try {
-      this.#mend(file, handle);
-    } catch {
-      // The next sync tries again, and reports the error.
-    }
+    // The next sync tries again, and reports the error.
+    attempt(() => this.#mend(file, handle));
   }
 
   /**

@@ -2,9 +2,8 @@
 // queues that it names. It then wakes pulls that wait. A record that fits no queue is reported, and dispatch goes on.
 
 import {
-  type Clock,
+  type BaseDependencies,
   javaHashUtf8,
-  type Logger,
   type QueueOffset,
   queueOffset,
   raiseFinding,
@@ -53,9 +52,7 @@ const SMALL_GAP = 2 ** 20;
 /** No queue has more units than this. */
 const MAX_UNITS = 2 ** 48;
 
-export interface QueueDispatchDependencies {
-  clock: Clock;
-  logger: Logger;
+export interface QueueDispatchDependencies extends BaseDependencies {
   kinds: QueueKinds;
   /** Whether records also go to the light queues that they name. It is the setting enableMultiDispatch. */
   multiDispatch: boolean;

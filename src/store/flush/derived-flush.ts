@@ -6,27 +6,16 @@
 // to scan. In between, every flushIntervalConsumeQueue, files with at least flushConsumeQueueLeastPages of new units
 // are synced. An idle store writes nothing. RocketMQ calls this FlushConsumeQueueService.
 
-import {
-  assert,
-  type Clock,
-  everyLive,
-  GantryError,
-  guarded,
-  type Logger,
-  promised,
-  SeldomWarning,
-} from '../../common/index.ts';
+import { assert, everyLive, GantryError, guarded, promised, SeldomWarning } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { dropQueueBounds, saveQueueBounds, saveQueueBoundsLater } from '../notes/queue-bounds.ts';
 import { queueSums } from '../notes/queue-sums.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 
 /**
  * A flush starts when the log is this many files ahead of the checkpoint. Beyond MAX_AHEAD_FILES, writes to the log
@@ -50,14 +39,9 @@ const CLOSE_LANES = 16;
 /** As in RocketMQ, the checkpoint is written once a second. */
 const CHECKPOINT_MS = 1000;
 
-export interface DerivedFlushDependencies {
+export interface DerivedFlushDependencies extends LogParts {
   fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
   root: string;
-  config: MessageStoreConfig;
-  log: CommitLog;
-  kinds: QueueKinds;
   index: IndexService | undefined;
   checkpoint: StoreCheckpoint;
   deleted: DeletedTopics;

@@ -14,8 +14,8 @@
 // own files with an equal share of the partition, so that it doesn't remove files early just because the others use
 // space. The limits for FORCED and FULL still apply to the whole partition as well.
 
-import { type Clock, type Logger, SeldomWarning } from '../../common/index.ts';
-import { type FileSystem, writeWhole } from '../../io/index.ts';
+import { SeldomWarning } from '../../common/index.ts';
+import { type DiskDependencies, type FileSystem, writeWhole } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
 /** This is short enough that sends are accepted again within 10 s after there is space. */
@@ -35,10 +35,7 @@ export const DiskLevel = {
 } as const;
 export type DiskLevel = (typeof DiskLevel)[keyof typeof DiskLevel];
 
-export interface DiskGuardDependencies {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface DiskGuardDependencies extends DiskDependencies {
   /** The store's root folder. */
   root: string;
   /** New files of the log are made in these folders. */

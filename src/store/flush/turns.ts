@@ -8,14 +8,13 @@
 // The watermarks keep their order (I4): flushed <= committed <= wrote, and dispatched <= confirmed. Confirmed is
 // flushed under SYNC_FLUSH, otherwise committed. Replication can keep it lower (replication/replication.ts).
 
-import { assert, type Clock, errorText, everyLive, guarded, type Logger, SeldomWarning } from '../../common/index.ts';
+import { assert, errorText, everyLive, guarded, SeldomWarning } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { MessageAppender, StageTimes } from '../put/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import type { AckQueue } from './ack-queue.ts';
 import type { DerivedFlush } from './derived-flush.ts';
 import { GroupCommit } from './group-commit.ts';
@@ -33,17 +32,12 @@ const DISPATCH_SLICE_BYTES = 2 * 1024 * 1024;
 const UNCONFIRMED_BYTES = 16 * 1024 * 1024;
 const ACK_SWEEP_MS = 50;
 
-export interface TurnsDependencies {
-  clock: Clock;
-  logger: Logger;
-  config: MessageStoreConfig;
+export interface TurnsDependencies extends LogParts {
   times: StageTimes;
-  log: CommitLog;
   appender: MessageAppender;
   acks: AckQueue;
   pool: PoolCommit | undefined;
   dispatcher: LogDispatcher;
-  kinds: QueueKinds;
   derived: DerivedFlush;
   checkpoint: StoreCheckpoint;
   replicas: ReplicaState;

@@ -2,7 +2,8 @@
 // looks like an empty folder, and only this note tells the two apart (docs/formats/gantry-folder.md). Nothing is marked
 // in the folders themselves, because RocketMQ refuses to start if they hold other files.
 
-import { type FileSystem, readWhole, replaceWhole } from '../../io/index.ts';
+import { attempt } from '../../common/index.ts';
+import { type FileSystem, readWhole, removeDurably, replaceWhole } from '../../io/index.ts';
 import type { FolderList } from './folder-list.ts';
 
 export interface FolderNote extends FolderList {
@@ -25,14 +26,12 @@ export function readFolderNote(fs: FileSystem, root: string): FolderNote | undef
   const bytes = readWhole(fs, folderNotePath(root));
   if (bytes === undefined) return undefined;
   const isPaths = (list: unknown): boolean => Array.isArray(list) && list.every((path) => typeof path === 'string');
-  try {
+  return attempt(() => {
     const note = JSON.parse(Buffer.from(bytes).toString());
     const hasPaths = [note.writable, note.readOnly, note.older, [note.root]].every(isPaths) && note.writable.length > 0;
     const hasNumbers = [note.savedMs, ...Object.values(note.files)].every(Number.isFinite);
     return note.version === 1 && hasPaths && hasNumbers ? note : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 /** Replaces the note atomically and durably. @throws GantryError IO, DISK_FULL. */
@@ -42,7 +41,5 @@ export function writeFolderNote(fs: FileSystem, root: string, note: FolderNote):
 
 /** Removes the note durably, which needs no space. @throws GantryError IO. */
 export function removeFolderNote(fs: FileSystem, root: string): void {
-  if (fs.stat(folderNotePath(root)) === undefined) return;
-  fs.remove(folderNotePath(root));
-  fs.syncDirectory(`${root}/gantry`);
+  removeDurably(fs, folderNotePath(root));
 }

@@ -6,17 +6,14 @@
 // names only one file of each folder. It is saved, on the event loop, only when a folder gets its first file or loses
 // the named one.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { type DiskDependencies, makeDirectoryDurably } from '../../io/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { allFolders, type FolderList, folderToWrite, hasSeveralFolders } from './folder-list.ts';
 import { removeFolderNote, writeFolderNote } from './folder-note.ts';
 import { type FolderUsage, statFolder, usageOfFolders } from './folder-usage.ts';
 
-export interface LogFoldersDependencies {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface LogFoldersDependencies extends DiskDependencies {
   root: string;
   list: FolderList;
   fileSize: number;

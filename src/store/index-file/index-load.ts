@@ -5,8 +5,8 @@
 // RocketMQ, by contrast, deletes the newest file after a crash and indexes only the recovered tail, which loses older
 // keys.
 
-import { type Clock, GantryError, type Logger, silentLogger } from '../../common/index.ts';
-import { type Done, type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
+import { GantryError, silentLogger } from '../../common/index.ts';
+import { type DiskDependencies, type Done, type FileHandle, withFile } from '../../io/index.ts';
 import { IndexFile } from './index-file.ts';
 import type { IndexHeader, IndexLayout } from './index-format.ts';
 import {
@@ -25,10 +25,7 @@ import {
 import { indexSum } from './index-sum.ts';
 import type { ScannedAhead } from './scan-ahead.ts';
 
-export interface IndexOptions {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface IndexOptions extends DiskDependencies {
   /** The index folder, which need not exist. */
   path: string;
   layout: IndexLayout;

@@ -1,8 +1,8 @@
 // Saves DLedger's file `checkpoint`, and recovers the index from it. `endIndex` says how far the index is durable.
 
 import { isDeepStrictEqual } from 'node:util';
-import { type Clock, GantryError, type Logger, viewOf } from '../../common/index.ts';
-import { type FileSystem, readWhole, syncFile, syncFolder, writeWhole } from '../../io/index.ts';
+import { GantryError, viewOf, WorkQueue } from '../../common/index.ts';
+import { type DiskDependencies, readWhole, syncFile, syncFolder, writeWhole } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, type EntryHead, readEntryHead, Verify } from '../../message/index.ts';
 import { bytesAt } from '../scan/resync.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
@@ -14,10 +14,7 @@ import { ledgerFolderOf } from './ledger-folders.ts';
 /** Java's checkpoint can be a little ahead of its synced index, so a recovery begins this many entries earlier. */
 const DISTRUSTED_ENTRIES = 10_000;
 
-export interface LedgerCheckpointDependencies {
-  fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
+export interface LedgerCheckpointDependencies extends DiskDependencies {
   config: MessageStoreConfig;
   files: SegmentFile[];
   /** What the start of the store has found. */
@@ -29,7 +26,7 @@ export class LedgerCheckpoint {
   readonly #index: EntryIndex;
   readonly #folder: string;
   #text: string;
-  #saving: Promise<unknown> = Promise.resolve();
+  readonly #saving = new WorkQueue();
 
   constructor(deps: LedgerCheckpointDependencies, index: EntryIndex) {
     this.#deps = deps;
@@ -78,9 +75,7 @@ export class LedgerCheckpoint {
    */
   save(endIndex: number, committedIndex: number): Promise<void> {
     const text = `committedIndex=${Math.min(committedIndex, endIndex)}\nendIndex=${endIndex}\n`;
-    const saved = this.#saving.then(() => this.#write(text));
-    this.#saving = saved.catch(() => {});
-    return saved;
+    return this.#saving.run(() => this.#write(text));
   }
 
   async #write(text: string): Promise<void> {

@@ -12,6 +12,7 @@
 //
 // Nothing else is saved: the folder names hold all the information.
 
+import { getOrCreate } from '../../common/index.ts';
 import { ANY_NAME, type FileSystem, foldName, holdsAnyName, type NameRules, whyForbidden } from '../../io/index.ts';
 import { canBeFolder } from '../consume-queue/index.ts';
 
@@ -156,12 +157,7 @@ export class TopicFolders implements FileSystem {
   }
 
   #parent(folder: string): Parent {
-    let parent = this.#parents.get(folder);
-    if (parent === undefined) {
-      parent = this.#parentOf(this.#fs.list(folder));
-      this.#parents.set(folder, parent);
-    }
-    return parent;
+    return getOrCreate(this.#parents, folder, () => this.#parentOf(this.#fs.list(folder)));
   }
 
   #parentOf(names: readonly string[]): Parent {

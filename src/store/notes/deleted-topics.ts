@@ -8,7 +8,7 @@
 // Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
 // it has lost bytes through damage, and the start lowers the ends before anything is appended.
 
-import type { Logger } from '../../common/index.ts';
+import { attempt, type Logger } from '../../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
 
 interface Saved {
@@ -138,12 +138,10 @@ export class DeletedTopics {
 
 /** Returns undefined if the bytes are not a valid file of this kind. */
 function parse(bytes: Uint8Array): Map<string, number> | undefined {
-  try {
+  return attempt(() => {
     const { version, ends } = JSON.parse(Buffer.from(bytes).toString('utf8')) as Saved;
     if (version !== 1) return undefined;
     const entries = Object.entries(ends);
     return entries.every(([, end]) => Number.isSafeInteger(end)) ? new Map(entries) : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }

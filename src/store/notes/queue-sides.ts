@@ -1,6 +1,7 @@
 // Queues can be stored in files, in RocksDB, or on both of these sides. Notes in `<root>/gantry` record which sides can
 // be trusted. A store that never had RocksDB has no such notes.
 
+import { attempt } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
 import type { QueueSide } from '../consume-queue/index.ts';
 
@@ -19,12 +20,10 @@ export interface QueueSides {
 /** Returns undefined if the file is missing or unreadable. The note is meaningless if a Java broker has run since. */
 export function readQueueSides(fs: FileSystem, root: string): QueueSides | undefined {
   const bytes = readWhole(fs, `${root}/gantry/queue-sides.json`);
-  try {
+  return attempt(() => {
     const sides = JSON.parse(Buffer.from(bytes ?? []).toString()) as QueueSides;
     return Array.isArray(sides.whole) && Array.isArray(sides.inUse) ? sides : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 export function saveQueueSides(fs: FileSystem, root: string, sides: QueueSides): void {

@@ -29,6 +29,7 @@ import {
   type QueueStore,
 } from '../consume-queue/index.ts';
 import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { Chunk } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';
@@ -48,12 +49,7 @@ export interface EntryFraming {
   appendBatch(records: Uint8Array, encoder: BatchEncoder, request: PutRequest, result: PutResult): PutMessageStatus;
 }
 
-export interface AppenderDependencies {
-  log: CommitLog;
-  kinds: QueueKinds;
-  config: MessageStoreConfig;
-  clock: Clock;
-  logger: Logger;
+export interface AppenderDependencies extends LogParts {
   /** This is set if the log consists of DLedger entries. */
   entries: EntryFraming | undefined;
   /** These topics are being deleted. */

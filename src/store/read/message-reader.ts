@@ -4,7 +4,7 @@
 // A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
 // the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
 
-import { type Clock, type Logger, peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
+import { peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   MAGIC_BLANK,
@@ -29,6 +29,7 @@ import {
   unitSize,
 } from '../consume-queue/index.ts';
 import type { IndexService, IndexType } from '../index-file/index.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { TimeSurvey } from '../time-order/index.ts';
@@ -58,13 +59,8 @@ export interface QueryResult {
   indexLastUpdatePhyoffset: number;
 }
 
-export interface MessageReaderOptions {
-  logger: Logger;
-  clock: Clock;
-  log: CommitLog;
-  kinds: QueueKinds;
+export interface MessageReaderOptions extends LogParts {
   index: IndexService | undefined;
-  config: MessageStoreConfig;
   memoryBytes: number;
   survey: TimeSurvey;
 }

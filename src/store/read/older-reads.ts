@@ -8,23 +8,13 @@
 // A source answers with a promise, but `select` must answer synchronously or be repeated. So the answer is kept until
 // the end of the turn in which it arrives, and the repeated call finds it there.
 
-import {
-  type Clock,
-  errorText,
-  GantryError,
-  guarded,
-  javaHashUtf8,
-  type Logger,
-  queueOffset,
-  viewOf,
-} from '../../common/index.ts';
+import { errorText, GantryError, guarded, javaHashUtf8, queueOffset, viewOf } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
-import { type QueueKinds, storeTimeIn } from '../consume-queue/index.ts';
+import { storeTimeIn } from '../consume-queue/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { ReadLane, Ready } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere, type TagFilter } from './get.ts';
 import type { MessageReader } from './message-reader.ts';
 import type { KeyQuery, OlderMessages, OlderRun } from './older-messages.ts';
@@ -44,12 +34,7 @@ export interface TopicLimit {
   readonly appliesToLog: boolean;
 }
 
-export interface OlderReadsDependencies {
-  clock: Clock;
-  logger: Logger;
-  config: MessageStoreConfig;
-  log: CommitLog;
-  kinds: QueueKinds;
+export interface OlderReadsDependencies extends LogParts {
   deleted: DeletedTopics;
   reads: ReadLane;
   reader: MessageReader;

@@ -4,7 +4,7 @@
 // A restore writes it too, for the records that it has checked before the first start (check-ahead.ts).
 
 import { GantryError } from '../../common/index.ts';
-import { type FileSystem, readWhole, writeWhole } from '../../io/index.ts';
+import { type FileSystem, readWhole, removeDurably, writeWhole } from '../../io/index.ts';
 import type { Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 
@@ -57,9 +57,7 @@ export class CheckedRanges {
 
   /** Removes the note durably. Call this before the log changes. @throws GantryError IO. */
   remove(): void {
-    if (this.#fs.stat(this.#path) === undefined) return;
-    this.#fs.remove(this.#path);
-    this.#fs.syncDirectory(this.#folder);
+    removeDurably(this.#fs, this.#path);
   }
 
   #add(from: number, to: number): void {

@@ -10,7 +10,7 @@
 // time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
 // `lookAgain`, which returns the file, or throws OVERTAKEN if the log has changed.
 
-import { errorText, GantryError, sameBytes, viewOf } from '../../common/index.ts';
+import { errorText, GantryError, sameBytes, viewOf, WorkQueue } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
 import { contradicts, isSameRecord, WITNESS_BYTES } from '../../replication/history/index.ts';
@@ -74,7 +74,7 @@ export class Mender {
   #log: MendedLog = { cuts: 0, changed: (_, place) => this.mendedAtStart.push(place), syncFailed: () => {} };
   /** The repairs that run or wait, by kind and start. */
   readonly #asked = new Map<string, Promise<boolean>>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #turns = new WorkQueue();
   #found: { at: number; sources: readonly LogSource[]; failure?: string } | undefined;
   readonly #away = new Map<string, { at: number; why: string }>();
   #isStopped = false;
@@ -96,7 +96,7 @@ export class Mender {
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#endWait?.();
-    await this.#last;
+    await this.#turns.ended;
   }
 
   /**
@@ -123,9 +123,8 @@ export class Mender {
     if (asked !== undefined) return asked;
     if (this.hasFailedLately(place)) return Promise.resolve(false);
     const { cuts } = this.#log;
-    const repair = this.#last.then(() => this.#try(place, cuts)).finally(() => this.#asked.delete(key));
+    const repair = this.#turns.run(() => this.#try(place, cuts)).finally(() => this.#asked.delete(key));
     this.#asked.set(key, repair);
-    this.#last = repair.catch(() => {});
     return repair;
   }
 
@@ -138,7 +137,7 @@ export class Mender {
     writes: ReadonlyArray<readonly [number, Uint8Array]>,
     cuts: number,
   ): Promise<void> {
-    const work = this.#last.then(async () => {
+    return this.#turns.run(async () => {
       for (const [start, bytes] of writes) {
         const place = { ...places[0]!, start, end: start + bytes.length };
         const lookAgain = this.#lookerAt(start, cuts);
@@ -152,8 +151,6 @@ export class Mender {
       }
       this.book.close((open) => places.some((place) => keyOf(open) === keyOf(place)));
     });
-    this.#last = work.catch(() => {});
-    return work;
   }
 
   hasFailedLately(place: Place): boolean {

@@ -7,17 +7,16 @@
 //
 // The sums are made from memory, so they describe what was meant to be written, whatever the disk has actually stored.
 
-import { errorText, GantryError, reportBroken, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, GantryError, reportBroken, SeldomWarning, type Timer, unlessFailing } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import { bytesAt } from '../scan/resync.ts';
 import { type ReadCache, type SegmentFile, segmentAt } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import type { RepairFigures } from './damage-book.ts';
 import { DamageDiscard } from './discard.ts';
 import { IndexCheck } from './index-check.ts';
@@ -31,11 +30,8 @@ import { BLOCK_BYTES, endsBy, fitsSum, Rest, sumOf } from './sum-table.ts';
 /** At this interval, new sums are saved and the pass is woken. */
 const TICK_MS = 1000;
 
-export interface SelfRepairDependencies extends DiskDependencies {
-  readonly config: MessageStoreConfig;
-  readonly log: CommitLog;
+export interface SelfRepairDependencies extends DiskDependencies, LogParts {
   readonly logCache: ReadCache;
-  readonly kinds: QueueKinds;
   readonly index: IndexService | undefined;
   readonly deleted: DeletedTopics;
   readonly dispatcher: LogDispatcher;
@@ -240,10 +236,5 @@ export class SelfRepair {
 
 /** Bytes that the disk cannot read come back as zeros, and so count as damaged. */
 function storedBytes(file: SegmentFile, offset: number, length: number): Uint8Array {
-  try {
-    return bytesAt(file, offset, length) ?? new Uint8Array(length);
-  } catch (error) {
-    if (!(error instanceof GantryError)) throw error;
-    return new Uint8Array(length);
-  }
+  return unlessFailing(() => bytesAt(file, offset, length)) ?? new Uint8Array(length);
 }

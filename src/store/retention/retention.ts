@@ -12,23 +12,14 @@
 // again. The log and its queues get their new beginnings in the same step, so that no reader sees one without the
 // other.
 
-import {
-  assert,
-  type Clock,
-  errorText,
-  GantryError,
-  type Logger,
-  nextTurn,
-  reportBroken,
-  SeldomWarning,
-} from '../../common/index.ts';
+import { assert, errorText, GantryError, nextTurn, reportBroken, SeldomWarning } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ConsumeQueue, QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
 import { type DiskGuard, DiskLevel } from '../flush/disk-guard.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { LogParts } from '../log-parts.ts';
 import type { OlderReads } from '../read/older-reads.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -49,13 +40,10 @@ const FORECAST_PART = 12;
 /** Other work gets a turn after this many queues. */
 const QUEUES_PER_TURN = 256;
 
-export interface RetentionDependencies {
+export interface RetentionDependencies extends LogParts {
   fs: FileSystem;
-  clock: Clock;
-  logger: Logger;
   /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
-  log: CommitLog;
   /** Batch queues and extended units follow the log, too. */
   kinds: QueueKinds;
   index: IndexService | undefined;

@@ -1,7 +1,7 @@
 // Deletes topics, and adopts the deletions of a master. The messages stay in the log until retention removes them;
 // `notes/deleted-topics.ts` makes sure that no start brings them back.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, WorkQueue } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { type AnyQueue, canBeFolder, type QueueKinds } from '../consume-queue/index.ts';
@@ -38,7 +38,7 @@ export interface TopicDeletionDependencies {
 
 export class TopicDeletion {
   readonly #deps: TopicDeletionDependencies;
-  #last: Promise<void> = Promise.resolve();
+  readonly #turns = new WorkQueue();
 
   constructor(deps: TopicDeletionDependencies) {
     this.#deps = deps;
@@ -61,12 +61,10 @@ export class TopicDeletion {
 
   /** Deletions run one after the other, so that a repeated one is not answered before the first is durable. */
   #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#last.then(() => {
+    return this.#turns.run(() => {
       if (this.#deps.guard.closing) throw new GantryError('STORE_CLOSED', 'the store is being closed');
       return work();
     });
-    this.#last = done.catch(() => {});
-    return done;
   }
 
   async #delete(topics: readonly string[]): Promise<void> {

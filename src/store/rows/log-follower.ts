@@ -2,7 +2,7 @@
 // Only synced records are read, so a power failure never leaves a row without its record. Each batch of rows also saves
 // how far the log was read. If a power failure loses rows, they are made again from that position.
 
-import { type BaseDependencies, GantryError } from '../../common/index.ts';
+import { type BaseDependencies, GantryError, SharedRun } from '../../common/index.ts';
 import { RecordView, Verify } from '../../message/index.ts';
 import { type Database, WriteBatch } from '../../rocksdb/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
@@ -33,7 +33,7 @@ export class LogFollower {
   readonly #walk: LogWalk;
   /** The rows that are not written yet. After a failed write they stay here for the next try. */
   readonly #batch = new WriteBatch();
-  #step: Promise<void> | undefined;
+  readonly #step = new SharedRun();
   #isPaused = false;
 
   constructor(deps: RowDependencies, maker: RowMaker) {
@@ -46,13 +46,10 @@ export class LogFollower {
   async catchUp(maxMs: number = Number.POSITIVE_INFINITY): Promise<boolean> {
     const { clock, dispatched } = this.#deps;
     const [end, deadline] = [dispatched(), clock.monotonic() + maxMs];
-    await this.#step;
+    await this.#step.current;
     for (let written = this.#batch.count > 0 ? -1 : this.position; written < Math.min(end, dispatched()); ) {
       if (this.#isPaused || clock.monotonic() > deadline) return false;
-      this.#step ??= this.#advance().finally(() => {
-        this.#step = undefined;
-      });
-      await this.#step;
+      await this.#step.run(() => this.#advance());
       written = this.position;
     }
     return true;
@@ -61,7 +58,7 @@ export class LogFollower {
   async pause(): Promise<void> {
     this.#isPaused = true;
     // An error is ignored here, because the callers of `catchUp` get it.
-    await this.#step?.catch(() => {});
+    await this.#step.current?.catch(() => {});
   }
 
   resume(): void {

@@ -1,7 +1,7 @@
 // Keeps timed messages in the family `timer` (docs/formats/timer.md). Changes wait in memory until the log has synced
 // their records: otherwise a recall or a newer copy could remove a row, and then be lost itself in a power failure.
 
-import { viewOf, writeI64 } from '../../common/index.ts';
+import { viewOf, WorkQueue, writeI64 } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Database, type Family, WriteBatch } from '../../rocksdb/index.ts';
 import type { Removal, RetentionFloor } from '../retention/index.ts';
@@ -46,7 +46,7 @@ export class TimerRows implements RetentionFloor {
   readonly #changes = new Map<string, Change>();
   /** The changes come from records that end before this offset. */
   #logEnd = 0;
-  #writing: Promise<unknown> = Promise.resolve();
+  readonly #writing = new WorkQueue();
   #cleanedMs = 0;
   #needed = { start: -1, atMs: 0, rows: 0, queueOffset: 0 };
 
@@ -106,9 +106,7 @@ export class TimerRows implements RetentionFloor {
 
   /** Writes the changes, so that scans see them. After a failure they still wait. */
   write(): Promise<void> {
-    const written = this.#writing.then(() => this.#write());
-    this.#writing = written.catch(() => {});
-    return written;
+    return this.#writing.run(() => this.#write());
   }
 
   async #write(): Promise<void> {

@@ -11,7 +11,7 @@
 // Memory is allocated in pages of 4096 bytes on first use, and `flush` writes the changed ones. RocketMQ calls this
 // TimerWheel.
 
-import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import { peekI64, sumBy, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, syncFile, withFile, withFileAsync, writeAt } from '../../io/index.ts';
 
 export const SLOT_BYTES = 32;
@@ -209,9 +209,7 @@ export class TimerWheel {
   /** Returns the number of messages due from `fromMs` on. RocketMQ calls this getAllNum. */
   countFrom(fromMs: number): number {
     const slot = new TimerSlot();
-    let count = 0;
-    for (const timeMs of this.from(fromMs)) if (this.read(timeMs, slot)) count += slot.num;
-    return count;
+    return sumBy(this.from(fromMs), (timeMs) => (this.read(timeMs, slot) ? slot.num : 0));
   }
 
   /** Returns the pages that changed since the last call, as they are now. */

@@ -101,10 +101,6 @@ export function figure<Row>(
   return { title, right: true, text: (row) => unit(value(row)) };
 }
 
-export function sumOf<Row>(rows: readonly Row[], value: (row: Row) => number): number {
-  return rows.reduce((sum, row) => sum + value(row), 0);
-}
-
 /** Groups the rows by their keys, and sorts the groups by key. */
 export function grouped<Row>(rows: readonly Row[], keyOf: (row: Row) => string): Array<[Row, ...Row[]]> {
   const groups = new Map<string, [Row, ...Row[]]>();

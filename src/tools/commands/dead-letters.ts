@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { countText, timeText } from '../../common/index.ts';
+import { countText, sumBy, timeText } from '../../common/index.ts';
 import { DLQ_GROUP_TOPIC_PREFIX, dlqTopic, isDeadLetterTopic } from '../../protocol/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { printMessages } from '../output/messages.ts';
-import { type Cluster, clusterCommand, figure, onCluster, printRows, sumOf } from './cluster-command.ts';
+import { type Cluster, clusterCommand, figure, onCluster, printRows } from './cluster-command.ts';
 import { clientCommand, command, type Ends, wholeNumber } from './frame.ts';
 import { topicSizes, topicsAt } from './topics.ts';
 
@@ -60,7 +60,7 @@ async function read(cluster: Cluster, group: string, { count }: { count: number 
   );
   const messages = ends.flat().sort((a, b) => a.storeTimestamp - b.storeTimestamp);
   printMessages(messages.slice(-count), cluster.options.json);
-  const all = sumOf(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
+  const all = sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
   if (all > count)
     quietLogger.warn(`these are the newest ${count} of ${countText(all)} dead letters; --count shows more`);
 }

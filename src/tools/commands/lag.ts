@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
-import { durationText } from '../../common/index.ts';
+import { durationText, sumBy } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
 import { type Column, safeText } from '../output/index.ts';
-import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows, sumOf } from './cluster-command.ts';
+import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows } from './cluster-command.ts';
 
 export interface LagRow {
   readonly group: string;
@@ -107,9 +107,9 @@ function total(rows: [LagRow, ...LagRow[]]): LagRow {
   return {
     group,
     topic,
-    lag: sumOf(rows, (row) => row.lag),
-    inFlight: sumOf(rows, (row) => row.inFlight),
-    retrying: sumOf(rows, (row) => row.retrying),
+    lag: sumBy(rows, (row) => row.lag),
+    inFlight: sumBy(rows, (row) => row.inFlight),
+    retrying: sumBy(rows, (row) => row.retrying),
     lagMs: ages.length === 0 ? undefined : Math.max(...ages),
   };
 }

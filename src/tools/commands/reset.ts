@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { countOf, countText, timeText } from '../../common/index.ts';
+import { countOf, countText, sumBy, timeText } from '../../common/index.ts';
 import type { Move, ResetWish } from '../../survey/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { CommandFailure, ExitCode, failureLine } from '../exit.ts';
 import { print, printJson, safeText, table } from '../output/index.ts';
-import { type Cluster, clusterCommand, figure, onCluster, pointInTime, sumOf, zeroOrMore } from './cluster-command.ts';
+import { type Cluster, clusterCommand, figure, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
 
 interface ResetOptions {
@@ -61,8 +61,8 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     );
   }
   const moves = options.yes ? await apply(cluster, plans, wish, home!) : plans.flat();
-  const skipped = sumOf(moves, ({ from, to }) => Math.max(0, to - from));
-  const repeated = sumOf(moves, ({ from, to }) => Math.max(0, from - to));
+  const skipped = sumBy(moves, ({ from, to }) => Math.max(0, to - from));
+  const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
   if (cluster.options.json) return printJson({ written: options.yes === true, skipped, repeated, queues: moves });
   print(
     table(moves, [

@@ -1,12 +1,21 @@
 import type { Command } from 'commander';
 import type { BrokerReport, ReplicationState } from '../../broker/index.ts';
-import { bytesText, countOf, countText, durationText, percentText, rateText, timeText } from '../../common/index.ts';
+import {
+  bytesText,
+  countOf,
+  countText,
+  durationText,
+  percentText,
+  rateText,
+  sumBy,
+  timeText,
+} from '../../common/index.ts';
 import type { Reported } from '../cluster.ts';
 import { ExitCode } from '../exit.ts';
 import { folderFacts } from '../log-folders.ts';
 import { isHealthy } from '../output/findings.ts';
 import { facts, paint, print, printJson, safeText } from '../output/index.ts';
-import { clusterCommand, onCluster, sumOf } from './cluster-command.ts';
+import { clusterCommand, onCluster } from './cluster-command.ts';
 import type { Ends } from './frame.ts';
 
 export function addStatus(program: Command, ends: Ends): void {
@@ -37,14 +46,14 @@ function reportText({ broker, groups, findings }: BrokerReport): string {
   const { minimum, wrote, flushed } = log.watermarks;
   const ofUsers = groups.filter(({ isSystem }) => !isSystem);
   const lag = countOf(
-    sumOf(ofUsers, (group) => group.lag),
+    sumBy(ofUsers, (group) => group.lag),
     'message',
   );
   const dead = countOf(
-    sumOf(ofUsers, (group) => group.deadLetters),
+    sumBy(ofUsers, (group) => group.deadLetters),
     'dead letter',
   );
-  const delayed = countText(sumOf(broker.delayLevels, (level) => level.waiting));
+  const delayed = countText(sumBy(broker.delayLevels, (level) => level.waiting));
   const connections = countOf(broker.network.connections, 'connection');
   const refusals = Object.entries(broker.refusals).map(([cause, count]) => `${countText(count)} ${cause}`);
   return facts([

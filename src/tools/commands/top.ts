@@ -8,6 +8,7 @@ import {
   firstFindings,
   percentText,
   rateText,
+  sumBy,
   timeText,
 } from '../../common/index.ts';
 import { stdoutClosed } from '../client-side.ts';
@@ -15,7 +16,7 @@ import type { Reported } from '../cluster.ts';
 import { ExitCode, failureLine } from '../exit.ts';
 import { type Column, paint, print, printJson, safeText, table } from '../output/index.ts';
 import { untilSignal } from '../signals.ts';
-import { type Cluster, clusterCommand, figure, grouped, onCluster, sumOf, wholeSeconds } from './cluster-command.ts';
+import { type Cluster, clusterCommand, figure, grouped, onCluster, wholeSeconds } from './cluster-command.ts';
 import { type Ends, wholeNumber } from './frame.ts';
 import { lagColumns, lagRows } from './lag.ts';
 
@@ -134,8 +135,8 @@ function busiestTables(reports: readonly BrokerReport[]): string[] {
   const parts = reports.flatMap(({ busiest }) => busiest?.topics ?? []);
   const topics = grouped(parts, ({ topic }) => topic).map((rows) => ({
     name: rows[0].topic,
-    rateIn: sumOf(rows, ({ rateIn }) => rateIn),
-    rateOut: sumOf(rows, ({ rateOut }) => rateOut),
+    rateIn: sumBy(rows, ({ rateIn }) => rateIn),
+    rateOut: sumBy(rows, ({ rateOut }) => rateOut),
   }));
   const clients = reports.flatMap(({ broker, busiest }) =>
     (busiest?.clients ?? []).map(({ address, clientId, ...rates }) => ({

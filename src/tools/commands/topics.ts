@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { countText, timeText } from '../../common/index.ts';
+import { countText, sumBy, timeText } from '../../common/index.ts';
 import {
   AUTO_CREATE_TOPIC_KEY_TOPIC,
   BUILT_IN_GROUP,
@@ -22,7 +22,6 @@ import {
   grouped,
   onCluster,
   printRows,
-  sumOf,
   trueOrFalse,
 } from './cluster-command.ts';
 import { command, wholeNumber } from './frame.ts';
@@ -123,7 +122,7 @@ export async function topicSizes(
     .map((rows) => ({
       topic: rows[0].topic,
       queues: rows.length,
-      messages: sumOf(rows, (row) => row.maxOffset - row.minOffset),
+      messages: sumBy(rows, (row) => row.maxOffset - row.minOffset),
       lastMs: rows.reduce((last, row) => Math.max(last, row.lastMs ?? 0), 0) || undefined,
     }))
     .sort((a, b) => b.messages - a.messages);
@@ -223,7 +222,7 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
 /** Describes the messages that wait in the queues from `first` on: for each group, or in all if no group reads yet. */
 async function unreadFrom(cluster: Cluster, address: string, topic: string, first: number): Promise<string[]> {
   const queues = (await cluster.queuesAt(address, topic)).filter(({ queueId }) => queueId >= first);
-  const stored = sumOf(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
+  const stored = sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset);
   if (stored === 0) return [];
   try {
     const readers = await cluster.json<{ groupList: string[] }>(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic });
@@ -236,7 +235,7 @@ async function unreadFrom(cluster: Cluster, address: string, topic: string, firs
         topicList: topic,
       });
       const offsets = new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
-      const unread = sumOf(queues, (queue) =>
+      const unread = sumBy(queues, (queue) =>
         Math.max(0, queue.maxOffset - Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0)),
       );
       if (unread > 0) waiting.push(`${countText(unread)} for ${group}`);

@@ -64,7 +64,9 @@ function endWithSupervisor(): void {
   if (!process.connected) end();
   if (process.platform !== 'linux') return;
   try {
-    const koffi = loadKoffi() as { load(path: null): { func(prototype: string): (...args: unknown[]) => number } };
+    const koffi = loadKoffi() as unknown as {
+      load(path: null): { func(prototype: string): (...args: unknown[]) => number };
+    };
     koffi.load(null).func('int prctl(int option, ...)')(PR_SET_PDEATHSIG, 'unsigned long', SIGKILL);
   } catch {
     // The package koffi is optional.

@@ -24,7 +24,9 @@ export function notifySystemd(clock: Clock, logger: Logger): () => void {
 /** Node has no datagram sockets of the Unix domain. Without koffi a program sends, which needs `NotifyAccess=all`. */
 function sender(failed: (reason: string) => void): (...lines: string[]) => void {
   try {
-    const koffi = loadKoffi() as { load(path: string): { func(prototype: string): (...args: unknown[]) => number } };
+    const koffi = loadKoffi() as unknown as {
+      load(path: string): { func(prototype: string): (...args: unknown[]) => number };
+    };
     const notify = koffi.load('libsystemd.so.0').func('int sd_notify(int unset, const char *state)');
     return (...lines) => {
       const result = notify(0, lines.join('\n'));

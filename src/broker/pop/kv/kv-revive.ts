@@ -2,7 +2,7 @@
 // retry topic. An operator can also export all rows, which turns each into a check point in the log. In both cases the
 // row is deleted only when the new record is synced. RocketMQ's PopConsumerService doesn't wait for that sync.
 
-import { errorText, nextTurn, type Timer } from '../../../common/index.ts';
+import { errorText, nextTurn, type Timer, WorkQueue } from '../../../common/index.ts';
 import { DONE, GONE, MessageReviver, nameOf } from '../revive/message-reviver.ts';
 import { LATER, NEVER, type RetryPut } from '../revive/retry-put.ts';
 import type { ReviveState } from '../revive/revive-state.ts';
@@ -31,7 +31,7 @@ export class KvRevive {
   /**
    * Settles when the current round or export ends. The next one waits for it, so that they never run at the same time.
    */
-  #work: Promise<unknown> = Promise.resolve();
+  readonly #work = new WorkQueue();
 
   constructor(state: ReviveState, retries: RetryPut, put: KvPut) {
     this.#state = state;
@@ -51,7 +51,7 @@ export class KvRevive {
 
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    await this.#work;
+    await this.#work.ended;
   }
 
   /** Replaces the rows of all pops so far by check points in the log. @throws if some rows could not be replaced. */
@@ -61,7 +61,7 @@ export class KvRevive {
     const to = Buffer.concat([timeKey(put.rows.latestMs), Buffer.of(0xff)]);
     let count = 0;
     for (let isDone = false; !isDone; ) {
-      await this.#inTurn(async () => {
+      await this.#work.run(async () => {
         // From here on, acknowledgements also go to the log. That includes those of pops that are made before the rows
         // are read.
         put.exportedMs = Number.POSITIVE_INFINITY;
@@ -84,15 +84,9 @@ export class KvRevive {
     return this.#put.checkPointInLog(ck, this.#put.exportQueueOf(row.offset)) ? this.#put.recordEnd : LATER;
   }
 
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const done = this.#work.then(work);
-    this.#work = done.catch(() => {});
-    return done;
-  }
-
   #sleep(ms: number): void {
     if (this.#state.running)
-      this.#timer = this.#state.deps.clock.after(ms, () => void this.#inTurn(() => this.#round()));
+      this.#timer = this.#state.deps.clock.after(ms, () => void this.#work.run(() => this.#round()));
   }
 
   get #rowsPerRead(): number {

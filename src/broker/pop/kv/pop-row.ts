@@ -1,7 +1,7 @@
 // One popped message that is not acknowledged yet, as a row of kvStore (docs/formats/pop.md). RocketMQ calls this
 // PopConsumerRecord.
 
-import { viewOf, writeI64 } from '../../../common/index.ts';
+import { attempt, viewOf, writeI64 } from '../../../common/index.ts';
 import type { PopCheckPoint } from '../../../message/index.ts';
 
 /** The fields are in the order of the JSON. */
@@ -53,15 +53,13 @@ export function dueOf(row: PopRow): number {
 
 /** Returns undefined if the bytes are not a valid row. */
 export function decodeRow(value: Buffer): PopRow | undefined {
-  try {
+  return attempt(() => {
     const row = JSON.parse(value.toString()) as PopRow;
     const counts = [row.popTime, row.queueId, row.offset, row.attemptTimes];
     if (!counts.every((count) => Number.isSafeInteger(count) && count >= 0)) return undefined;
     if (typeof row.groupId !== 'string' || typeof row.topicId !== 'string') return undefined;
     return Number.isInteger(row.invisibleTime) ? row : undefined;
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 /** Returns the row of a check point's first offset. */

@@ -2,25 +2,15 @@
 // acknowledged in time, reviving makes it available again.
 
 import type { BaseDependencies } from '../../../common/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
 import type { BrokerStats } from '../../broker-stats.ts';
+import type { ConsumptionTables, PutDependencies } from '../../dependencies.ts';
 import type { NameServers } from '../../name-servers.ts';
-import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
-import type { SubscriptionGroupManager } from '../../subscription/subscription-group-manager.ts';
 import type { TimerMessageService } from '../../timer/timer-message-service.ts';
-import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { PopQueues } from '../pop-queues.ts';
 import type { RevivePut } from '../revive-put.ts';
 
-export interface ReviveDependencies extends BaseDependencies {
-  readonly config: BrokerConfig;
-  readonly store: MessageStore;
-  readonly offsets: ConsumerOffsetManager;
-  readonly topics: TopicConfigManager;
-  readonly groups: SubscriptionGroupManager;
+export interface ReviveDependencies extends BaseDependencies, PutDependencies, ConsumptionTables {
   readonly timer: TimerMessageService;
-  readonly storeHost: Uint8Array;
   readonly stats: BrokerStats;
   readonly checkPoints: RevivePut;
   readonly queues: Pick<PopQueues, 'expired'>;

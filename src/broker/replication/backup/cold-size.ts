@@ -2,7 +2,7 @@
 // No manifest names them, so they are listed, and only after the catalog has changed.
 
 import { type Bucket, listAll, MAX_PAGE_OBJECTS } from '../../../bucket/index.ts';
-import { type BaseDependencies, errorText, reportBroken } from '../../../common/index.ts';
+import { type BaseDependencies, errorText, reportBroken, SharedRun } from '../../../common/index.ts';
 
 export interface ColdSizeDependencies extends BaseDependencies {
   readonly bucket: Bucket;
@@ -17,7 +17,7 @@ export class ColdSize {
   readonly #deps: ColdSizeDependencies;
   #counted: { readonly bytes: number; readonly catalogNumber: number } | undefined;
   #dueAtMs = Number.NEGATIVE_INFINITY;
-  #looking: Promise<void> | undefined;
+  readonly #looking = new SharedRun();
 
   constructor(deps: ColdSizeDependencies) {
     this.#deps = deps;
@@ -31,15 +31,12 @@ export class ColdSize {
   /** Lists the objects if that is due. It never rejects. */
   look(): Promise<void> {
     const { logger } = this.#deps;
-    this.#looking ??= this.#count()
-      .catch((error: unknown) => {
+    return this.#looking.run(() =>
+      this.#count().catch((error: unknown) => {
         // The next look tries again. A bucket that can't be listed is reported by the uploader.
         if (!reportBroken(logger, error)) logger.debug(`the cold tier's size is not known: ${errorText(error)}`);
-      })
-      .finally(() => {
-        this.#looking = undefined;
-      });
-    return this.#looking;
+      }),
+    );
   }
 
   async #count(): Promise<void> {

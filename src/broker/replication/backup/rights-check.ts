@@ -2,7 +2,7 @@
 // although nothing could be restored with these credentials, and nothing could expire.
 
 import { type Bucket, EPOCHS, faultOf, type Uploader } from '../../../bucket/index.ts';
-import { type BaseDependencies, clearFinding, errorText, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, raiseFinding, SharedRun } from '../../../common/index.ts';
 
 export interface RightsCheckDependencies extends BaseDependencies {
   readonly bucket: Bucket;
@@ -41,7 +41,7 @@ export class RightsCheck {
   readonly #deps: RightsCheckDependencies;
   /** When each right is checked next, and since when it has been missing, by its name. */
   readonly #due = new Map<string, { atMs: number; missingSinceMs?: number }>();
-  #looking: Promise<void> | undefined;
+  readonly #looking = new SharedRun();
 
   constructor(deps: RightsCheckDependencies) {
     this.#deps = deps;
@@ -49,10 +49,7 @@ export class RightsCheck {
 
   /** Checks the rights if that is due. It never rejects. */
   look(): Promise<void> {
-    this.#looking ??= this.#check().finally(() => {
-      this.#looking = undefined;
-    });
-    return this.#looking;
+    return this.#looking.run(() => this.#check());
   }
 
   async #check(): Promise<void> {

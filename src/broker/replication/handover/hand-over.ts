@@ -12,10 +12,10 @@
 // The master registers last because a name server would otherwise know no master for a moment, and a client that asked
 // just then could not send. Until the election is asked for, any failure leaves the master as it was.
 
-import { type Clock, endsWithin, errorText, GantryError, type Logger } from '../../../common/index.ts';
+import { endsWithin, errorText, GantryError } from '../../../common/index.ts';
 import { type RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
 import type { RebalanceLockManager } from '../../client/rebalance-lock-manager.ts';
+import type { PeerDependencies } from '../../dependencies.ts';
 import type { LiteService } from '../../lite/lite-service.ts';
 import type { PullRequestHold } from '../../longpolling/pull-request-hold.ts';
 import type { NameServers } from '../../name-servers.ts';
@@ -30,16 +30,13 @@ import { ELECTION_MS, MAX_STEP_MS, type TakeOverStep } from './take-over.ts';
 import type { HandoverAttempt } from './types.ts';
 import { reached } from './wait.ts';
 
-export interface HandOverDependencies {
+export interface HandOverDependencies extends PeerDependencies {
   readonly lite: LiteService;
   readonly locks: RebalanceLockManager;
-  readonly logger: Logger;
   readonly offsets: ConsumerOffsetManager;
-  readonly peerClock: Clock;
   readonly pop: PopState;
   readonly reach: NameServers;
   readonly role: Role;
-  readonly store: MessageStore;
 }
 
 export interface HandOverParts {

@@ -1,10 +1,10 @@
 // A slave that acts as master can't end transactions. It hands each open half message to another broker, which then
 // asks the producer.
 
-import { type Clock, type Logger, nextTurn } from '../../../common/index.ts';
+import { nextTurn } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
+import type { PeerDependencies } from '../../dependencies.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
 import { originOf } from '../../transaction/half-message.ts';
@@ -12,10 +12,7 @@ import { offsetsIn } from '../../transaction/op-batches.ts';
 import type { EscapeSender } from './escape-sender.ts';
 import { Rounds } from './rounds.ts';
 
-interface Dependencies {
-  readonly peerClock: Clock;
-  readonly logger: Logger;
-  readonly store: MessageStore;
+interface Dependencies extends PeerDependencies {
   readonly offsets: ConsumerOffsetManager;
 }
 

@@ -1,9 +1,9 @@
 // What replication needs to know of the broker that it runs in. Each service names the fields that it uses.
 
 import type { BROKER_SETTINGS, ConfigOf, STORE_SETTINGS } from '../../../common/config/index.ts';
-import type { Clock, Logger, Random } from '../../../common/index.ts';
+import type { Random } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
+import type { PeerDependencies } from '../../dependencies.ts';
 import type { NameServers } from '../../name-servers.ts';
 import type { Role } from './role.ts';
 
@@ -14,15 +14,12 @@ interface MemberConfig
   brokerIP1: string;
 }
 
-export interface Member {
+export interface Member extends PeerDependencies {
   readonly config: MemberConfig;
   /** Clients are told to connect to this `ip:port`. */
   readonly brokerAddress: string;
   readonly fs: FileSystem;
-  readonly peerClock: Clock;
   readonly random: Random;
-  readonly logger: Logger;
-  readonly store: MessageStore;
   readonly role: Role;
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;

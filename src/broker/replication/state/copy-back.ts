@@ -2,20 +2,12 @@
 // power failure. It then copies the rest back from the slave with the longest log, before it registers or takes a
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
-import {
-  type Clock,
-  clearFinding,
-  errorText,
-  GantryError,
-  type Logger,
-  pause,
-  raiseFinding,
-} from '../../../common/index.ts';
+import { clearFinding, errorText, GantryError, pause, raiseFinding } from '../../../common/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { DataVersion } from '../../data-version.ts';
+import type { PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
 import type { Invoke } from '../../name-servers.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
@@ -26,12 +18,9 @@ import { Rounds } from '../role/rounds.ts';
 import type { PrimaryState } from './primary-state.ts';
 import type { Pass } from './state-reader.ts';
 
-export interface CopyBackDependencies {
+export interface CopyBackDependencies extends PeerDependencies {
   readonly brokerAddress: string;
   readonly config: BrokerConfig;
-  readonly peerClock: Clock;
-  readonly logger: Logger;
-  readonly store: MessageStore;
   readonly role: Role;
   readonly reach: { readonly invoke: Invoke };
   readonly state: PrimaryState;

@@ -2,21 +2,19 @@
 // expired, and the compaction logs.
 
 import type { TableSource } from '../../../bucket/index.ts';
-import { type Clock, type Logger, raiseFinding } from '../../../common/index.ts';
+import { type Logger, raiseFinding } from '../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../io/index.ts';
-import { isLightQueue, type MessageStore, type QueueEnd } from '../../../store/index.ts';
+import { isLightQueue, type QueueEnd } from '../../../store/index.ts';
 import { QUEUE_ENDS } from '../../../tables/index.ts';
+import type { PeerDependencies } from '../../dependencies.ts';
 import { bytesInTurns, forEachInTurns, mapPieces } from '../../in-turns.ts';
 import { readInteger, readIntegerMap, readObject } from '../../json-fields.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { CopyNote } from './copy-note.ts';
 import { keysOf, type StateKind } from './kind.ts';
 
-export interface QueueKindDependencies {
+export interface QueueKindDependencies extends PeerDependencies {
   readonly fs: FileSystem;
-  readonly peerClock: Clock;
-  readonly logger: Logger;
-  readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly note: CopyNote;
   /** Keeps this copy from leading until the pass that is being adopted is complete. */

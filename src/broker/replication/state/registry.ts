@@ -1,7 +1,7 @@
 // The one list of a broker's primary state (docs/design/primary-state.md).
 
 import type { TableSource } from '../../../bucket/index.ts';
-import type { Clock } from '../../../common/index.ts';
+import { type Clock, WorkQueue } from '../../../common/index.ts';
 import type { ConfigManager } from '../../config-manager.ts';
 import { EntryTable } from '../../entry-table.ts';
 import { bytesInTurns } from '../../in-turns.ts';
@@ -17,7 +17,7 @@ export class StateRegistry {
   readonly kinds: readonly StateKind[];
   readonly #clock: Clock;
   readonly #readers = new Set<Changes>();
-  #adopting: Promise<unknown> = Promise.resolve();
+  readonly #adopting = new WorkQueue();
 
   constructor(clock: Clock, kinds: readonly StateKind[]) {
     const readers = this.#readers;
@@ -52,9 +52,7 @@ export class StateRegistry {
 
   /** Runs adoptions one after the other. So an older copy can't replace a newer one, nor a new master's changes. */
   inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#adopting.then(work);
-    this.#adopting = done.catch(() => {});
-    return done;
+    return this.#adopting.run(work);
   }
 
   /** Resolves when the kinds are on disk as they are now. @throws GantryError IO, DISK_FULL */

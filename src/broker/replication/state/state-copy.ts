@@ -5,8 +5,8 @@
 // What describes messages must not arrive before them, or the slave would skip messages after a failover. It waits here
 // until the slave's log is durable up to where the master's ended. RocketMQ's SlaveSynchronize applies it immediately.
 
-import { type Clock, GantryError, type Logger, waitFor } from '../../../common/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
+import { GantryError, waitFor } from '../../../common/index.ts';
+import type { PeerDependencies } from '../../dependencies.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { Rounds } from '../role/rounds.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
@@ -24,11 +24,8 @@ export interface Adopter {
   replay(): Promise<boolean>;
 }
 
-export interface StateCopyDependencies {
+export interface StateCopyDependencies extends PeerDependencies {
   readonly config: { readonly gantrySlaveSyncInterval: number };
-  readonly peerClock: Clock;
-  readonly logger: Logger;
-  readonly store: MessageStore;
 }
 
 /** Changes that wait for the slave's log. `askedAtMs` is on the monotonic clock. */
