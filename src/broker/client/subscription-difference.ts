@@ -35,6 +35,8 @@ export class SubscriptionDifference implements ReadGuard {
   isBroadcasting = false;
   /** The number of messages that were skipped although a member wanted them. */
   skippedCount = 0;
+  /** Is called before the first message is skipped. */
+  beforeSkip: (() => void) | undefined;
   readonly #clock: Clock;
   readonly #config: DifferenceSettings;
   /** The variants by `filterKey`. */
@@ -123,6 +125,7 @@ export class SubscriptionDifference implements ReadGuard {
   }
 
   skipped(topic: string, queueId: number, offsets: readonly number[]): void {
+    if (this.skippedCount === 0) this.beforeSkip?.();
     const queue = `${queueId} ${topic}`;
     const countedTo = this.#countedTo.get(queue) ?? -1;
     this.skippedCount += offsets.filter((offset) => offset > countedTo).length;

@@ -70,7 +70,7 @@ export class SubscriptionDifferences {
     this.#listeners.push(listener);
   }
 
-  /** `listener` is called for each topic of a group, whenever its members or their subscriptions may have changed. */
+  /** `listener` is called for each topic of a group, whenever its members or their subscriptions may have changed, or skipping begins. */
   onCompare(listener: (topic: string, group: string) => void): void {
     this.#compared = listener;
   }
@@ -103,6 +103,7 @@ export class SubscriptionDifferences {
 
   #add(group: string, topic: string): SubscriptionDifference {
     const difference = new SubscriptionDifference(group, topic, this.#clock.monotonic(), this.#clock, this.#config);
+    difference.beforeSkip = () => this.#compared?.(topic, group);
     this.#groups.set(group, (this.#groups.get(group) ?? new Map()).set(topic, difference));
     return difference;
   }

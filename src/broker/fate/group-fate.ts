@@ -5,13 +5,13 @@
 //     popped or passed   │ or in flight      │
 
 import { buildSubscription } from '../../filter/index.ts';
-import { propertiesText, reviveTimeOf } from '../../message/index.ts';
+import { normalTopicOf, propertiesText, reviveTimeOf } from '../../message/index.ts';
 import { type GroupFinding, isDeadLetterTopic, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { memberFilter, passes } from '../filter/member-filters.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
 import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
-import { type HistoryStep, MAX_STEPS } from '../offset/group-history.ts';
+import { type HistoryStep, MAX_STEPS, placeOf } from '../offset/group-history.ts';
 import { lastPull } from '../offset/group-positions.ts';
 import type { Copy } from './copies.ts';
 import { findOpenPop } from './open-pop.ts';
@@ -87,33 +87,32 @@ function skipOf(
   isUnread: boolean,
 ): Verdict | undefined {
   const { topic, queueId, queueOffset } = copy;
-  const { steps, began } = offsets.history.of(`${topic}@${group}`);
+  const [entry, queue] = placeOf(group, topic, queueId);
+  const { steps, began } = offsets.history.of(entry);
   const isAtOrAfter = (offset: number | undefined): boolean => offset !== undefined && queueOffset >= offset;
   // The last step that put the group at or before the copy, or that moved it past the copy, decides.
   const step = steps.findLast(
     ({ from, offsets }) =>
       isUnread ||
-      (from === undefined
-        ? isAtOrAfter(offsets[queueId] ?? 0)
-        : isAtOrAfter(offsets[queueId]) || isAtOrAfter(from[queueId])),
+      (from === undefined ? isAtOrAfter(offsets[queue] ?? 0) : isAtOrAfter(offsets[queue]) || isAtOrAfter(from[queue])),
   );
   if (!isUnread) {
-    if (step?.from !== undefined && !isAtOrAfter(step.offsets[queueId]))
+    if (step?.from !== undefined && !isAtOrAfter(step.offsets[queue]))
       return { state: 'skipped-by-reset', atMs: step.atMs };
     const startMs = offsets.starts.sinceMs(group, topic) ?? 0;
-    const isRewound = steps.some(({ from, offsets }) => from !== undefined && isAtOrAfter(offsets[queueId]));
-    if (!isAtOrAfter(began?.[queueId] ?? 0) && copy.storeTimestamp <= startMs && !isRewound)
+    const isRewound = steps.some(({ from, offsets }) => from !== undefined && isAtOrAfter(offsets[queue]));
+    if (!isAtOrAfter(began?.[queue] ?? 0) && copy.storeTimestamp <= startMs && !isRewound)
       return { state: 'before-start', atMs: startMs };
     if (step === undefined && steps.length === MAX_STEPS) return unknown('The group has changed too often since then.');
   }
-  const live = consumers.subscription(group, topic)?.data;
+  const live = consumers.subscription(group, normalTopicOf(topic, group))?.data;
   const filters: HistoryStep['filters'] = step?.filters.length ? step.filters : live ? [live] : [];
   const bytes = Buffer.from(propertiesText(copy.properties));
   const rejecting = filters.filter(
     ({ subString, expressionType }) =>
       !passes(memberFilter(buildSubscription(topic, subString, expressionType)), bytes, 0, bytes.length),
   );
-  if (rejecting.length === 0 || copy.group !== undefined) return undefined;
+  if (rejecting.length === 0) return undefined;
   if (rejecting.length === filters.length)
     return { state: 'filtered', filter: rejecting.map(({ subString }) => subString).join('; ') };
   if (isUnread || !step?.isUnprotected) return undefined;

@@ -3,11 +3,12 @@
 // changed, and not while messages flow.
 
 import type { JsonObject } from '../../common/index.ts';
+import { normalTopicOf, retryFlagOf } from '../../message/index.ts';
 import { groupAt } from '../../tables/index.ts';
 import { EntryTable } from '../entry-table.ts';
 
-/** The key is the queue id. */
-export type QueueOffsets = Record<number, number>;
+/** The keys are made by `placeOf`. */
+export type QueueOffsets = Record<string, number>;
 
 export interface Subscription {
   readonly subString: string;
@@ -36,6 +37,15 @@ export interface TopicHistory {
 
 /** Only the newest steps are kept. */
 export const MAX_STEPS = 16;
+
+/**
+ * Returns the key of the entry that covers a queue, and the queue's key within it. A pop's retries pass the same filter
+ * as its topic, so their queues belong to the topic's entry.
+ */
+export function placeOf(group: string, topic: string, queueId: number): [entry: string, queue: string] {
+  const normal = normalTopicOf(topic, group);
+  return [`${normal}@${group}`, normal === topic ? `${queueId}` : `retry${retryFlagOf(topic)}.${queueId}`];
+}
 
 /** The key is `topic@group`. */
 export class GroupHistory extends EntryTable {

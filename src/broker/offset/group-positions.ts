@@ -1,9 +1,10 @@
 // Works out how far the members of a group have been served, and notes that in the group's history (group-history.ts)
 // when their filters change or the group is reset.
 
+import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
-import type { QueueOffsets } from './group-history.ts';
+import { placeOf, type QueueOffsets } from './group-history.ts';
 
 interface Dependencies {
   readonly consumers: ConsumerManager;
@@ -24,20 +25,24 @@ export function lastPull(
   return { address: address!, offset: entry!.pulled.get(queueId)! };
 }
 
-/** Returns the offset of the next message that a group gets, for each queue that it has read. */
-function positions(deps: Dependencies, group: string, topic: string): QueueOffsets {
-  const entry = deps.offsets.find(group, topic);
-  const next = (id: number) => Math.max(entry!.committed.get(id) ?? 0, lastPull(deps, group, topic, id)?.offset ?? 0);
-  return Object.fromEntries(
-    [...(entry?.committed.keys() ?? []), ...(entry?.pulled.keys() ?? [])].map((id) => [id, next(id)]),
-  );
+/** Returns the offset of the next message that a group gets from a queue. */
+function positionOf(deps: Dependencies, group: string, topic: string, queueId: number): number {
+  return Math.max(0, deps.offsets.query(group, topic, queueId), lastPull(deps, group, topic, queueId)?.offset ?? 0);
 }
 
-/** It must be called before the offsets change. `to` has the new offset of each queue that is reset. */
-export function noteReset(deps: Dependencies, group: string, topic: string, to: ReadonlyMap<number, number>): void {
-  const before = positions(deps, group, topic);
-  const from = Object.fromEntries(Array.from(to.keys(), (queueId) => [queueId, before[queueId] ?? 0]));
-  deps.offsets.history.reset(`${topic}@${group}`, from, Object.fromEntries(to));
+/** It must be called before the offsets change. `targets` has the new offset of each queue that is reset. */
+export function noteReset(
+  deps: Dependencies,
+  group: string,
+  topic: string,
+  targets: ReadonlyMap<number, number>,
+): void {
+  const [from, to]: [QueueOffsets, QueueOffsets] = [{}, {}];
+  for (const [queueId, offset] of targets) {
+    const [, queue] = placeOf(group, topic, queueId);
+    [from[queue], to[queue]] = [positionOf(deps, group, topic, queueId), offset];
+  }
+  deps.offsets.history.reset(placeOf(group, topic, 0)[0], from, to);
 }
 
 export function noteFilters(deps: Dependencies, group: string, topic: string): void {
@@ -48,5 +53,13 @@ export function noteFilters(deps: Dependencies, group: string, topic: string): v
   );
   if (filters.length === 0 || consumers.find(group)?.isBroadcasting) return;
   const isUnprotected = difference?.isProtecting === false;
-  offsets.history.subscribed(`${topic}@${group}`, filters, isUnprotected, () => positions(deps, group, topic));
+  offsets.history.subscribed(`${topic}@${group}`, filters, isUnprotected, () => {
+    const positions: QueueOffsets = {};
+    for (const name of [topic, popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)]) {
+      const { committed, pulled } = offsets.find(group, name) ?? {};
+      for (const id of [...(committed?.keys() ?? []), ...(pulled?.keys() ?? [])])
+        positions[placeOf(group, name, id)[1]] = positionOf(deps, group, name, id);
+    }
+    return positions;
+  });
 }
