@@ -18,6 +18,7 @@ import { attempt, REQUEST_MS } from './operator.ts';
 import { HOUR_MS } from './set-up.ts';
 
 const TOPIC = 'parcels';
+const GROUPS = ['couriers', 'sorters'];
 const FILTERS = ['red', 'blue', 'red || blue'];
 const KINDS = ['plain', 'plain', 'plain', 'plain', 'timed', 'recalled', 'committed', 'rolled back'] as const;
 const FIRST = { consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET' } as const;
@@ -33,7 +34,7 @@ interface Member {
 
 export class Fates implements Feature {
   /** `filters` are those of the members, the oldest first. They have differed since `differSince`. */
-  state: { parcels: Map<string, Parcel>; filters: string[]; differSince?: number | undefined } = {
+  state: { parcels: Map<string, Parcel>; filters: string[]; differSince?: number | undefined; hasUnknown?: boolean } = {
     parcels: new Map(),
     filters: ['red || blue'],
   };
@@ -49,7 +50,7 @@ export class Fates implements Feature {
 
   async create(): Promise<void> {
     await createTopic(this.#world, TOPIC, 1);
-    for (const group of ['couriers', 'sorters']) await createGroup(this.#world, group, { retryMaxTimes: 1000 });
+    for (const group of GROUPS) await createGroup(this.#world, group, { retryMaxTimes: 1000 });
     await createTopic(this.#world, '%DLQ%sorters', 1);
   }
 
@@ -93,6 +94,7 @@ export class Fates implements Feature {
       await operator.insist('a reset', () => operator.admin.resetOffset('couriers', TOPIC, -1));
       for (const parcel of waiting) parcel.isReset = !parcel.mayRepeat;
     }
+    this.state.hasUnknown = !(await this.#areAllKnown());
     if (filters.length > 1 && random.int(2) === 0) await this.#leave();
     if (filters.length < 2 && random.int(4) > 0) await this.#join(pick(random, FILTERS));
   }
@@ -135,6 +137,21 @@ export class Fates implements Feature {
     this.#excuse(state.filters);
   }
 
+  /** A new master learns of an idle member only with its next heartbeat, and does not wait for it until then. */
+  async #areAllKnown(): Promise<boolean> {
+    const { operator } = this.#world;
+    const lists = await operator.insist('listing the members', (master) =>
+      Promise.all(
+        GROUPS.map((consumerGroup) =>
+          operator.requests.json<{ connectionSet: object[] }>(master, 'GET_CONSUMER_CONNECTION_LIST', {
+            consumerGroup,
+          }),
+        ),
+      ),
+    );
+    return lists.every((list) => (list?.connectionSet.length ?? 0) >= this.#members.length);
+  }
+
   /** The oldest member leaves. */
   async #leave(): Promise<void> {
     const { state } = this;
@@ -151,7 +168,7 @@ export class Fates implements Feature {
     const { differSince = Number.POSITIVE_INFINITY, parcels } = this.state;
     for (const parcel of parcels.values()) {
       const wanting = filters.filter((filter) => filter.includes(parcel.tag)).length;
-      parcel.mayBeFiltered ||= wanting === 0;
+      parcel.mayBeFiltered ||= wanting === 0 || (this.state.hasUnknown === true && wanting < filters.length);
       parcel.mayBeUnprotected ||= wanting < filters.length && this.#world.time.now - differSince > GRACE_MS;
     }
   }
