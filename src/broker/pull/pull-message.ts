@@ -27,7 +27,7 @@ import { PullAnswers } from './pull-answers.ts';
 import { checkPull, type PullRefusal, refusalOfNonMember } from './pull-checks.ts';
 import { pullCode } from './pull-code.ts';
 import { PullFilters } from './pull-filters.ts';
-import { slaveCode } from './slave-reads.ts';
+import { mayLackMembers, slaveCode } from './slave-reads.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -45,7 +45,9 @@ type Context = Pick<
   | 'peerClock'
   | 'peers'
   | 'role'
+  | 'savedClients'
   | 'slowConsumers'
+  | 'state'
   | 'stats'
   | 'store'
   | 'topics'
@@ -310,7 +312,11 @@ export class PullMessageProcessor {
       wants.commitOffset = -1;
     }
     if (moved >= 0) this.#moveTo(pull, result, moved);
-    else if (!(pull.guard?.select(store, wants, result, again) ?? store.select(wants, result, again))) return;
+    else if (this.#context.role.isSlave && mayLackMembers(this.#context, wants)) {
+      // The answer is the same as at the end of the queue.
+      this.#moveTo(pull, result, wants.offset);
+      result.status = GetMessageStatus.OFFSET_OVERFLOW_ONE;
+    } else if (!(pull.guard?.select(store, wants, result, again) ?? store.select(wants, result, again))) return;
     else if (this.#isHeldUp(pull, result) || this.#isPutOff(pull, result)) return;
     if (wants.broadcaster !== undefined) this.#noteBroadcastOffset(wants, result);
     if (result.status === GetMessageStatus.FOUND) {

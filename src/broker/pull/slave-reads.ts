@@ -1,8 +1,10 @@
-// What a slave answers to a pull that finds no message.
+// What a slave answers to a pull that finds no message, and which pulls it leaves to its master.
 
 import { ResponseCode } from '../../remoting/index.ts';
 import { GetMessageStatus, type GetResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { matchesAll } from '../filter/member-filters.ts';
+import type { PullWants } from './pull.ts';
 
 /**
  * Returns the code with which a slave answers where a master would answer `code`. A slave may lack the oldest or the
@@ -21,4 +23,26 @@ export function slaveCode(
     result.nextBeginOffset = offset as GetResult['nextBeginOffset'];
   } else if (code !== ResponseCode.PULL_NOT_FOUND) return code;
   return role.hasMaster ? ResponseCode.PULL_RETRY_IMMEDIATELY : ResponseCode.PULL_NOT_FOUND;
+}
+
+/**
+ * Returns whether a slave must not serve a pull, because the filter could skip what a member wants that has not sent it
+ * a heartbeat yet. The master's table of differing subscriptions tells of such members.
+ */
+export function mayLackMembers(
+  {
+    config,
+    consumers,
+    peerClock,
+    role,
+    savedClients,
+    state,
+  }: Pick<BrokerContext, 'config' | 'consumers' | 'peerClock' | 'role' | 'savedClients' | 'state'>,
+  { askedTopic, filter, group }: PullWants,
+): boolean {
+  if (matchesAll(filter)) return false;
+  const { members, sinceMs } = savedClients.differences.entry(`${askedTopic}@${group}`) ?? {};
+  if (!Array.isArray(members)) return state.lacksSnapshot && role.hasMaster;
+  const known = consumers.differences.of(group, askedTopic)?.variants.size ?? 1;
+  return members.length > known && peerClock.now() - Number(sinceMs) < config.gantrySubscriptionGracePeriodMs;
 }

@@ -41,6 +41,7 @@ import { restarts } from './restarts.ts';
 import { retention } from './retention.ts';
 import { rocketMqTests } from './rocketmq-tests.ts';
 import { rocksDbGoldens, rocksDbGoldensLong } from './rocksdb-goldens.ts';
+import { rollingTags } from './rolling-tags.ts';
 import { roundTrip } from './round-trip.ts';
 import { s3Drills } from './s3-drills.ts';
 
@@ -134,6 +135,7 @@ export const suites: readonly Suite[] = [
   dledger,
   dledgerLong,
   dayTwo,
+  rollingTags,
   helm,
   compose,
   clusterInit,

@@ -2,7 +2,8 @@
 // a group, whose members are replaced one by one. GANTRY_ROLLING_MESSAGES replaces the number of messages.
 
 import assert from 'node:assert/strict';
-import { AdminClient, Producer, PushConsumer, silentLogger } from '../../../src/client/index.ts';
+import { AdminClient, Producer, PushConsumer } from '../../../src/client/index.ts';
+import { silentLogger } from '../../../src/common/index.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import type { Child } from '../child.ts';
 import { call } from '../probe.ts';

@@ -67,6 +67,25 @@ test('a slave serves pulls, moves no consumer, and refuses what would write', as
   assert.match((await group.pull(slave, 0)).remark!, /slaveReadEnable is false/);
 });
 
+test('a slave leaves a filtered pull to its master while it may not know all members of the group', async (t) => {
+  const group = new Group(t);
+  const master = await group.start();
+  for (const TAGS of ['red', 'blue']) await group.send(master, { TAGS });
+  const slave = await group.startSlave();
+  await group.copied(master, slave);
+  const queue = { consumerGroup: GROUP, topic: TOPIC, queueId: 0, queueOffset: 0, maxMsgNums: 32, sysFlag: 4 };
+  const next = async (subscription: string) =>
+    (await group.ask(slave, RequestCode.PULL_MESSAGE, { ...queue, subscription })).ext['nextBeginOffset'];
+  await group.until(async () => (await next('blue')) === '2');
+  const members = ['red', 'blue'].map((subString) => ({ clientId: subString, subscription: { subString } }));
+  const { peerClock, savedClients } = master.internals;
+  savedClients.differences.set(`${TOPIC}@${GROUP}`, { group: GROUP, topic: TOPIC, sinceMs: peerClock.now(), members });
+  await group.until(() => slave.internals.savedClients.differences.size === 1);
+  assert.deepEqual([await next('blue'), await next('*')], ['0', '2']);
+  slave.internals.config.gantrySubscriptionGracePeriodMs = 0;
+  assert.equal(await next('blue'), '2');
+});
+
 test('a consumer offset reaches the slave only after the log that it describes', async (t) => {
   const group = new Group(t);
   const master = await group.start({ splitMetadataSize: 3 });

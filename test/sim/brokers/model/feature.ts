@@ -4,7 +4,7 @@
 // A request that has failed may have taken effect or not. And the manual lets a failover repeat the last second of a
 // consumer's progress, so progress is compared exactly only where it was made in a calm phase.
 
-import type { ClientInstance, MessageQueue, TransactionProducer } from '../../../../src/client/index.ts';
+import type { ClientInstance, ClientOptions, MessageQueue, TransactionProducer } from '../../../../src/client/index.ts';
 import type { Random } from '../../../../src/common/index.ts';
 import { decodeMessages } from '../../../../src/message/index.ts';
 import { TOOLS_GROUP } from '../../../../src/protocol/index.ts';
@@ -29,6 +29,8 @@ export interface World {
 /** The clients that all features share. A restore replaces them. */
 export interface Application {
   readonly client: ClientInstance;
+  /** Further clients of the application are made with these. */
+  readonly options: ClientOptions;
   readonly producer: TransactionProducer;
 }
 

@@ -3,6 +3,7 @@
 import { ClientInstance, TransactionProducer } from '../../../../src/client/index.ts';
 import type { Random } from '../../../../src/common/index.ts';
 import type { Cluster } from '../cluster.ts';
+import { Fates } from '../fate.ts';
 import { forkRandom, Machine, type Surroundings, type Trace } from '../machine.ts';
 import { clientOptionsOf, type Operator, REQUEST_MS } from '../operator.ts';
 import { LOG_FILE_BYTES, type SetUp } from '../set-up.ts';
@@ -42,7 +43,7 @@ export class Model implements World {
     this.machine = new Machine('application', '10.0.3.2', around);
     this.#queues = new Queues(this);
     this.#deliveries = new Deliveries(this, this.#queues);
-    const others = [Compacted, Pops, OrderedPops, Progress, Tables].map((Kind) => new Kind(this));
+    const others = [Compacted, Pops, OrderedPops, Progress, Tables, Fates].map((Kind) => new Kind(this));
     this.#features = [this.#queues, this.#deliveries, ...others];
   }
 
@@ -57,7 +58,8 @@ export class Model implements World {
   /** Starts the application. The first time, it creates its topics and groups. */
   async connect(): Promise<void> {
     const isFirst = this.#application === undefined;
-    const client = new ClientInstance(clientOptionsOf(this.#cluster, this.machine, this.machine.boot()));
+    const options = clientOptionsOf(this.#cluster, this.machine, this.machine.boot());
+    const client = new ClientInstance(options);
     const producer = new TransactionProducer({
       client,
       group: 'shop',
@@ -67,7 +69,7 @@ export class Model implements World {
       sendTimeoutMs: REQUEST_MS,
       check: async (message) => this.#deliveries.check(message),
     });
-    this.#application = { client, producer };
+    this.#application = { client, options, producer };
     this.#clients = [producer];
     await producer.start();
     if (isFirst) for (const feature of this.#features) await feature.create();
