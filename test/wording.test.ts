@@ -6,6 +6,7 @@ import { sep } from 'node:path';
 import { test } from 'node:test';
 import { tokenizer, tokTypes } from 'acorn';
 import { transformSync } from 'esbuild';
+import { ErrorCode } from '../src/common/index.ts';
 
 /** Each paraphrase, and the term to use for it. */
 const TERMS: ReadonlyArray<[paraphrase: RegExp, term: string]> = [
@@ -41,7 +42,9 @@ const texts = readdirSync('src', { recursive: true, encoding: 'utf8' })
 
 test('logs, errors, help, findings and descriptions use the standard terms', () => {
   assert.ok(texts.length > 5000);
-  const wrong = texts.flatMap(({ path, text }) => {
+  // The values of the exported `ErrorCode` are part of its released type. Nothing prints them.
+  const printed = texts.filter(({ text }) => !Object.values<string>(ErrorCode).includes(text));
+  const wrong = printed.flatMap(({ path, text }) => {
     const prose = text.replace(RELEASED_NAMES, '').toLowerCase();
     const [, term] = TERMS.find(([paraphrase]) => paraphrase.test(prose)) ?? [];
     return term === undefined ? [] : `${path}: write "${term}" in: ${text}`;

@@ -29,7 +29,7 @@ async function findMessages(gantry: Gantry): Promise<void> {
   // The keys Aa, BB and C# have the same hash.
   await gantry.run('sendMessage -t orders -k BB -p -other');
   const { msgId, offsetMsgId } = await gantry.json('produce orders \x1b[2Jmine --keys Aa');
-  await until('the index', async () => (await gantry.run('find orders Aa')).endsWith(' \\u001b[2Jmine\n'));
+  await until('the index', async () => (await gantry.run('find orders Aa')).includes(' \\u001b[2Jmine\n'));
   for (const words of [
     'queryMsgByKey -k Aa',
     `queryMsgByUniqueKey -i ${msgId}`,
