@@ -144,7 +144,7 @@ test('a pulled message is in flight, retried, given up and replayed', async (t) 
   const { atMs } = await reaches('k', 'G', 'retrying', 1);
   assert.equal(atMs, (await fate('k')).events[1]!.atMs + 10_000);
   await server.advance('11s');
-  assert.equal((await reaches('k', 'G', 'dead-letter', 1)).replay, 'gantry replay G');
+  assert.equal((await reaches('k', 'G', 'dead-letter', 1)).replay, 'gantry dead-letters replay G');
   isBroken = false;
   await replayDeadLetters({ ...base, group: 'G' });
   await reaches('k', 'G', 'passed');

@@ -28,7 +28,7 @@ export async function groupVerdict(context: BrokerContext, copy: Copy, group: st
   if (copy.group !== undefined && isDeadLetterTopic(topic)) {
     const to = config?.consumeMessageOrderly || locks.hasLiveLock(group) ? ` --to ${sentTo}` : '';
     const retry = Math.max(0, copy.reconsumeTimes - 1);
-    return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry replay ${group}${to}` };
+    return { state: 'dead-letter', atMs: storeTimestamp, retry, replay: `gantry dead-letters replay ${group}${to}` };
   }
   if (topic === SCHEDULE_TOPIC) return { state: 'retrying', atMs: storeTimestamp + schedule.delayOf(queueId + 1) };
   const members = consumers.find(group);

@@ -49,7 +49,7 @@ class Deployment {
     this.#own.push(own);
     const go = env.go.start('consume', { namesrv, topic, group: 'go', instance, expression });
     const java = env.java.start('consume', { namesrv, topic, group: 'java', instance, expression });
-    const grpc = env.grpc('node').start('simple', { endpoints, topic, group: 'grpc', filter: expression });
+    const grpc = env.grpc('node').start('push', { endpoints, topic, group: 'grpc', filter: expression });
     this.#children.push(['go', go], ['java', java], ['grpc', grpc]);
     await own.start();
     return () => Promise.all([own.close(), go.close(), java.close(), grpc.close()]);
