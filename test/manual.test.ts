@@ -100,8 +100,7 @@ test('the pages say truncate, repair, intact and graceful shutdown, which reader
   const unusual = /\b(cuts?|cutting|mend(?:s|ed|ing)?|sound|orderly stops?|vouch\w*)\b/gi;
   // Released names keep their words, and so do the titles of tests in footnotes.
   const ownWords = (page: string): string => proseOf(page).replace(/`[^`]+`|\]\([^)]*\)|^\[\^.*/gm, '');
-  // The list of settings has the released value `cut` in plain text.
-  const pages = PAGES.filter((page) => !page.startsWith('test/') && page !== 'docs/reference/settings.md');
+  const pages = PAGES.filter((page) => !page.startsWith('test/'));
   assert.deepEqual(
     pages.flatMap((page) => matches(ownWords(page), unusual).map((word) => `${page}: ${word}`)),
     [],
