@@ -86,7 +86,10 @@ export class ColdView {
     // A master that is not the backup's writer can't know that the bucket has the same files. Its range ends at 0,
     // so that it also keeps its files below `from`. It may have to upload those when it takes the backup over.
     const manifest = this.#ownManifest(catalog);
-    return { from, to: manifest === undefined ? 0 : (forkIn(catalog, manifest) ?? to) };
+    // It is about to discard an index that lacks a topic, and may have done so already if a PUT seemed to fail.
+    const isValid =
+      manifest !== undefined && ![...catalog.deleted.keys()].some((topic) => this.isUndeleted(catalog, topic));
+    return { from, to: isValid ? (forkIn(catalog, manifest) ?? to) : 0 };
   }
 
   /**

@@ -11,6 +11,10 @@ test('a store can be restored after the bucket has failed, masters have changed 
   for (const name of ['failovers', 'powerCuts', 'forks', 'restores']) assert.ok(totals[name]! > 0, name);
 });
 
+test('a master keeps its files while it does not know whether it has discarded the index', async () => {
+  await runColdHistory(145);
+});
+
 test('readers get every old message that is kept, while the bucket fails, masters change and topics expire', async () => {
   const traces: string[][] = [[], []];
   const reports = [];
