@@ -21,7 +21,9 @@ import { registerClientManage } from './client/client-manage.ts';
 import { registerLock } from './client/lock.ts';
 import { registerDrain } from './drain/drain-requests.ts';
 import { registerTraceMessage } from './fate/trace-message.ts';
-import { registerLite } from './lite/register-lite.ts';
+import { registerLiteAdmin } from './lite/lite-admin.ts';
+import { registerLiteSubscriptionCtl } from './lite/lite-subscription-ctl.ts';
+import { PopLiteProcessor } from './lite/pop-lite.ts';
 import { registerConsumerManage } from './offset/consumer-manage.ts';
 import { registerPeekMessage } from './pop/peek-message.ts';
 import { registerLogRange } from './replication/repair/replica-source.ts';
@@ -77,5 +79,7 @@ export function registerProcessors(server: HandlerRegistry, context: BrokerConte
   registerRocksDbAdmin(registry, context);
   refuseContainerRequests(registry);
   registerResumeCheck(registry, context);
-  registerLite(registry, context);
+  registerLiteSubscriptionCtl(registry, context);
+  registerLiteAdmin(registry, context);
+  new PopLiteProcessor(context).register(registry);
 }

@@ -2,7 +2,7 @@
 
 import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
 import type { MetricData, MetricDescriptor, MetricProducer } from '@opentelemetry/sdk-metrics';
-import type { Clock } from '../common/index.ts';
+import { type Clock, nextTurn } from '../common/index.ts';
 
 /** After this many points the writing pauses, so that sends and pulls get a turn of the event loop. */
 const POINTS_PER_TURN = 500;
@@ -25,7 +25,7 @@ export async function prometheusPage(producer: MetricProducer, clock: Clock): Pr
         } as MetricData;
         const text = serializer.serialize({ resource, scopeMetrics: [{ scope, metrics: [part] }] });
         page += at === 0 ? text : text.replace(COMMENT_LINES, '');
-        if (part.dataPoints.length === POINTS_PER_TURN) await new Promise<void>((resolve) => clock.soon(resolve));
+        if (part.dataPoints.length === POINTS_PER_TURN) await nextTurn(clock);
       }
     }
   }

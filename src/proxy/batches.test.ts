@@ -10,8 +10,8 @@ import type {
   AckMessageResponse,
   ReceiveMessageResponse,
   SendMessageResponse,
-  StatusResponse,
-} from './protocol/types.ts';
+} from './protocol/responses.test.support.ts';
+import type { StatusResponse } from './protocol/types.ts';
 import { clusterProxyOf, nameServerOf, openProxyWorld } from './proxy-world.test.support.ts';
 
 const names = { topic: { name: 'orders' }, group: { name: 'readers' } };

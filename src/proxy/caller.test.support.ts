@@ -4,14 +4,8 @@ import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { RawClient } from './grpc-client.test.support.ts';
 import { ClientType, Code, MessageType } from './protocol/codes.ts';
-import type {
-  Message,
-  QueryRouteResponse,
-  ReceiveMessageResponse,
-  Status,
-  StatusResponse,
-  TelemetryCommand,
-} from './protocol/types.ts';
+import type { ReceiveMessageResponse } from './protocol/responses.test.support.ts';
+import type { Message, QueryRouteResponse, Status, StatusResponse, TelemetryCommand } from './protocol/types.ts';
 
 export interface ReceiveOptions {
   readonly group?: string;

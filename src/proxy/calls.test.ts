@@ -20,15 +20,17 @@ import {
   TransactionResolution,
 } from './protocol/codes.ts';
 import type {
+  PullMessageResponse,
+  ReceiveMessageResponse,
+  SendMessageResponse,
+} from './protocol/responses.test.support.ts';
+import type {
   ChangeInvisibleDurationResponse,
   Message,
   OffsetResponse,
-  PullMessageResponse,
   QueryAssignmentResponse,
   QueryRouteResponse,
   RecallMessageResponse,
-  ReceiveMessageResponse,
-  SendMessageResponse,
   StatusResponse,
 } from './protocol/types.ts';
 import { openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';

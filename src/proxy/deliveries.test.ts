@@ -8,7 +8,8 @@ import { SysFlag } from '../message/index.ts';
 import { hostBytes, MQ_VERSION, RequestCode, ResponseCode } from '../remoting/index.ts';
 import { bodiesOf, GROUP, TestCaller } from './caller.test.support.ts';
 import { ClientType, Code, Encoding } from './protocol/codes.ts';
-import type { ChangeInvisibleDurationResponse, PullMessageResponse } from './protocol/types.ts';
+import type { PullMessageResponse } from './protocol/responses.test.support.ts';
+import type { ChangeInvisibleDurationResponse } from './protocol/types.ts';
 import { clusterProxyOf, nameServerOf, openProxyWorld, type ProxyWorld } from './proxy-world.test.support.ts';
 
 const topic = 'orders';

@@ -1,7 +1,7 @@
 // Delays the stop of a server, so that its clients can move to other servers first.
 
 import type { Settings } from '../common/config/index.ts';
-import type { Clock, Logger } from '../common/index.ts';
+import { type Clock, type Logger, pause } from '../common/index.ts';
 
 /**
  * With enableShutdownGracefully, waits for shutdownWaitTimeSeconds, while clients find other servers. `onSecond` is
@@ -19,7 +19,7 @@ export async function waitForClientsToLeave(
     settings.value('enableShutdownGracefully') === true ? Number(settings.value('shutdownWaitTimeSeconds')) : 0;
   if (seconds() > 0) logger.info(`serving for another ${seconds()} s before the shutdown (shutdownWaitTimeSeconds)`);
   for (let waited = 0; waited < seconds(); waited++) {
-    await new Promise<void>((resolve) => clock.after(1000, resolve));
+    await pause(clock, 1000);
     onSecond();
   }
 }

@@ -2,7 +2,7 @@
 
 import type { BrokerReport } from '../broker/index.ts';
 import { BrokerError, type MessageQueue } from '../client/index.ts';
-import { GantryError } from '../common/index.ts';
+import { GantryError, getOrCreate } from '../common/index.ts';
 import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
 
 /** Sends a request to `host:port`. Rejects with a GantryError if no answer comes in time. */
@@ -81,8 +81,7 @@ export class AdminRequests {
     const outcomes = new Map<string, Promise<RemotingResponse>>();
     return new AdminRequests((...request) => {
       const key = JSON.stringify(request);
-      if (!outcomes.has(key)) outcomes.set(key, this.#invoke(...request));
-      return outcomes.get(key)!;
+      return getOrCreate(outcomes, key, () => this.#invoke(...request));
     }, this.#timeoutMs);
   }
 

@@ -8,6 +8,7 @@ import {
   checkFields,
   GantryError,
   is,
+  pause,
   type Rules,
   shown,
   systemClock,
@@ -267,7 +268,7 @@ export class TestCluster extends TestHelpers {
       const reason = await whyNot();
       if (reason === undefined) return;
       if (systemClock.monotonic() >= end) throw new Error(`the cluster is not ready after ${limitMs} ms: ${reason}`);
-      await new Promise<void>((resolve) => systemClock.after(LOOK_MS, resolve));
+      await pause(systemClock, LOOK_MS);
     }
   }
 }

@@ -6,7 +6,6 @@ import { MQ_VERSION, type Request, ResponseCode, toJsonBytes } from '../../remot
 import type { BrokerContext } from '../broker-context.ts';
 import { asDouble } from '../broker-stats.ts';
 import { answerLater } from '../requests/handler-registry.ts';
-import type { GroupSource, SnapshotSource } from '../snapshot/index.ts';
 import {
   type BrokerReport,
   type BrokerSnapshot,
@@ -14,7 +13,9 @@ import {
   busiest,
   type Durations,
   diagnose,
+  type GroupSource,
   groupSnapshots,
+  type SnapshotSource,
   type TopicLag,
 } from '../snapshot/index.ts';
 import { logGrowth } from './log-growth.ts';

@@ -1,8 +1,14 @@
 // Tells clients which queues to consume, and whether to pull or pop them. RocketMQ calls this QueryAssignmentProcessor.
 
 import { GantryError } from '../../common/index.ts';
-import type { MessageQueue } from '../../protocol/index.ts';
-import { allocateForPop, compareQueues, isLightQueue, isRetryTopic, STRATEGIES } from '../../protocol/index.ts';
+import {
+  allocateForPop,
+  compareQueues,
+  isLightQueue,
+  isRetryTopic,
+  type MessageQueue,
+  STRATEGIES,
+} from '../../protocol/index.ts';
 import { type Request, RequestCode, type Responder, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bodyObject } from '../client/heartbeat-data.ts';

@@ -3,8 +3,7 @@
 // RocketMQ calls this TopicRouteInfoManager.
 
 import { type BaseDependencies, errorText, getOrCreate, SeldomWarning, type Timer } from '../../common/index.ts';
-import type { MessageQueue } from '../../protocol/index.ts';
-import { isRetryTopic } from '../../protocol/index.ts';
+import { isRetryTopic, type MessageQueue } from '../../protocol/index.ts';
 import type { JsonObject } from '../../remoting/index.ts';
 import { type NameServers, routeQueues, topicRoute } from '../name-servers.ts';
 import { isReadable } from '../topic/topic-config.ts';

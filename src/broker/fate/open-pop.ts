@@ -1,6 +1,7 @@
 // Finds out whether a popped message is still unacknowledged. The group's offset passes a message when it is popped, so
 // only check points and acknowledgements can tell. They are read from the store, which a new master has too.
 
+import { nextTurn } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import {
   CK_TAG,
@@ -71,7 +72,7 @@ export async function findOpenPop(context: BrokerContext, copy: StoredMessage, g
         }
         if (result.nextBeginOffset <= at) break;
         at = result.nextBeginOffset;
-        await new Promise<void>((resolve) => clock.soon(resolve));
+        await nextTurn(clock);
       }
       isWhole &&= at >= end;
     }

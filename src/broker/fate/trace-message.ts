@@ -2,6 +2,7 @@
 // answer is worked out from the store and the offsets when it is asked for. The client joins the answers of all brokers.
 
 import { groupNeed, type Need, topicNeed } from '../../auth/index.ts';
+import { innerList } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
 import {
   type BrokerTrace,
@@ -69,7 +70,7 @@ export async function traceOnBroker(
     const byMessage = new Map<string, Copy[]>();
     for (const copy of await search.copies(key, topic)) {
       const id = `${copy.sentTo} ${copy.properties.get(PropertyName.UNIQ_KEY) ?? `${copy.bornTimestamp} ${copy.bodyCrc}`}`;
-      if (allows(topicNeed(copy.sentTo, READ))) byMessage.set(id, [...(byMessage.get(id) ?? []), copy]);
+      if (allows(topicNeed(copy.sentTo, READ))) innerList(byMessage, id).push(copy);
     }
     const messages: MessageFinding[] = [];
     for (const copies of byMessage.values()) messages.push(await findingOf(context, search, copies, key, allows));

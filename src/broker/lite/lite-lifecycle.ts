@@ -5,8 +5,7 @@
 // deletion. The queue is checked again when its deletion begins, and sends to it are refused until it is gone.
 
 import { type BaseDependencies, errorText, nextTurn, SharedRun } from '../../common/index.ts';
-import type { MessageStore } from '../../store/index.ts';
-import { isLightQueue } from '../../store/index.ts';
+import { isLightQueue, type MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumptionTables } from '../dependencies.ts';
 import type { LiteLags } from './lite-lag.ts';

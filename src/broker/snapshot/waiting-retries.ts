@@ -1,7 +1,7 @@
 // Counts the messages that pulling consumers have sent back, and that wait in a delay level for their retry. It reads
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
-import { type Clock, SharedRun, within } from '../../common/index.ts';
+import { type Clock, nextTurn, SharedRun, within } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../protocol/index.ts';
@@ -117,7 +117,7 @@ export class WaitingRetries {
         level.offsets.get(key)!.push(queueOffset);
       }
       level.readTo = result.nextBeginOffset;
-      if (level.readTo < end) await new Promise<void>((resolve) => this.#clock.soon(resolve));
+      if (level.readTo < end) await nextTurn(this.#clock);
     }
     return level.readTo >= end;
   }

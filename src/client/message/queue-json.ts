@@ -2,8 +2,7 @@
 // {{"brokerName":"b","queueId":0,"topic":"T"}:7}.
 
 import { attempt, isJsonObject } from '../../common/index.ts';
-import type { JsonValue } from '../../remoting/index.ts';
-import { parseJson } from '../../remoting/index.ts';
+import { type JsonValue, parseJson } from '../../remoting/index.ts';
 import { type MessageQueue, plainQueue } from './queues.ts';
 
 function asQueue(value: JsonValue): MessageQueue | undefined {

@@ -132,32 +132,4 @@ export const AUTH_SETTINGS: SettingTable = table('access control', JAVA_ONLY_AUT
     text: "Not needed. Only RocketMQ's own classes are accepted.",
   },
   authorizationStrategy: { type: 'text', default: null, text: "Not needed. Only RocketMQ's own classes are accepted." },
-  userCacheMaxNum: {
-    type: 'int',
-    default: 1000,
-    unit: 'users',
-    unneeded: true,
-    text: 'How many users are kept in memory.',
-  },
-  aclCacheMaxNum: {
-    type: 'int',
-    default: 1000,
-    unit: 'users',
-    unneeded: true,
-    text: 'For how many users permissions are kept in memory.',
-  },
-  statefulAuthenticationCacheMaxNum: {
-    type: 'int',
-    default: 10_000,
-    unit: 'connections',
-    unneeded: true,
-    text: 'For how many connections the result of the user check is kept in memory.',
-  },
-  statefulAuthorizationCacheMaxNum: {
-    type: 'int',
-    default: 10_000,
-    unit: 'connections',
-    unneeded: true,
-    text: 'For how many connections the result of the permission check is kept in memory.',
-  },
 });

@@ -15,13 +15,6 @@ export const STATISTICS = {
     live: true,
     text: 'How long statistics are kept after their last change. Less than 30 minutes counts as 30 minutes. -1 keeps them for ever.',
   },
-  commercialSizePerMsg: {
-    type: 'int',
-    default: 4096,
-    unit: 'bytes',
-    unneeded: true,
-    text: 'Size up to which Java plug-ins count a message once for billing.',
-  },
   estimateAccumulation: {
     type: 'bool',
     default: true,

@@ -188,13 +188,6 @@ export const POP = {
     live: true,
     text: 'How many notes of fetched pop messages are read from kvStore at once. Values below 1 count as 1.',
   },
-  popReviveConcurrency: {
-    type: 'int',
-    default: 32,
-    unit: 'pops',
-    unneeded: true,
-    text: 'How many pop messages RocketMQ delivers again side by side if their notes are in RocksDB.',
-  },
   popReviveMaxAttemptTimes: {
     type: 'int',
     default: 16,

@@ -10,7 +10,7 @@ import { TRANSACTIONS } from './broker-transaction-settings.ts';
 import { BUCKET } from './bucket-settings.ts';
 import { JAVA_ONLY_BROKER } from './java-only-servers.ts';
 import { type SettingTable, table } from './setting.ts';
-import { TIER } from './tier-settings.ts';
+import { JAVA_ONLY_TIER, TIER } from './tier-settings.ts';
 
 const OTHERS = {
   // Limits on runtime changes, where new groups start reading, and message type checks.
@@ -102,6 +102,7 @@ export const BROKER_SETTINGS: SettingTable<
     typeof METRICS_EXPORT,
     typeof BUCKET,
     typeof TIER,
+    typeof JAVA_ONLY_TIER,
     typeof OTHERS,
     typeof JAVA_ONLY_BROKER,
   ]
@@ -117,6 +118,7 @@ export const BROKER_SETTINGS: SettingTable<
   METRICS_EXPORT,
   BUCKET,
   TIER,
+  JAVA_ONLY_TIER,
   OTHERS,
   JAVA_ONLY_BROKER,
 );

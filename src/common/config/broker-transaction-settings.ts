@@ -52,11 +52,4 @@ export const TRANSACTIONS = {
     min: 1,
     text: 'How long the counts of open transactions may wait in memory before they are saved.',
   },
-  transactionCheckRocksdbQueueCapacity: {
-    type: 'int',
-    default: 2000,
-    unit: 'tasks',
-    unneeded: true,
-    text: 'How many checks of open transactions stored in RocksDB may wait for a thread.',
-  },
 } as const;

@@ -30,20 +30,6 @@ const CONTROLLER = {
     default: '',
     text: 'Directory in which the controller keeps its log. Without a value it is DLedgerController or jRaftController in the home directory.',
   },
-  mappedFileSize: {
-    type: 'int',
-    default: 1_073_741_824,
-    unit: 'bytes',
-    unneeded: true,
-    text: "Size of one file of the controller's log.",
-  },
-  electMasterMaxRetryCount: {
-    type: 'int',
-    default: 3,
-    unit: 'times',
-    unneeded: true,
-    text: 'How often the controller tries to choose a master before it gives up.',
-  },
   enableElectUncleanMaster: {
     type: 'bool',
     default: false,

@@ -1,6 +1,17 @@
 // The settings of RocketMQ's servers that have no meaning in Gantry.
 
-import { count, intMs, type JavaOnlyRows, longMs, requests, seconds, textual, threads, toggle } from './java-only.ts';
+import {
+  amount,
+  count,
+  intMs,
+  type JavaOnlyRows,
+  longMs,
+  requests,
+  seconds,
+  textual,
+  threads,
+  toggle,
+} from './java-only.ts';
 
 export const JAVA_ONLY_AUTH: JavaOnlyRows = {
   authConfigPath: textual(null, 'RocketMQ replaces it with the folder config of the store.'),
@@ -13,6 +24,18 @@ export const JAVA_ONLY_AUTH: JavaOnlyRows = {
   statefulAuthorizationCacheExpiredSecond: seconds(
     60,
     'How long the result of the permission check of a connection is kept in memory.',
+  ),
+  userCacheMaxNum: amount(1000, 'users', 'How many users are kept in memory.'),
+  aclCacheMaxNum: amount(1000, 'users', 'For how many users permissions are kept in memory.'),
+  statefulAuthenticationCacheMaxNum: amount(
+    10_000,
+    'connections',
+    'For how many connections the result of the user check is kept in memory.',
+  ),
+  statefulAuthorizationCacheMaxNum: amount(
+    10_000,
+    'connections',
+    'For how many connections the result of the permission check is kept in memory.',
   ),
 };
 
@@ -148,6 +171,17 @@ export const JAVA_ONLY_BROKER: JavaOnlyRows = {
   ),
   recordGetMessageResult: toggle(false, 'Whether RocketMQ logs each read of the tier.'),
   tieredStoreCrcCheckEnable: toggle(false, 'RocketMQ does not use this setting. Gantry always checks the CRC.'),
+  commercialSizePerMsg: amount(4096, 'bytes', 'Size up to which Java plug-ins count a message once for billing.'),
+  popReviveConcurrency: amount(
+    32,
+    'pops',
+    'How many pop messages RocketMQ delivers again side by side if their notes are in RocksDB.',
+  ),
+  transactionCheckRocksdbQueueCapacity: amount(
+    2000,
+    'tasks',
+    'How many checks of open transactions stored in RocksDB may wait for a thread.',
+  ),
 };
 
 export const JAVA_ONLY_CONTROLLER: JavaOnlyRows = {
@@ -164,6 +198,8 @@ export const JAVA_ONLY_CONTROLLER: JavaOnlyRows = {
     50_000,
     'How many requests to a controller may wait for a thread in RocketMQ.',
   ),
+  mappedFileSize: amount(1_073_741_824, 'bytes', "Size of one file of the controller's log."),
+  electMasterMaxRetryCount: amount(3, 'times', 'How often the controller tries to choose a master before it gives up.'),
 };
 
 export const JAVA_ONLY_NAMESRV: JavaOnlyRows = {
@@ -258,6 +294,7 @@ export const JAVA_ONLY_PROXY: JavaOnlyRows = {
   remotingWaitTimeMillsInUpdateOffsetQueue: longMs(3000, 'Java: how long a request may wait for a thread.'),
   remotingWaitTimeMillsInTopicRouteQueue: longMs(3000, 'Java: how long a request may wait for a thread.'),
   remotingWaitTimeMillsInDefaultQueue: longMs(3000, 'Java: how long a request may wait for a thread.'),
+  grpcThreadPoolQueueCapacity: amount(100_000, 'calls', 'Java: calls that wait.'),
 };
 
 export const JAVA_ONLY_SERVER: JavaOnlyRows = {

@@ -1,6 +1,6 @@
 // The settings of RocketMQ's store that have no meaning in Gantry.
 
-import { count, files, intMs, type JavaOnlyRows, longMs, threads, toggle } from './java-only.ts';
+import { amount, count, files, intMs, type JavaOnlyRows, longMs, threads, toggle } from './java-only.ts';
 
 export const JAVA_ONLY_STORE: JavaOnlyRows = {
   putMsgIndexHightWater: count(600_000, 'RocketMQ does not use this setting.'),
@@ -108,4 +108,27 @@ export const JAVA_ONLY_STORE: JavaOnlyRows = {
   timerGetMessageThreadNum: threads(3, 'Number of threads that read due timer messages in RocketMQ.'),
   timerPutMessageThreadNum: threads(3, 'Number of threads that deliver timer messages in RocketMQ.'),
   timerEnableDisruptor: toggle(false, 'Kind of queue between the timer threads of RocketMQ.'),
+  maxTopicLength: amount(127, 'bytes', 'RocketMQ does not use this setting any more.'),
+  bitMapLengthConsumeQueueExt: amount(
+    64,
+    'bits',
+    'Number of filter bits for each message. It follows from expectConsumerNumUseFilter and maxErrorRateOfBloomFilter.',
+  ),
+  timerReputServiceQueueCapacity: amount(
+    10_000,
+    'tasks',
+    'How many tasks for timer messages in RocksDB may wait for a thread.',
+  ),
+  rocksdbFlushWalFrequency: amount(
+    1024,
+    'writes',
+    'Number of writes after which RocketMQ flushes the log of config/rdb. Gantry syncs it with every save.',
+  ),
+  sampleSteps: amount(
+    32,
+    'pages',
+    'How exactly coldDataScanEnable of RocketMQ looks: it checks one page out of this many. Gantry checks the first page of each message.',
+  ),
+  topicQueueLockNum: amount(32, 'locks', 'Number of locks that RocketMQ uses for all queues.'),
+  pullBatchMaxMessageCount: amount(160, 'messages', 'RocketMQ does not use this setting.'),
 };

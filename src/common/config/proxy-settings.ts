@@ -327,13 +327,6 @@ const PROXY = {
     unneeded: true,
     text: 'Java: how long a graceful shutdown waits for threads.',
   },
-  grpcThreadPoolQueueCapacity: {
-    type: 'int',
-    default: 100_000,
-    unit: 'calls',
-    unneeded: true,
-    text: 'Java: calls that wait.',
-  },
 } as const;
 
 export const PROXY_SETTINGS: SettingTable<[typeof PROXY, typeof METRICS_EXPORT, typeof JAVA_ONLY_PROXY]> = table(

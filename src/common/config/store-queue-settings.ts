@@ -17,13 +17,6 @@ export const QUEUES = {
     fixed: true,
     text: 'Size of one file in consumequeue_ext (see enableConsumeQueueExt). Choose it before the first start: existing files fit only the size that they were made with.',
   },
-  bitMapLengthConsumeQueueExt: {
-    type: 'int',
-    default: 64,
-    unit: 'bits',
-    unneeded: true,
-    text: 'Number of filter bits for each message. It follows from expectConsumerNumUseFilter and maxErrorRateOfBloomFilter.',
-  },
   mapperFileSizeBatchConsumeQueue: {
     type: 'int',
     default: 13_800_000,

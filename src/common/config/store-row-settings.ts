@@ -74,13 +74,6 @@ export const MESSAGE_ROWS = {
     live: true,
     text: 'Remove recalled messages from RocksDB at once while new timer messages go to the timer wheel.',
   },
-  timerReputServiceQueueCapacity: {
-    type: 'int',
-    default: 10_000,
-    unit: 'tasks',
-    unneeded: true,
-    text: 'How many tasks for timer messages in RocksDB may wait for a thread.',
-  },
   iteratorWhenUseRocksdbConsumeQueue: {
     type: 'bool',
     default: true,
@@ -118,13 +111,6 @@ export const MESSAGE_ROWS = {
     text: 'How RocksDB compresses the oldest data of consume queues.',
   },
   rocksdbCompressionType: { type: 'text', default: 'lz4', text: 'How RocksDB compresses its other data.' },
-  rocksdbFlushWalFrequency: {
-    type: 'int',
-    default: 1024,
-    unit: 'writes',
-    unneeded: true,
-    text: 'Number of writes after which RocketMQ flushes the log of config/rdb. Gantry syncs it with every save.',
-  },
   rocksdbWalFileRollingThreshold: {
     type: 'long',
     default: 1_073_741_824,

@@ -38,13 +38,6 @@ const OTHERS = {
     default: false,
     text: 'For coldDataFlowControlEnable: count a message as old if the page cache lacks it, instead of judging by accessMessageInMemoryHotRatio. It needs Linux and the optional package koffi; without them the log says so.',
   },
-  sampleSteps: {
-    type: 'int',
-    default: 32,
-    unit: 'pages',
-    unneeded: true,
-    text: 'How exactly coldDataScanEnable of RocketMQ looks: it checks one page out of this many. Gantry checks the first page of each message.',
-  },
 
   // Settings for Java's threads, locks and mapped memory.
   sharedByteBufferNum: {
@@ -53,13 +46,6 @@ const OTHERS = {
     unit: 'buffers',
     unneeded: true,
     text: 'Number of memory buffers that RocketMQ writes messages with.',
-  },
-  topicQueueLockNum: {
-    type: 'int',
-    default: 32,
-    unit: 'locks',
-    unneeded: true,
-    text: 'Number of locks that RocketMQ uses for all queues.',
   },
   enableBuildConsumeQueueConcurrently: {
     type: 'bool',
@@ -70,13 +56,6 @@ const OTHERS = {
     type: 'bool',
     default: false,
     important: true,
-    unneeded: true,
-    text: 'RocketMQ does not use this setting.',
-  },
-  pullBatchMaxMessageCount: {
-    type: 'int',
-    default: 160,
-    unit: 'messages',
     unneeded: true,
     text: 'RocketMQ does not use this setting.',
   },

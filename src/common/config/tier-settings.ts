@@ -1,5 +1,6 @@
 // Settings of the broker: RocketMQ's tiered store. Gantry reads what a Java broker has put there, and writes nothing.
 
+import { because, type JavaOnlyRows } from './java-only.ts';
 import { type Guard, must } from './setting.ts';
 
 const PACKAGE = 'org.apache.rocketmq.tieredstore';
@@ -65,132 +66,58 @@ export const TIER = {
   },
 
   // Settings for uploads to the tier, and for Java's cache of it.
-  tieredStoreCommitLogMaxSize: {
-    type: 'long',
-    default: 1_073_741_824,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Largest file of records in the tier.',
-  },
-  tieredStoreConsumeQueueMaxSize: {
-    type: 'long',
-    default: 104_857_600,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Largest file of units in the tier.',
-  },
-  commitLogRollingInterval: {
-    type: 'int',
-    default: 24,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Hours after which RocketMQ ends a file of the tier.',
-  },
-  commitLogRollingMinimumSize: {
-    type: 'int',
-    default: 16_777_216,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Bytes that such a file must have by then.',
-  },
-  tieredStoreGroupCommit: {
-    type: 'bool',
-    default: true,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Whether RocketMQ collects messages before it uploads them.',
-  },
-  tieredStoreGroupCommitTimeout: {
-    type: 'int',
-    default: 30_000,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'How long RocketMQ collects them.',
-  },
-  tieredStoreGroupCommitCount: {
-    type: 'int',
-    default: 4096,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Most messages in one upload.',
-  },
-  tieredStoreGroupCommitSize: {
-    type: 'int',
-    default: 4_194_304,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Most bytes in one upload.',
-  },
-  tieredStoreMaxGroupCommitCount: {
-    type: 'int',
-    default: 10_000,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Most pieces that wait for one file.',
-  },
-  tieredStoreMaxPendingLimit: {
-    type: 'int',
-    default: 10_000,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Limits the queues that RocketMQ uploads at a time.',
-  },
-  tieredStoreDeleteFileInterval: {
-    type: 'long',
-    default: 3_600_000,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'How often RocketMQ removes expired files of the tier.',
-  },
-  tieredStoreIndexFileMaxIndexNum: {
-    type: 'int',
-    default: 20_000_000,
-    unneeded: 'Gantry only reads the tier.',
-    text: 'Most keys in an index file of the tier.',
-  },
-  readAheadCacheEnable: {
-    type: 'bool',
-    default: true,
-    unneeded: 'Gantry has its own limits for reads of the tier.',
-    text: 'Whether RocketMQ caches messages of the tier.',
-  },
-  readAheadMessageCountThreshold: {
-    type: 'int',
-    default: 4096,
-    unneeded: 'Gantry has its own limits for reads of the tier.',
-    text: 'Most messages in one read of the tier.',
-  },
-  readAheadMessageSizeThreshold: {
-    type: 'int',
-    default: 16_777_216,
-    unneeded: 'Gantry has its own limits for reads of the tier.',
-    text: 'Most bytes in one read of the tier.',
-  },
-  readAheadCacheExpireDuration: {
-    type: 'long',
-    default: 15_000,
-    unneeded: 'Gantry has its own limits for reads of the tier.',
-    text: 'How long RocketMQ caches a message of the tier.',
-  },
-  readAheadCacheSizeThresholdRate: {
-    type: 'double',
-    default: 0.3,
-    unneeded: 'Gantry has its own limits for reads of the tier.',
-    text: 'Share of the heap for that cache.',
-  },
-  objectStoreEndpoint: {
-    type: 'text',
-    default: '',
-    unneeded: 'No provider of RocketMQ reads it.',
-    text: 'Address of an object store for the tier.',
-  },
-  objectStoreBucket: {
-    type: 'text',
-    default: '',
-    unneeded: 'No provider of RocketMQ reads it.',
-    text: 'Bucket for the tier.',
-  },
-  objectStoreAccessKey: {
-    type: 'text',
-    default: '',
-    secret: true,
-    unneeded: 'No provider of RocketMQ reads it.',
-    text: 'Access key for that bucket.',
-  },
-  objectStoreSecretKey: {
-    type: 'text',
-    default: '',
-    secret: true,
-    unneeded: 'No provider of RocketMQ reads it.',
-    text: 'Secret key for that bucket.',
-  },
 } as const;
+
+export const JAVA_ONLY_TIER: JavaOnlyRows = {
+  ...because('Gantry only reads the tier.', {
+    tieredStoreCommitLogMaxSize: { type: 'long', default: 1_073_741_824, text: 'Largest file of records in the tier.' },
+    tieredStoreConsumeQueueMaxSize: { type: 'long', default: 104_857_600, text: 'Largest file of units in the tier.' },
+    commitLogRollingInterval: { type: 'int', default: 24, text: 'Hours after which RocketMQ ends a file of the tier.' },
+    commitLogRollingMinimumSize: {
+      type: 'int',
+      default: 16_777_216,
+      text: 'Bytes that such a file must have by then.',
+    },
+    tieredStoreGroupCommit: {
+      type: 'bool',
+      default: true,
+      text: 'Whether RocketMQ collects messages before it uploads them.',
+    },
+    tieredStoreGroupCommitTimeout: { type: 'int', default: 30_000, text: 'How long RocketMQ collects them.' },
+    tieredStoreGroupCommitCount: { type: 'int', default: 4096, text: 'Most messages in one upload.' },
+    tieredStoreGroupCommitSize: { type: 'int', default: 4_194_304, text: 'Most bytes in one upload.' },
+    tieredStoreMaxGroupCommitCount: { type: 'int', default: 10_000, text: 'Most pieces that wait for one file.' },
+    tieredStoreMaxPendingLimit: {
+      type: 'int',
+      default: 10_000,
+      text: 'Limits the queues that RocketMQ uploads at a time.',
+    },
+    tieredStoreDeleteFileInterval: {
+      type: 'long',
+      default: 3_600_000,
+      text: 'How often RocketMQ removes expired files of the tier.',
+    },
+    tieredStoreIndexFileMaxIndexNum: {
+      type: 'int',
+      default: 20_000_000,
+      text: 'Most keys in an index file of the tier.',
+    },
+  }),
+  ...because('Gantry has its own limits for reads of the tier.', {
+    readAheadCacheEnable: { type: 'bool', default: true, text: 'Whether RocketMQ caches messages of the tier.' },
+    readAheadMessageCountThreshold: { type: 'int', default: 4096, text: 'Most messages in one read of the tier.' },
+    readAheadMessageSizeThreshold: { type: 'int', default: 16_777_216, text: 'Most bytes in one read of the tier.' },
+    readAheadCacheExpireDuration: {
+      type: 'long',
+      default: 15_000,
+      text: 'How long RocketMQ caches a message of the tier.',
+    },
+    readAheadCacheSizeThresholdRate: { type: 'double', default: 0.3, text: 'Share of the heap for that cache.' },
+  }),
+  ...because('No provider of RocketMQ reads it.', {
+    objectStoreEndpoint: { type: 'text', default: '', text: 'Address of an object store for the tier.' },
+    objectStoreBucket: { type: 'text', default: '', text: 'Bucket for the tier.' },
+    objectStoreAccessKey: { type: 'text', default: '', secret: true, text: 'Access key for that bucket.' },
+    objectStoreSecretKey: { type: 'text', default: '', secret: true, text: 'Secret key for that bucket.' },
+  }),
+};

@@ -2,6 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
+import { isJsonObject } from '../../common/index.ts';
 import { Input, Refusal } from './input.ts';
 
 export const SAFE_HEADERS = {
@@ -46,7 +47,6 @@ export async function readJson(request: IncomingMessage, maxBytes: number): Prom
     .toArray()
     .then((chunks) => JSON.parse(Buffer.concat(chunks).toString()))
     .catch(() => null);
-  if (json === null || typeof json !== 'object' || Array.isArray(json))
-    throw new Refusal(400, 'The request must be a JSON object.');
+  if (!isJsonObject(json)) throw new Refusal(400, 'The request must be a JSON object.');
   return new Input(Object.entries(json));
 }

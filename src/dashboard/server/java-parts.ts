@@ -3,6 +3,7 @@
 // and no group's offset moves.
 
 import { askForTrace } from '../../client/index.ts';
+import { getOrCreate } from '../../common/index.ts';
 import { decodeMessages, PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
@@ -66,10 +67,8 @@ async function topic({ address, requests }: JavaBroker, name: string, visitor: V
 /** Returns a `Shelf` for one request of the page. It asks only once for the queues of a topic. */
 function shelfAt({ address, copies, requests }: JavaBroker): Shelf {
   const ranges = new Map<string, Promise<QueueRange[]>>();
-  const queuesOf = (topic: string): Promise<QueueRange[]> => {
-    if (!ranges.has(topic)) ranges.set(topic, requests.queuesAt(address, topic));
-    return ranges.get(topic)!;
-  };
+  const queuesOf = (topic: string): Promise<QueueRange[]> =>
+    getOrCreate(ranges, topic, () => requests.queuesAt(address, topic));
   return {
     async endsOf(topic) {
       const queues = await queuesOf(topic);

@@ -2,6 +2,7 @@
 // store of a broker in this process, and java-parts.ts implements it with requests to a Java broker.
 
 import { type BrokerContext, isRecall, Search } from '../../broker/index.ts';
+import { nextTurn } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import type { Place } from '../api.ts';
 import { type Input, Refusal } from './input.ts';
@@ -37,7 +38,7 @@ export function shelfOf(context: BrokerContext): Shelf {
     },
     async readFrom(place) {
       // A page reads many messages, so yield to the event loop before each one to let the broker serve its clients.
-      await new Promise<void>((resolve) => clock.soon(resolve));
+      await nextTurn(clock);
       return readFrom(store, place);
     },
     offsetAt: async (topic, queue, time) => store.offsetInQueueByTime(topic, queue, time, 'LOWER'),

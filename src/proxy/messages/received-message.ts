@@ -3,8 +3,7 @@
 
 import { hash } from 'node:crypto';
 import { indexOfByte } from '../../common/index.ts';
-import type { StoredMessage } from '../../message/index.ts';
-import { typeOfBits } from '../../message/index.ts';
+import { type StoredMessage, typeOfBits } from '../../message/index.ts';
 import { codecOf } from '../protocol/codec.ts';
 import { DigestType, Encoding, MessageType } from '../protocol/codes.ts';
 import { Text } from '../protocol/text.ts';

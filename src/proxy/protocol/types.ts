@@ -75,17 +75,6 @@ export interface QueryAssignmentResponse extends StatusResponse {
   assignments?: ReadonlyArray<{ messageQueue: MessageQueue }>;
 }
 
-export interface SendResultEntry {
-  status: Status;
-  messageId?: string;
-  transactionId?: string;
-  offset?: number;
-  recallHandle?: string;
-}
-export interface SendMessageResponse {
-  status: Status;
-  entries?: readonly SendResultEntry[];
-}
 export interface EndTransactionRequest {
   topic: Resource | null;
   messageId: string;
@@ -109,19 +98,10 @@ export interface ReceiveMessageRequest extends GetOffsetRequest {
   longPollingTimeout: Duration | null;
   attemptId: string | null;
 }
-export interface ReceiveMessageResponse {
-  status?: Status;
-  message?: Message;
-  deliveryTimestamp?: Timestamp;
-}
 export interface AckMessageEntry {
   messageId: string;
   receiptHandle: string;
   liteTopic: string | null;
-}
-export interface AckMessageResponse {
-  status: Status;
-  entries?: ReadonlyArray<{ messageId: string; receiptHandle: string; status: Status }>;
 }
 export interface ForwardMessageToDeadLetterQueueRequest extends AckMessageEntry {
   group: Resource | null;
@@ -140,11 +120,6 @@ export interface PullMessageRequest extends GetOffsetRequest {
   batchSize: number;
   filterExpression: FilterExpression | null;
   longPollingTimeout: Duration | null;
-}
-export interface PullMessageResponse {
-  status?: Status;
-  message?: Message;
-  nextOffset?: number;
 }
 export interface UpdateOffsetRequest extends GetOffsetRequest {
   offset: number;

@@ -19,8 +19,7 @@ import {
   WorkQueue,
 } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, syncFolder } from '../../io/index.ts';
-import type { GetRequest, GetResult } from '../read/get.ts';
-import { GetMessageStatus } from '../read/get.ts';
+import { GetMessageStatus, type GetRequest, type GetResult } from '../read/get.ts';
 import { emptyResult } from '../read/result-records.ts';
 import { answer } from '../read/select-rules.ts';
 import type { Removal, RetentionFloor } from '../retention/removal.ts';

@@ -8,7 +8,7 @@
 // A source answers with a promise, but `select` must answer synchronously or be repeated. So the answer is kept until
 // the end of the turn in which it arrives, and the repeated call finds it there.
 
-import { errorText, GantryError, guarded, javaHashUtf8, queueOffset, viewOf } from '../../common/index.ts';
+import { errorText, GantryError, guarded, javaHashUtf8, pause, queueOffset, viewOf } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { storeTimeIn } from '../consume-queue/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
@@ -100,7 +100,7 @@ export class OlderReads {
   /** Resolves when a source may fetch this many bytes, which count against `gantryColdReadBytesPerSecond`. */
   async pace(bytes: number): Promise<void> {
     const ms = this.#deps.reads.charge(bytes);
-    if (ms > 0) await new Promise<void>((resolve) => this.#deps.clock.after(ms, resolve));
+    if (ms > 0) await pause(this.#deps.clock, ms);
   }
 
   /** Returns the first offset of a queue that can be read. */

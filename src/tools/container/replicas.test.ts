@@ -7,7 +7,7 @@ import { silentLogger } from '../../common/index.ts';
 import { until } from '../../common/until.test.support.ts';
 import { RawClient } from '../../proxy/grpc-client.test.support.ts';
 import { Code } from '../../proxy/protocol/codes.ts';
-import type { SendMessageResponse } from '../../proxy/protocol/types.ts';
+import type { SendMessageResponse } from '../../proxy/protocol/responses.test.support.ts';
 import { base, Run } from '../run.test.support.ts';
 
 interface Ready {

@@ -8,7 +8,7 @@ import { Producer } from '../../../src/client/index.ts';
 import { silentLogger } from '../../../src/common/index.ts';
 import { RawClient } from '../../../src/proxy/grpc-client.test.support.ts';
 import { Code } from '../../../src/proxy/protocol/codes.ts';
-import type { SendMessageResponse } from '../../../src/proxy/protocol/types.ts';
+import type { SendMessageResponse } from '../../../src/proxy/protocol/responses.test.support.ts';
 import { Child } from '../child.ts';
 import { GANTRY_ENTRY } from '../gantry-system.ts';
 import type { Env, Suite } from '../runner.ts';

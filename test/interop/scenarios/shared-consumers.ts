@@ -5,7 +5,7 @@ import { AdminClient } from '../../../src/client/index.ts';
 import { heartbeatBody } from '../../../src/proxy/brokers/heartbeat.ts';
 import { RawClient } from '../../../src/proxy/grpc-client.test.support.ts';
 import { ClientType, Code, FilterType } from '../../../src/proxy/protocol/codes.ts';
-import type { ReceiveMessageResponse } from '../../../src/proxy/protocol/types.ts';
+import type { ReceiveMessageResponse } from '../../../src/proxy/protocol/responses.test.support.ts';
 import { RequestCode } from '../../../src/remoting/index.ts';
 import { portOf } from '../ports.ts';
 import { call, RawConnection } from '../probe.ts';

@@ -1,8 +1,7 @@
 // Warns of gantryBucket values that let a broker start, but give less protection than its operator may expect.
 
 import { resolve, sep } from 'node:path';
-import type { Logger } from '../../../common/index.ts';
-import { raiseFinding } from '../../../common/index.ts';
+import { type Logger, raiseFinding } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerBackup } from './broker-backup.ts';

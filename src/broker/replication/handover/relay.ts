@@ -5,8 +5,7 @@
 // A request is forwarded inside GANTRY_FORWARD, which this broker signs with its own key. The client's permissions have
 // been checked here by then. forwarded.ts is the other end.
 
-import type { Clock } from '../../../common/index.ts';
-import { errorText, GantryError } from '../../../common/index.ts';
+import { type Clock, errorText, GantryError } from '../../../common/index.ts';
 import {
   type Channel,
   type ExtFields,

@@ -1,8 +1,7 @@
 // The services that write messages by themselves: delay levels, timer, transaction checks and the return of popped
 // messages. Only one broker of a group may run them. RocketMQ calls this changeSpecialServiceStatus.
 
-import type { Logger } from '../../../common/index.ts';
-import { errorText } from '../../../common/index.ts';
+import { errorText, type Logger } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { DutySet } from '../../../replication/index.ts';
 import type { MessageStore } from '../../../store/index.ts';

@@ -1,7 +1,6 @@
 // Sends a message from an acting master to the master of another broker group. RocketMQ calls this EscapeBridge.
 
-import type { Clock } from '../../../common/index.ts';
-import { GantryError, type JsonObject, javaStringHash } from '../../../common/index.ts';
+import { type Clock, GantryError, type JsonObject, javaStringHash } from '../../../common/index.ts';
 import {
   normalTopicOf,
   PropertyName,
