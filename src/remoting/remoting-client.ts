@@ -2,7 +2,7 @@
 // handlers.
 
 import type { Socket } from 'node:net';
-import { type BaseDependencies, type Clock, GantryError } from '../common/index.ts';
+import { type Clock, GantryError, type Logger } from '../common/index.ts';
 import { splitAddress } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ResponseCode, SerializeType } from './codes.ts';
@@ -17,7 +17,9 @@ import { failureText } from './tls-failures.ts';
 import type { Channel, ExtFields, RemotingResponse, RequestHandler } from './types.ts';
 
 /** The options of a RemotingClient. */
-export interface RemotingClientOptions extends BaseDependencies {
+export interface RemotingClientOptions {
+  clock: Clock;
+  logger: Logger;
   /** An attempt to connect fails after this many ms. The default is 3000. */
   connectTimeoutMs?: number;
   /** How the headers of our requests are encoded. The default is JSON. */

@@ -5,7 +5,7 @@
 // 'data' event.
 
 import { type Server, Socket } from 'node:net';
-import { type BaseDependencies, type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
+import { type Clock, errorText, GantryError, type Logger } from '../common/index.ts';
 import { addressText, plainIp } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ConnectionHub, type ConnectionLimits } from './connection-hub.ts';
@@ -21,7 +21,9 @@ import type { Channel, RequestGate, RequestGuard, RequestHandler, Traffic } from
 import { UnsupportedCodes } from './unsupported-codes.ts';
 
 /** The options of a RemotingServer. */
-export interface RemotingServerOptions extends BaseDependencies {
+export interface RemotingServerOptions {
+  clock: Clock;
+  logger: Logger;
   /** How sockets are read. The default is `onread` on Node, and `data` on other runtimes. */
   reading?: 'onread' | 'data';
   /** Replaces some of the DEFAULT_LIMITS. */

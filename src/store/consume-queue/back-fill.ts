@@ -6,7 +6,6 @@
 // once, the copy moves a window over it. For each window, every queue copies the units whose records are inside it.
 
 import {
-  type BaseDependencies,
   type Clock,
   errorText,
   GantryError,
@@ -39,7 +38,9 @@ export interface FillProgress {
   isComplete: boolean;
 }
 
-export interface FillDependencies extends BaseDependencies {
+export interface FillDependencies {
+  clock: Clock;
+  logger: Logger;
   log: CommitLog;
   askFlush: () => void;
 }
