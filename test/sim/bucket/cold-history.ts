@@ -127,6 +127,9 @@ class ColdHistory {
     if (this.#processes.some(({ disk, claims }) => disk !== leading && claims.has(newestWriter)))
       this.#loseUnsaved(leading, (frame) => this.#dropped.has(frame));
     if (this.#broken !== undefined) throw this.#broken;
+    // Readers would not notice, since the topics are then repacked. But a restore needs the log.
+    const expiredMs = this.#master.uploader.manifest?.expiredMs ?? 0;
+    assert.ok(expiredMs <= this.#clock.now() - RESERVED_HOURS * HOUR_MS, 'the log expires before its time');
     assert.ok(this.#objects.reused === undefined, `the name ${this.#objects.reused} is used for two sections`);
     assert.ok(this.#objects.replaced === undefined, `${this.#objects.replaced} was replaced`);
   }

@@ -95,7 +95,13 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   coldFault('an id does not find a repacked message', LOOK_UPS, 'position >= catalog.log.from', 'true'),
   coldFault('a key does not find a repacked message', LOOK_UPS, '[catalog.log, packs]', '[catalog.log]'),
   coldFault('a key finds messages of a deleted topic', LOOK_UPS, 'unit >= first && unit < first + count', 'true'),
-  coldFault('a reader skips while the bucket is empty', VIEW, 'mayBeOurs || (hasHadBackup && lacksFiles)', 'false'),
+  coldFault(
+    'a reader skips while the bucket is empty',
+    VIEW,
+    'mayBeOurs || (hasHadBackup && lacksFiles)',
+    'false',
+    101,
+  ),
   coldFault(
     'a rebuilt section forgets where its queues were',
     'bucket/cold/rebuild.js',
