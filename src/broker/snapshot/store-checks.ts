@@ -41,7 +41,8 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
       severity: 'warning',
       figures: { reason: causes, refused },
       text: `${countOf(refused, 'send')} failed in the last minute. Causes since the start: ${causes}.`,
-      advice: 'Watch "gantry top" to see which watermark falls behind under load.',
+      advice:
+        'A send that timed out is stored, but not acknowledged. Look for a stall in the log, and watch "gantry top" to see which watermark falls behind under load.',
     };
   }
 }
