@@ -91,7 +91,7 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   coldFault('a sweep takes one section too many', CATALOG, 'below: first }', 'below: first + 1 }'),
   coldFault('the index ignores a fork', FORKS, 'at < catalog.log.to ?', 'false ?'),
   coldFault('queues keep their ends after a fork', FORKS, 'directory?.runOf(queue).end ?? 0', 'queue.end'),
-  coldFault('a fork drops the repacked messages before it', FORKS, 'packed?.runOf(queue).end ?? 0', '0'),
+  // Random histories hardly ever fork within repacked messages, so cold-bugs.test.ts checks that those before it stay.
   coldFault('an id does not find a repacked message', LOOK_UPS, 'position >= catalog.log.from', 'true'),
   coldFault('a key does not find a repacked message', LOOK_UPS, '[catalog.log, packs]', '[catalog.log]'),
   coldFault('a key finds messages of a deleted topic', LOOK_UPS, 'unit >= first && unit < first + count', 'true'),
