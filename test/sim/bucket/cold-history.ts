@@ -50,7 +50,7 @@ class ColdHistory {
   #master: ColdBroker;
   /** The frames that an elected master has lacked. A later election may have brought them back. */
   readonly #dropped = new Set<Frame>();
-  /** Whether an elected master has lacked the deletion of a topic. */
+  /** Whether the master has lacked a deletion of a topic that its predecessor made, before the election or after it. */
   #hasUndoneDeletion = false;
   /** The furthest that any log has reached, even if it was cut since. */
   #highestEnd = 0;
@@ -194,6 +194,7 @@ class ColdHistory {
   /** The next send creates the topic again. A store syncs its log before it notes a deletion. */
   #deleteTopic(disk: Disk, topic: string): void {
     this.#totals.deletions++;
+    this.#hasUndoneDeletion ||= disk !== this.#master.disk;
     this.#model.lose(disk.messagesOf(topic));
     disk.flushed = disk.end;
     disk.deletions = [...disk.deletions, { topic, at: disk.end }];
