@@ -9,7 +9,7 @@ const options = { skip: process.platform !== 'linux' && 'the scripts are for Lin
 const read = (path: string): string => readFileSync(path, 'utf8');
 
 /** The scripts of package.json that build, measure or combine others. `npm test` is not started by `npm run`. */
-const NO_CHECKS = /^(build.*|prepare|prestart|start|format|parser|conf|bench.*|soak|ok|test|test:watch)$/;
+const NO_CHECKS = /^(build.*|prepare|prestart|start|format|parser|conf|release|bench.*|soak|ok|test|test:watch)$/;
 
 /** Runs these lines as a CI script, and returns its summary without the times. */
 function summaryOf(...lines: string[]): { status: number | null; summary: string[] } {

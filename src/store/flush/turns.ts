@@ -13,7 +13,7 @@ import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { ReplicaState } from '../commit-log/replica-state.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
-import type { LogParts } from '../log-parts.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import type { MessageAppender, StageTimes } from '../put/index.ts';
 import type { AckQueue } from './ack-queue.ts';
 import type { DerivedFlush } from './derived-flush.ts';

@@ -28,8 +28,8 @@ import {
   type QueueKinds,
   type QueueStore,
 } from '../consume-queue/index.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import { furtherPlaces } from '../dispatch/multi-dispatch.ts';
-import type { LogParts } from '../log-parts.ts';
 import type { Chunk } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { BatchEncoder } from './batch-encoder.ts';

@@ -28,8 +28,8 @@ import {
   unitOffset,
   unitSize,
 } from '../consume-queue/index.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import type { IndexService, IndexType } from '../index-file/index.ts';
-import type { LogParts } from '../log-parts.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { TimeSurvey } from '../time-order/index.ts';

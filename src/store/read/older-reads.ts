@@ -11,8 +11,8 @@
 import { errorText, GantryError, guarded, javaHashUtf8, pause, queueOffset, viewOf } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { storeTimeIn } from '../consume-queue/index.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
-import type { LogParts } from '../log-parts.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { ReadLane, Ready } from '../segment/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere, type TagFilter } from './get.ts';

@@ -13,6 +13,7 @@ test('a replica gets nothing that was cut while it was read', () => {
       fileSize: 4096,
       cuts: 0,
       chunkAt: () => undefined,
+      pages: { noteRead() {} },
       reads: {
         read: (_offset: number, _length: number, _target: Uint8Array, done: typeof end) => {
           end = done;

@@ -11,8 +11,8 @@ import { errorText, GantryError, reportBroken, SeldomWarning, type Timer, unless
 import type { DiskDependencies } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import type { IndexService } from '../index-file/index.ts';
-import type { LogParts } from '../log-parts.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import { bytesAt } from '../scan/resync.ts';

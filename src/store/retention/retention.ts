@@ -16,10 +16,10 @@ import { assert, errorText, GantryError, nextTurn, reportBroken, SeldomWarning }
 import type { FileSystem } from '../../io/index.ts';
 import type { ConsumeQueue, QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
 import { type DiskGuard, DiskLevel } from '../flush/disk-guard.ts';
 import type { IndexService } from '../index-file/index.ts';
-import type { LogParts } from '../log-parts.ts';
 import type { OlderReads } from '../read/older-reads.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';

@@ -31,7 +31,7 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['changes of members overlap', NODE, 'this.log.membership().index > this.log.commit', 'false'],
   ['several members change at once', NODE, '.length > 1', '.length > 9'],
   ['the log is not synced', FILE, 'this.#file.sync(done)', 'this.#fs.syncDirectoryLater(this.#folder, done)'],
-  ['the name of a new log is not synced', 'io/whole-file.js', 'fs.syncDirectory(parentOf(path));', ''],
+  ['the name of a new log is not synced', 'io/whole-file.js', '.tmp`, path);', '.tmp`, path); return;'],
 ];
 
 export const RAFT_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace, from = 0]) => ({

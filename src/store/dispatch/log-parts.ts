@@ -1,9 +1,9 @@
 // Most parts of a running store work with the log, its queues and the settings. Each adds what else it uses.
 
-import type { BaseDependencies } from '../common/index.ts';
-import type { CommitLog } from './commit-log/commit-log.ts';
-import type { QueueKinds } from './consume-queue/index.ts';
-import type { MessageStoreConfig } from './store-config.ts';
+import type { BaseDependencies } from '../../common/index.ts';
+import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { QueueKinds } from '../consume-queue/index.ts';
+import type { MessageStoreConfig } from '../store-config.ts';
 
 export interface LogParts extends BaseDependencies {
   readonly config: MessageStoreConfig;
