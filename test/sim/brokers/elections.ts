@@ -34,6 +34,16 @@ type Variant = (typeof VARIANTS)[number];
 const FAULTS = 12;
 const OFFER_MS = 150;
 const MAX_HISTORY_MS = 600_000;
+/** Most faults outlast these limits, and a send may still wait when its slave leaves the sync state set. */
+const IMPATIENT = {
+  brokerHeartbeatInterval: '150',
+  controllerHeartBeatTimeoutMills: '500',
+  syncBrokerMetadataPeriod: '300',
+  haSendHeartbeatInterval: '200',
+  haHousekeepingInterval: '700',
+  haMaxTimeSlaveNotCatchup: '400',
+  checkSyncStateSetPeriod: '200',
+};
 
 /** @throws if a promise is broken. */
 export async function runElectionsHistory(seed: number, trace?: Trace): Promise<Record<string, number>> {
@@ -57,6 +67,7 @@ function drawVariant(variant: Variant, random: Random): SetUp {
   const isAsync = variant === 'loose' || (variant === 'fixed' && random.int(2) === 0);
   const segments = random.int(8);
   const broker = {
+    ...IMPATIENT,
     flushDiskType: isAsync ? 'ASYNC_FLUSH' : 'SYNC_FLUSH',
     gantryDamagedRecord: variant === 'lying' ? 'cut' : 'refuse',
     gantrySegments: variant !== 'lying' && segments === 0 ? 'mapped' : 'buffered',
