@@ -9,8 +9,8 @@ const FOOTNOTE = /^\[\^([\w-]+)\]: (.*)/gm;
 const footnotes = new Map(Array.from(page.matchAll(FOOTNOTE), ([, name, text]) => [name!, text!]));
 const body = page.replace(FOOTNOTE, '');
 
-/** These footnotes describe open faults, and say that no test reproduces them. */
-const UNTESTED = ['java'];
+/** These footnotes describe an open fault or a known limit, and say that no test reproduces them. */
+const UNTESTED = ['java', 'members'];
 
 test('every item, every row, and every cell of the table of failures has a footnote', () => {
   const rows = matches(body, /^(\| .*)\n(?!\|-)/gm);
