@@ -4,7 +4,7 @@ const PAGE = 'docs/operate/runbooks.md';
 
 /** The ids of findings, by the anchor of their runbook. test/reference.test.ts checks that none is missing. */
 export const RUNBOOKS: Readonly<Record<string, string>> = {
-  'disk-full': 'disk-nearly-full log-folder files-not-deleted',
+  'disk-full': 'disk-nearly-full log-folder files-not-deleted retention-shortened',
   'sends-refused': 'sends-refused replicas-missing draining',
   'slow-broker': 'slow-sync dispatch-behind cold-reads key-strangers long-restart pops-too-late',
   'broker-down': 'member-missing no-report group-stopped not-stopped rocksdb',
@@ -26,7 +26,7 @@ export const RUNBOOKS: Readonly<Record<string, string>> = {
   'stuck-transactions': 'hanging-transactions transaction-contradicted',
   'backup-failing': `backup-failing backup-behind backup-refused backup-in-store backup-gap backup-damaged
     half-restored`,
-  'cold-tier-failing': `cold-read-failed cold-tier-failing retention-shortened topic-not-kept java-tier
+  'cold-tier-failing': `cold-read-failed cold-tier-failing topic-not-kept java-tier
     java-tier-unreadable java-tier-damaged`,
   'unprotected-access': 'open-to-all replica-port-open unsigned-changes store-readable-by-others',
 };
