@@ -144,7 +144,8 @@ export class RuntimeConfig {
     );
     settings.apply(later);
     if (remark !== undefined) logger.warn(`settings: ${remark}`, values);
-    return plan;
+    if (settings.file?.isShared !== true) return plan;
+    return { ...plan, remark: remark ?? `several brokers share ${settings.file.path}, so make the change there too` };
   }
 
   /**

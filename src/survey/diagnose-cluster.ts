@@ -118,7 +118,7 @@ function silentMember({ controllers, nameServers }: Survey, member: MemberState,
       severity: 'error',
       figures: { reason },
       text: `The broker gives no report: ${reason}.`,
-      advice: `If it refuses you, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. If it takes no connection, set its ${SET_ADDRESS}`,
+      advice: `If it takes connections but does not answer, it hangs: run "gantry profile" on its machine. If it refuses you, set ROCKETMQ_ACCESS_KEY and ROCKETMQ_SECRET_KEY. If it takes no connection, set its ${SET_ADDRESS}`,
     };
   }
   return {

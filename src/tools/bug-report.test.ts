@@ -25,7 +25,8 @@ test('a report has versions, settings, findings and the end of the log, and no s
   writeFileSync(`${base}/broker.conf`, `${settings.join('\n')}\nbindAddress=127.0.0.1\nbrokerIP1=127.0.0.1\n`);
   const { run, namesrv } = await startServer(`${base}/store`, '-c', 'broker.conf', '--host', '127.0.0.1');
   await succeed(['produce', 'T', 'body of the message', '-n', namesrv]);
-  const leaks = 'hunter2 from-env https://me:in-a-url@host {"secretKey":"in-a-line"} password=in-a-line';
+  const leaks =
+    'hunter2 from-env https://me:in-a-url@host {"secretKey":"in-a-line"} password=in-a-line (log in with in-a-line)';
   writeFileSync(`${base}/broker.log`, `${'an old line\n'.repeat(100_000)}${run.stderr}${leaks}\nthe last line\n`);
 
   const up = await report('-n', namesrv, '-c', 'broker.conf', '--log', 'broker.log');

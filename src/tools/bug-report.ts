@@ -16,9 +16,9 @@ const SECRET_SETTINGS = [...BROKER_TABLES, ...NAMESRV_TABLES, ...PROXY_TABLES].f
 );
 /** Covers settings that Gantry does not know, such as misspelt ones, and variables of the environment. */
 const SECRET_NAME = /passw|secret(?!sKeyFile)|credentials?$|token|access_?key/i;
-/** Matches a secret that follows its name in a text, and the password in a URL. */
+/** Matches a secret that follows its name in a text, the password in a URL, and the dashboard's in the banner. */
 const SECRET_IN_TEXT =
-  /(?<=(?:password|secret(?:_?access)?_?key|token|signature)\\?"?(?:=|: ?(?=\\?"))\\?"?)[^\s"\\&]+|(?<=:\/\/[^\s/:]*:)[^\s/]+(?=@)/gi;
+  /(?<=(?:password|secret(?:_?access)?_?key|token|signature)\\?"?(?:=|: ?(?=\\?"))\\?"?)[^\s"\\&]+|(?<=:\/\/[^\s/:]*:)[^\s/]+(?=@)|(?<=log in with )\S+(?=\))/gi;
 
 type Server = Pick<ControllerState, 'address' | 'error' | 'settings'>;
 

@@ -44,7 +44,7 @@ export async function warnOfShorterSetting(
   const settings = await cluster.settings(address);
   const [old, wanted] = [Number(settings.get(key)), Number(value)];
   const isBytes = key === 'gantryLocalReservedBytes';
-  if (isBytes ? !(wanted > 0 && wanted < (old || Infinity)) : !(wanted < old)) return;
+  if (isBytes ? !(wanted > 0 && wanted < (old || Infinity)) : !(wanted >= 0 && wanted < old)) return;
   // With a bucket, the settings of the disk only move messages there. Without one, the bucket's setting does nothing.
   if (Boolean(settings.get('gantryBucket')) !== (key === 'gantryBucketReservedHours')) return;
   const what = isBytes

@@ -108,3 +108,22 @@ test('a broker that cannot start fails the whole start, and what was new is take
     [],
   );
 });
+
+test('a change is said not to reach the shared file, and find prints what it can while a broker hangs', async () => {
+  fs.writeFileSync(`${base}/shared.conf`, 'fileReservedTime=72\n');
+  const { members, namesrvAddr, run } = await start('shared', '--brokers', '2', '-c', `${base}/shared.conf`);
+  const change = new Run(['config', 'set', 'fileReservedTime', '100', '-n', namesrvAddr]);
+  assert.equal(await change.end(), 0);
+  assert.match(change.stderr, /several brokers share \S+shared\.conf, so make the change there too/);
+  if (process.platform !== 'win32') {
+    await succeed(['topics', 'create', 'both', '-n', namesrvAddr]);
+    await succeed(['produce', 'both', '--keys', 'k', '-n', namesrvAddr], 'body\n'.repeat(32));
+    process.kill(members[1]!.pid, 'SIGSTOP');
+    const find = new Run(['find', 'both', 'k', '-n', namesrvAddr]);
+    const code = await find.end().finally(() => process.kill(members[1]!.pid, 'SIGCONT'));
+    assert.equal(code, 1);
+    assert.match(find.stdout, /body/);
+    assert.match(find.stderr, /did not answer/);
+  }
+  assert.equal(await run.stop(), 0);
+});

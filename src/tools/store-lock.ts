@@ -101,7 +101,7 @@ function locked(root: string, pid: number | undefined, doubt = ''): GantryError 
     pid === undefined || pid <= 0 ? 'another process' : pid === process.pid ? 'this process' : `process ${pid}`;
   return new GantryError(
     'STORE_LOCKED',
-    `the store ${root} is in use by ${who}; stop that broker, or choose another directory with --store${doubt}`,
+    `the store ${root} is in use by ${who}; stop that broker, or choose another directory${doubt}`,
   );
 }
 

@@ -16,7 +16,10 @@ export function addConsume(program: Command, ends: Ends): void {
     .usage('<topic> --group <group> [options]')
     .argument('<topic>', 'topic to read')
     .option('--group <group>', 'required: the consumer group, which continues where it stopped')
-    .option('--from-start', 'let a new group begin with the first message; otherwise it begins with the next')
+    .option(
+      '--from-start',
+      'let a new group begin with the first message; otherwise it begins with the next, unless the whole queue is recent',
+    )
     .option('--tags <expression>', 'only messages with these tags: "a || b"')
     .option('--count <n>', 'end after so many messages', wholeNumber)
     .option('--pop', 'take messages from any queue and acknowledge each (pop), instead of rebalancing the queues')

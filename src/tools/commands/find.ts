@@ -41,7 +41,15 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
   const { offset, queue } = options;
   if ((key === undefined) === (offset === undefined))
     throw new CommandFailure('give either a key or --offset; see --help', ExitCode.USAGE);
-  const queues = await cluster.queues(topic);
+  // A broker that fails does not hide what the others have. The command fails after it has printed that.
+  const failures: unknown[] = [];
+  const queues = await cluster.fromMasters((address) =>
+    cluster.queuesAt(address, topic).catch((error) => {
+      failures.push(error);
+      return [];
+    }),
+  );
+  if (queues.length === 0) throw failures[0] ?? new CommandFailure(`there is no topic ${topic}; see "gantry topics"`);
   const searches =
     offset === undefined
       ? grouped(queues, ({ address }) => address).map(([first]) => search(cluster, first, key!, options))
@@ -68,6 +76,7 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
     cluster.options.json,
     fates,
   );
+  if (failures.length > 0) throw failures[0];
 }
 
 /** A Java broker compares only hashes, so every result is checked here. */

@@ -66,6 +66,7 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
   const { messages, notes } = await cluster.admin.traceMessage(key, options.topic);
   const rows = await clientEvents(cluster, messages.length === 1 ? messages[0]!.msgId : key, options.traceTopic);
   for (const { brokerName, text } of notes) quietLogger.warn(safeText(`${brokerName}: ${text}`));
+  if (messages.length === 0) await warnOfMistakes(cluster, key, options.topic);
   if (cluster.options.json) {
     const fates = messages.map((one) => ({ event: 'fate', ...one }));
     return printJson([...rows, ...fates, ...notes.map((note) => ({ event: 'note', ...note }))]);
@@ -81,7 +82,15 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
     ]),
   );
   if (rows.length > 0) blocks.push(table(rows, COLUMNS));
-  print(blocks.join('\n\n') || 'No trace of this message.');
+  const doubt = notes.length > 0 ? ' That is not certain: see the notes above.' : '';
+  print(blocks.join('\n\n') || `No trace of this message.${doubt}`);
+}
+
+/** Names what may be wrong with a question that has found nothing. */
+async function warnOfMistakes(cluster: Cluster, key: string, topic: string | undefined): Promise<void> {
+  if (key.includes(' ')) quietLogger.warn('a space separates the keys of a message, so ask for one of the words');
+  if (/^(?=.*[a-f])[\da-f]{32,}$/.test(key)) quietLogger.warn('if this is a message id, write it in upper case');
+  if (topic !== undefined) await cluster.queues(topic).catch((error) => quietLogger.warn(safeText(failureLine(error))));
 }
 
 /** Returns what clients with enableMsgTrace have noted. */
