@@ -244,7 +244,7 @@ for (const [name, setUp] of [
     }
     const added = await start(2);
     const master = masterOf(members)!;
-    await group.until(() => adviceOf(master).includes('give up 1 message (T queue 0 offset 0)'));
+    await group.until(() => adviceOf(master).includes('discard 1 message (T queue 0 offset 0)'));
     assert.equal(stored(added), 0);
     const [setting] = /gantryDiscardDamage=\d+/.exec(adviceOf(master))!;
     await group.ask(master, RequestCode.UPDATE_BROKER_CONFIG, {}, setting);
