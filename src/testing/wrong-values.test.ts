@@ -305,6 +305,7 @@ test('the admin client outlives wrong values', async () => {
     updateConsumerOffset: ['G', queue, 0],
     viewMessage: [offsetMsgId, 'T'],
     queryMessage: ['T', 'k', query],
+    traceMessage: ['k', 'T'],
     queryMessageByUniqueKey: ['T', msgId, query],
     brokerRuntimeInfo: [broker.address],
   };
@@ -406,6 +407,7 @@ test('the test broker outlives wrong values', async (t) => {
     messages: ['T'],
     committedOffset: ['G', 'T', 0],
     lag: ['G', 'T'],
+    traceMessage: ['k', 'T'],
     advance: [1],
   };
   const clocks = [new testing.FakeClock(), new testing.TestClock()];
@@ -475,6 +477,8 @@ test('the test cluster outlives wrong values', async () => {
     committedOffset: ['G', 'T', 0, 'broker-a'],
     waitUntilReady: [{ timeoutMs: 1000 }],
   };
-  await tryAll(methods(cluster, good, 'publish messages lag waitUntilConsumed now advance heal stop'.split(' ')));
+  await tryAll(
+    methods(cluster, good, 'publish messages lag traceMessage waitUntilConsumed now advance heal stop'.split(' ')),
+  );
   assert.equal((await cluster.publish('T', 'good')).status, 'SEND_OK');
 });

@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { CommandFailure } from '../exit.ts';
+import { socketOf } from '../health/shared.ts';
 
 export interface OwnBroker {
   address: string;
@@ -36,6 +37,7 @@ export async function withOwnBroker<T>(use: (broker: OwnBroker) => Promise<T>): 
   const remove = (): void => {
     child.kill('SIGKILL');
     rmSync(store, { recursive: true, force: true, maxRetries: 5 });
+    if (child.pid !== undefined && process.platform !== 'win32') rmSync(socketOf(child.pid), { force: true });
   };
   // A second Ctrl-C exits immediately.
   process.once('exit', remove);

@@ -232,7 +232,7 @@ for (const [name, setUp] of [
     // A new DLedger group waits for all its members.
     const old = [await start(0), await start(1), ...(setUp === inLedger ? [await start(2)] : [])];
     for (let n = 0; n < 3; n++) await send(old);
-    await group.until(() => old.every((broker) => stored(broker) === 3));
+    await group.until(() => old.every((broker) => stored(broker) === 3 && !broker.internals.state.lacksSnapshot));
     // After a restart, the bytes are read from the disk.
     for (const broker of old.toReversed()) await broker.stop();
     const members = [await start(0, old[0]), await start(1, old[1])];
