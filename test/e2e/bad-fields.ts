@@ -365,6 +365,11 @@ export const UNKNOWN_TO_JAVA: typeof SOUND = {
   GANTRY_DRAIN: broker({ graceMs: ['i', '86400000'] }),
   GANTRY_GET_DRAIN: broker(),
   GANTRY_GET_HANDOVER: broker(),
+  GANTRY_TRACE_MESSAGE: broker({ key: ['t', 'k'] }),
+  GANTRY_GET_STATE_CHANGES: broker(),
+  GANTRY_GET_LOG_TAIL: broker(),
+  GANTRY_GET_LOG_RANGE: broker({ offset: ['l', '0'], length: ['l', '1'] }),
+  GANTRY_GET_COMPACTED: broker({ topic: TOPIC, queueId: QUEUE, offset: ['l', '0'], end: ['l', '1'] }),
 };
 
 /** No number; too long for 64 bits; nothing; beyond 32 bits. */
