@@ -135,3 +135,16 @@ for (const isOn of [false, true]) {
     assert.deepEqual(ha.syncStateSet!.members, isOn ? [1] : [1, 2]);
   });
 }
+
+test('a slave that is given the address of an earlier master keeps its newer messages', async () => {
+  const pair = new ElectedPair();
+  await pair.open(pair.master);
+  const slave = await pair.open(pair.slave);
+  await pair.send();
+  await pair.lead(slave, 2, 2);
+  await pair.send(1, pair.slave);
+  await pair.follow(slave, 3, 2, 'master');
+  await pair.time.pass(20_000);
+  assert.match(pair.slave.warnings.join(), /it is in epoch 1, and this log has messages of epoch 2/);
+  assert.equal(pair.slave.log().records.length, 2);
+});
