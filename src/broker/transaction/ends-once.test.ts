@@ -129,3 +129,14 @@ test('a stop whose last sync fails saves no position of ends that are not on dis
   await w.stop();
   assert.ok(offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0) <= 0);
 });
+
+test('a transaction stays open if the write of the copy for its check fails', async () => {
+  const w = await new World({}, { flushDiskType: 'SYNC_FLUSH' }).start();
+  await w.half('u1');
+  await w.pass(7000);
+  w.fs.fail({ operation: 'write', path: 'commitlog' });
+  await w.round();
+  assert.deepEqual(w.asked, []);
+  await w.round();
+  assert.deepEqual(w.asked, ['u1']);
+});

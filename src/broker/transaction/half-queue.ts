@@ -132,6 +132,12 @@ export class HalfQueue {
     this.#older.set(copy, offset);
   }
 
+  /** Undoes `renew`. The offset of the lost copy will be given to another half message. */
+  undoRenewal(offset: number): void {
+    this.#older.delete(this.#newer.get(offset) ?? -1);
+    this.#newer.delete(offset);
+  }
+
   /** Returns whether a half message has ended, and forgets it in that case. */
   take(offset: number): boolean {
     if (!this.ended.delete(offset)) return false;

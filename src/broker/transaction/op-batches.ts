@@ -77,6 +77,15 @@ export class OpBatches {
     else this.#wakeIn(gathered.lastWriteMs + config.transactionOpBatchInterval - clock.now());
   }
 
+  /** Undoes `add`, unless that end is in the log already. */
+  remove(queueId: number, offset: number): void {
+    const gathered = this.#queues.get(queueId);
+    const at = gathered?.offsets.lastIndexOf(offset) ?? -1;
+    if (gathered === undefined || at < 0) return;
+    gathered.offsets.splice(at, 1);
+    gathered.bytes -= digitsOf(offset) + SEPARATOR.length;
+  }
+
   /** Writes everything collected. Returns false if some of it could not be written. */
   flush(): boolean {
     this.#timer?.cancel();

@@ -23,7 +23,7 @@ import { assert, errorText, nextTurn } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
-import { GetMessageStatus, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
+import { GetMessageStatus, isStored, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
@@ -50,6 +50,8 @@ export interface CheckDependencies extends OpDependencies {
   /** Creates TRANS_CHECK_MAX_TIME_TOPIC. Returns false if it could not be saved. */
   readonly createParkTopic: () => boolean;
   readonly stopped: () => boolean;
+  /** Is called when a half message is open again that positions may already have passed. */
+  readonly reopened: () => void;
 }
 
 /** The counters since startup. */
@@ -223,9 +225,22 @@ export class TransactionCheck {
   }
 
   #giveUp(queue: HalfQueue, half: StoredMessage, why: string): void {
-    this.park(half, why);
+    const result = this.park(half, why);
     queue.forget(half.queueOffset);
     this.#deps.ops.add(queue.queueId, half.queueOffset);
+    if (result !== undefined) this.#reopenIfLost(queue, half.queueOffset, result);
+  }
+
+  /** A write that fails takes its records out of the log again. If a copy is among them, its original is open again. */
+  #reopenIfLost(queue: HalfQueue, offset: number, copy: PutResult): void {
+    const { ops, reopened, store } = this.#deps;
+    store.whenDurable(copy.wroteOffset + copy.wroteBytes, false, (status) => {
+      if (isStored(status)) return;
+      ops.remove(queue.queueId, offset);
+      queue.undoRenewal(offset);
+      queue.reopen(offset);
+      reopened();
+    });
   }
 
   verdictOn(half: StoredMessage, checks: number): Verdict {
@@ -326,15 +341,17 @@ export class TransactionCheck {
     queue.renew(half.queueOffset, result.queueOffset);
     // A copy with this property ends when its original does, so the original must not be recorded as ended.
     if (!(PropertyName.TRAN_PREPARED_QUEUE_OFFSET in properties)) this.#deps.ops.add(queue.queueId, half.queueOffset);
+    this.#reopenIfLost(queue, half.queueOffset, result);
     this.counts.renewed++;
     return { result, message };
   }
 
-  /** Moves a half message to the topic of those that are no longer checked. @throws NotNow */
-  park(half: StoredMessage, why: string): void {
+  /** Moves a half message to the topic of those that are no longer checked, if it fits there. @throws NotNow */
+  park(half: StoredMessage, why: string): PutResult | undefined {
     const { logger, metrics, createParkTopic } = this.#deps;
     if (!createParkTopic()) throw new NotNow(`${TRANS_CHECK_MAX_TIME_TOPIC} cannot be saved`);
-    if (this.#put(parked(half), half) === undefined) {
+    const result = this.#put(parked(half), half);
+    if (result === undefined) {
       logger.error(`${nameOf(half)} is given up: ${why}. It is too long for ${TRANS_CHECK_MAX_TIME_TOPIC}: set aside`);
       this.counts.setAside++;
     } else {
@@ -343,6 +360,7 @@ export class TransactionCheck {
     }
     const topic = half.properties.get(PropertyName.REAL_TOPIC);
     if (topic !== undefined) metrics.add(topic, -1);
+    return result;
   }
 
   /**

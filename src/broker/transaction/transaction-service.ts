@@ -110,6 +110,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
         return !topics.isUnsaved(TRANS_CHECK_MAX_TIME_TOPIC);
       },
       stopped: () => !this.#running,
+      reopened: () => {
+        this.#pending = undefined;
+        this.wake();
+      },
     });
     this.rows =
       store.rows && new RowTransactions({ config, store, clock, logger, storeHost }, store.rows.trans, this.#check);
