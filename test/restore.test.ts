@@ -17,7 +17,7 @@ import { type StartBrokerOptions, startBroker, type TestBroker } from '../src/te
 import { TestClock } from '../src/testing/test-clock.ts';
 
 const HOUR_MS = 3_600_000;
-/** Rounds run only when a test asks for one, and a restored broker does not wait for an answer of the old one. */
+/** Rounds run only when a test asks for one. A restored broker would wait as long for an answer of the old one. */
 const BUCKET = { gantryBucket: 'file:///bucket', gantryBucketMaxLagMillis: HOUR_MS };
 const deps = { clock: systemClock, random: systemRandom, logger: silentLogger };
 
@@ -101,7 +101,7 @@ async function goesOn(t: TestContext, { config, storeConfig }: StartBrokerOption
   assert.deepEqual((await checkStore(new StoreDirectory(disk, '/gantry/store'), { thorough: true })).faults, []);
   copyTree(first.disk!, disk, '/bucket');
   await first.stop();
-  const second = await startBroker({ ...options, disk });
+  const second = await startBroker({ ...options, config: { ...options.config, gantryBucketTakeOver: 1 }, disk });
   t.after(() => second.stop());
   await second.advance('12s');
   assert.deepEqual(await textsOf(second, 'later'), ['delay, done', 'timer, done']);

@@ -61,7 +61,7 @@ export class Fates implements Feature {
       topics: [TOPIC],
       retryTimesWhenSendFailed: 0,
       sendTimeoutMs: REQUEST_MS,
-      check: async ({ body }) => this.#outcomeOf(this.state.parcels.get(nameIn(body))),
+      check: async ({ body }) => this.#answerTo(this.state.parcels.get(nameIn(body))),
     });
     await this.#producer.start();
     // Members that leave and come back one by one are each alone for a moment.
@@ -176,6 +176,12 @@ export class Fates implements Feature {
   #outcomeOf(parcel: Parcel | undefined): LocalTransactionState {
     if (parcel?.isUndecided) return 'UNKNOW';
     return parcel?.kind === 'committed' ? 'COMMIT_MESSAGE' : 'ROLLBACK_MESSAGE';
+  }
+
+  /** The local transaction runs only after the half message is acknowledged. */
+  #answerTo(parcel: Parcel | undefined): LocalTransactionState {
+    if (parcel !== undefined && parcel.isStored === undefined) return 'UNKNOW';
+    return parcel?.isStored ? this.#outcomeOf(parcel) : 'ROLLBACK_MESSAGE';
   }
 
   async #send(): Promise<void> {

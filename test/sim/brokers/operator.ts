@@ -32,6 +32,8 @@ const HARMLESS = new Set([
   'consumers-behind',
   'queues-not-read',
   'hanging-transactions',
+  // The members of fate.ts may differ for days, and it checks which messages they skip.
+  'messages-skipped',
   'sends-refused',
   'slow-sync',
   'cold-reads',
