@@ -1,7 +1,7 @@
 // Keeps a consumer group as its connected clients describe it: its members and their subscriptions. The name is
 // RocketMQ's.
 
-import { type Logger, raiseFinding } from '../../common/index.ts';
+import { clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
 import { type SubscriptionData, type TagFilter, tagFilterOf } from '../../filter/index.ts';
 import { retryTopic } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
@@ -175,7 +175,11 @@ export class ConsumerGroupInfo {
 
   /** Removes a member, and its subscriptions with it. */
   forget(channel: Channel): void {
+    const clientId = this.channels.get(channel)?.clientId;
     this.channels.delete(channel);
+    // The last heartbeat on a client's broken connection can arrive after the first one on its new connection.
+    if (this.clientIds().filter((id) => id === clientId).length < 2)
+      clearFinding(this.#logger, 'client-id-shared', `${clientId}@${this.groupName}`);
     if (this.#members.delete(channel) && this.#members.size > 0) this.#collectSubscriptions();
   }
 

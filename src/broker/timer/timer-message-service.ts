@@ -16,7 +16,7 @@
 // RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
 // message waits. In RocketMQ a damaged message stops all others; here it is set aside, logged and counted.
 
-import { errorText, everyLive, GantryError, type JsonObject, SeldomWarning, type Timer } from '../../common/index.ts';
+import { errorText, everyLive, GantryError, type JsonObject, SeldomWarning, type Timer, waitFor } from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../store/index.ts';
@@ -39,6 +39,8 @@ import { RETRY_MS, type TimerDependencies, TimerState } from './timer-state.ts';
 
 /** This many ticks are searched for the next slot with messages. */
 const HORIZON_TICKS = 4096;
+/** A new copy waits at most this many ms for its wheel before it counts as in sync. */
+const ADOPTION_MS = 2000;
 
 /** The parts of a running timer. */
 interface Work extends SlotDependencies {
@@ -292,11 +294,12 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
-   * Takes over the progress of another broker of the group. It is called while this timer follows that broker.
+   * Takes over the progress of another broker of the group: all of it while this timer follows that broker, or what is
+   * further, which a master does before its timer starts.
    * @throws GantryError RESPONSE.
    */
   adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption): void {
-    if (this.#work?.state.running !== true) return;
+    if (this.#work === undefined || !(this.#work.state.running || what === 'further')) return;
     const { state, queue } = this.#work;
     const progress = decodeProgress(checkpoint);
     const readMs = state.tick(Math.min(progress.readMs, state.clock.now()));
@@ -311,6 +314,18 @@ export class TimerMessageService implements RetentionFloor {
     state.changed = true;
     queue.adopt(Math.min(progress.queueOffset, state.store.maxOffsetInQueue(TIMER_TOPIC, 0)), readMs);
     queue.noted(0);
+  }
+
+  /**
+   * Saves the progress that a new copy has adopted. Without it, a start after a crash would deliver all timed messages
+   * of the log again. A long queue is not waited for: the regular saves cover it.
+   */
+  async saveAdopted(): Promise<void> {
+    if (this.#work === undefined) return;
+    const { state, queue, saving } = this.#work;
+    const isCancelled = (): boolean => !state.running || !state.follows;
+    await waitFor(state.clock, () => queue.hasReadKnown, { limitMs: ADOPTION_MS, everyMs: 5, isCancelled });
+    if (!isCancelled()) await saving.saveNow();
   }
 
   /**

@@ -87,6 +87,11 @@ export class TimerQueue {
     return this.#held !== undefined;
   }
 
+  /** Whether the wheel has all messages that the master had read, as far as `adopt` has told. */
+  get hasReadKnown(): boolean {
+    return this.#state.queueOffset >= this.#knownOffset && !this.isHolding;
+  }
+
   /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
   noted(ms: number = LOOK_MS): void {
     if (this.#state.running && this.#timer === undefined && !this.#looking) this.#lookSoon(ms);

@@ -72,6 +72,16 @@ export class TimerSaving implements TimerProgress {
       });
   }
 
+  /** Saves the present progress. The first save notes it, and the second finds the CommitLog synced up to there. */
+  async saveNow(): Promise<void> {
+    await this.#flushing;
+    this.forgetPending();
+    this.begin();
+    await Promise.all([this.#flushing, this.#state.store.flushLog()]);
+    if (this.#state.running) this.begin();
+    await this.#flushing;
+  }
+
   /** Saves the exact progress, after all deliveries are on disk. `leave` first cleans up an interrupted slot. */
   async close(leave?: () => Promise<void>): Promise<void> {
     const state = this.#state;

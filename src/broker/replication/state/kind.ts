@@ -59,6 +59,8 @@ export interface StateKind {
   fetch?(peer: PeerBroker, seen: { version?: string }): Promise<Part | undefined>;
   /** The tables that save it. Without any, a change is durable when `adopt` or the request ends. */
   readonly tables?: readonly ConfigManager[];
+  /** Saves what a new copy has adopted, for a kind that has no tables and saves itself only now and then. */
+  saveSnapshot?(): Promise<void>;
   /** Its files in a backup. By default these are its tables. */
   files?(): Iterable<TableSource>;
 }

@@ -164,6 +164,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
       await this.journal.covered(pass.journal ?? this.journal.applied);
       if (!pass.isFirst || !this.lacksSnapshot) return;
       await this.registry.saved();
+      for (const kind of this.kinds) await kind.saveSnapshot?.();
       if (isWanted()) this.#setLacksSnapshot(false);
     });
   }

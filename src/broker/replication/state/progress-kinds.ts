@@ -140,6 +140,7 @@ function timerKind({ store, timer }: ProgressDependencies): StateKind {
     },
     adopt: (part) => take(part, 'all'),
     advance: (part) => take(part, 'further'),
+    saveSnapshot: () => timer.saveAdopted(),
     async fetch(peer) {
       const checkpoint = await peer.optional(RequestCode.GET_TIMER_CHECK_POINT);
       const metrics = checkpoint && (await peer.optional(RequestCode.GET_TIMER_METRICS));
