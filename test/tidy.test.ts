@@ -182,6 +182,20 @@ test('reserved names, the rule for names and the syntax of tags are spelt out on
   assert.deepEqual(linesWith(rule, /^src\/(protocol|common\/config|dashboard\/web)\//), []);
 });
 
+test("no service knows the broker's context, and only the assembly takes it whole", () => {
+  const context = 'src/broker/broker-context.ts';
+  const services = new Set([context]);
+  for (const service of services)
+    for (const imported of files.find(({ path }) => path === service)?.imports ?? []) {
+      assert.notEqual(imported, context, `${service} is a part of the context, and must not import it`);
+      services.add(imported);
+    }
+  assert.ok(services.size > 100);
+  // These join all parts, or report on all of them.
+  const whole = /^src\/(broker\/([\w-]+|register\/create-registration)\.ts|deprecated|dashboard|metrics|tools\/health)/;
+  assert.deepEqual(linesWith(/: BrokerContext\b(?!\[)/, whole), []);
+});
+
 test('time, randomness and the console are passed in', () => {
   assert.deepEqual(linesWith(BANNED, MAY_REACH), []);
 });

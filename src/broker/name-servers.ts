@@ -2,25 +2,16 @@
 // answers.
 
 import { GantryError } from '../common/index.ts';
+import { parseTopicRoute, servingAddress, type TopicRoute } from '../protocol/index.ts';
 import {
   type ExtFields,
+  type Invoke,
   type JsonObject,
   parseJson,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
 } from '../remoting/index.ts';
-import { readInteger, readList, readStringMap, readText } from './json-fields.ts';
-import { MAX_QUEUES, type TopicConfig } from './topic/topic-config.ts';
-
-/** Sends a request to `host:port`. Rejects with GantryError REMOTING_... */
-export type Invoke = (
-  address: string,
-  code: number,
-  ext: ExtFields,
-  body: Uint8Array | null,
-  timeoutMs: number,
-) => Promise<RemotingResponse>;
 
 export interface NameServers {
   readonly invoke: Invoke;
@@ -32,15 +23,16 @@ export interface NameServers {
 const ROUTE_TIMEOUT_MS = 3000;
 
 /**
- * Returns the TopicRouteData of a topic, or undefined if the first name server that answers has none. @throws
- * GantryError as `askNameServers`
+ * Returns the route of a topic, or undefined if the first name server that answers has none.
+ * @throws GantryError FRAME, and as `askNameServers`
  */
-export function topicRoute(
+export async function topicRoute(
   servers: NameServers,
   topic: string,
   timeoutMs: number = ROUTE_TIMEOUT_MS,
-): Promise<JsonObject | undefined> {
-  return askNameServers(servers, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic }, timeoutMs);
+): Promise<TopicRoute | undefined> {
+  const json = await askNameServers(servers, RequestCode.GET_ROUTEINFO_BY_TOPIC, { topic }, timeoutMs);
+  return json && parseTopicRoute(json);
 }
 
 /**
@@ -70,16 +62,10 @@ export async function askNameServers(
   throw failure;
 }
 
-/** Returns the names of the broker groups in a TopicRouteData. */
-export function brokerNames(route: JsonObject): string[] {
-  return ((readList(route, 'brokerDatas') ?? []) as JsonObject[]).flatMap((data) => readText(data, 'brokerName') ?? []);
-}
-
-/** Returns the addresses of the brokers of one name in a TopicRouteData, by id, the lowest first. */
-export function brokerAddresses(route: JsonObject, brokerName: string): Map<number, string> {
-  const groups = (readList(route, 'brokerDatas') ?? []) as JsonObject[];
-  const group = groups.find((data) => readText(data, 'brokerName') === brokerName) ?? {};
-  return new Map([...readStringMap(group, 'brokerAddrs')].map(([id, address]) => [Number(id), address]));
+/** Returns one address for each broker group in a route except `ownName`: the master's, or else a slave's. */
+export function otherBrokers(route: TopicRoute | undefined, ownName: string): string[] {
+  const others = route?.brokerDatas.filter(({ brokerName }) => brokerName !== ownName) ?? [];
+  return others.flatMap((broker) => servingAddress(broker) ?? []);
 }
 
 /** Creates the error for an unsuccessful response. */
@@ -87,19 +73,4 @@ export function refused({ code, remark }: RemotingResponse, who = ''): GantryErr
   return new GantryError('RESPONSE', `${who}code ${code}${remark ? `, ${remark}` : ''}`, {
     responseCode: ResponseCode.SYSTEM_ERROR,
   });
-}
-
-/** The queues that one broker group has of a topic. */
-export type RouteQueues = Pick<TopicConfig, 'perm' | 'readQueueNums' | 'writeQueueNums'> & {
-  readonly brokerName: string;
-};
-
-/** Returns the `queueDatas` of a route. Their counts are limited, because callers make an entry for each queue. */
-export function routeQueues(route: JsonObject): RouteQueues[] {
-  return ((readList(route, 'queueDatas') ?? []) as JsonObject[]).map((data) => ({
-    brokerName: readText(data, 'brokerName') ?? '',
-    perm: readInteger(data, 'perm') ?? 0,
-    readQueueNums: Math.min(MAX_QUEUES, readInteger(data, 'readQueueNums') ?? 0),
-    writeQueueNums: Math.min(MAX_QUEUES, readInteger(data, 'writeQueueNums') ?? 0),
-  }));
 }

@@ -1,7 +1,7 @@
 // Reads the backup only to see that it is intact: a file's pieces before the file leaves the disk, and everything else
 // slowly in the background. backup-repair.ts handles what they find.
 
-import { type BaseDependencies, errorText, type Random, reportBroken, type Timer, within } from '../common/index.ts';
+import { type BaseDependencies, errorText, type Random, Rounds, reportBroken, within } from '../common/index.ts';
 import type { MessageStore, Removal, RetentionFloor } from '../store/index.ts';
 import { type BackupRepair, checkPiece } from './backup-repair.ts';
 import { type Catalog, checkSection, sectionKeys } from './cold/index.ts';
@@ -105,8 +105,7 @@ export class RemovalCheck implements RetentionFloor {
  */
 export class Scrub {
   readonly #deps: BackupChecksDependencies;
-  #timer: Timer | undefined;
-  #isStopped = false;
+  readonly #rounds: Rounds;
   /** The scrub reads this many more objects before the next listing. */
   #readsLeft = 0;
   /** Where the next piece begins. It starts anywhere, so that frequent restarts don't check the same pieces only. */
@@ -115,25 +114,22 @@ export class Scrub {
   #sections: string[] = [];
 
   constructor(deps: BackupChecksDependencies) {
+    const perHour = (): number => deps.store.config.gantryBucketScrubRequestsPerHour;
+    let requests = 1;
+    const work = async (): Promise<void> => {
+      requests = perHour() === 0 ? 1 : await this.step();
+    };
+    const pauseMs = (): number => (requests * HOUR_MS) / (perHour() || 60);
     this.#deps = deps;
+    this.#rounds = new Rounds({ ...deps, failure: 'cannot scrub the bucket', work, pauseMs });
   }
 
   start(): void {
-    this.#rest(1);
+    this.#rounds.start();
   }
 
   stop(): void {
-    this.#isStopped = true;
-    this.#timer?.cancel();
-  }
-
-  #rest(requests: number): void {
-    const { clock, store } = this.#deps;
-    if (this.#isStopped) return;
-    this.#timer = clock.after((requests * HOUR_MS) / (store.config.gantryBucketScrubRequestsPerHour || 60), () => {
-      if (store.config.gantryBucketScrubRequestsPerHour === 0) this.#rest(1);
-      else void this.step().then((made) => this.#rest(made));
-    });
+    this.#rounds.stop();
   }
 
   /** Makes the next check, and returns about how many requests that took. It never rejects. */

@@ -2,13 +2,13 @@ export {
   AdminClient,
   type TopicSettings,
 } from './admin/admin-client.ts';
+export { AdminRequests, type QueueProgress, type QueueRange, TIMEOUT_MS } from './admin/admin-requests.ts';
 export { deadLetterCopy, replayDeadLetters } from './admin/dead-letters.ts';
 export { askForTrace, traceWith } from './admin/message-trace.ts';
 export { BrokerError } from './connection/client-errors.ts';
 export { ClientInstance } from './connection/client-instance.ts';
 export type { ClientOptions } from './connection/client-options.ts';
 export { clientSecurity, type SecurityOptions } from './connection/client-security.ts';
-export type { BrokerData, QueueData, TopicRoute } from './connection/route.ts';
 export type { ConsumeStatus, MessageListener } from './consumer/consume-service.ts';
 export { PullConsumer } from './consumer/pull-consumer.ts';
 export { PushConsumer, type PushConsumerOptions } from './consumer/push-consumer.ts';

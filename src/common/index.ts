@@ -55,6 +55,7 @@ export { nearestName } from './nearest.ts';
 export { type PhysicalOffset, physicalOffset, type QueueOffset, queueOffset } from './offsets.ts';
 export { setOwn } from './own-property.ts';
 export { type Random, SeededRandom, systemRandom } from './random.ts';
+export { Rounds } from './rounds.ts';
 export { withRunbook } from './runbooks.ts';
 export { SharedRun, WorkQueue } from './runs.ts';
 export { firstReached, firstReachedAsync } from './search.ts';

@@ -7,13 +7,7 @@ export {
   type Target,
   type TopicSettings,
 } from '../client/admin/admin-client.ts';
-export type {
-  ClusterInfo,
-  ConsumerConnection,
-  ConsumerProgress,
-  QueueProgress,
-  QueueStats,
-} from '../client/admin/admin-types.ts';
+export type { ConsumerConnection, ConsumerProgress, QueueProgress, QueueStats } from '../client/admin/admin-types.ts';
 export { deadLetterCopy, type ReplayOptions, replayDeadLetters } from '../client/admin/dead-letters.ts';
 export type { Abortable, AbortSignalLike } from '../client/connection/abort.ts';
 export { BrokerError } from '../client/connection/client-errors.ts';
@@ -21,7 +15,6 @@ export { ClientInstance } from '../client/connection/client-instance.ts';
 export type { ClientOptions } from '../client/connection/client-options.ts';
 export { clientSecurity, type SecurityOptions } from '../client/connection/client-security.ts';
 export type { ConsumeFromWhere, MessageModel } from '../client/connection/heartbeat.ts';
-export type { BrokerData, QueueData, TopicRoute } from '../client/connection/route.ts';
 export type { ConsumeContext, ConsumeStatus, MessageListener } from '../client/consumer/consume-service.ts';
 export type { OrderlyContext, OrderlyListener, OrderlyStatus } from '../client/consumer/orderly-service.ts';
 export type { PopLimits } from '../client/consumer/pop-service.ts';
@@ -65,4 +58,13 @@ export {
 export { allocateAveragely } from '../client/rebalance/allocate-averagely.ts';
 export { stderrLogger } from '../client/stderr-logger.ts';
 export { ErrorCode, GantryError, type Logger, silentLogger } from '../common/index.ts';
-export type { FateEvent, GroupFate, MessageFate, MessageTrace } from '../protocol/index.ts';
+export type {
+  BrokerData,
+  ClusterInfo,
+  FateEvent,
+  GroupFate,
+  MessageFate,
+  MessageTrace,
+  QueueData,
+  TopicRoute,
+} from '../protocol/index.ts';

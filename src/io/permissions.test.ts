@@ -48,7 +48,7 @@ test('a file that is restored from its backup copy, or copied to it, keeps the m
   file('lost.bak', 0o600);
   saveDurably(nodeFileSystem, `${base}/lost`, 'new');
   assert.equal(modeOf(`${base}/lost`), '600');
-  new StateFile(nodeFileSystem, file('vote', 0o600)).reserveSpace();
+  new StateFile(nodeFileSystem, file('vote', 0o600), 'if missing').reserveSpace();
   assert.equal(modeOf(`${base}/vote.bak`), '600');
 });
 

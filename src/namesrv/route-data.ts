@@ -79,9 +79,6 @@ export interface BrokerMemberGroup {
   cluster: string | undefined;
 }
 
-/** The broker id of a master. */
-export const MASTER_ID = 0;
-
 /** Returns whether two versions are the same in all fields. */
 export function sameDataVersion(a: DataVersion, b: DataVersion): boolean {
   return a.counter === b.counter && a.stateVersion === b.stateVersion && a.timestamp === b.timestamp;

@@ -3,7 +3,7 @@
 // which brokers to tell.
 
 import { innerSet } from '../common/index.ts';
-import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
+import { MASTER_ID, Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
 import {
   addresses,
   type BrokerGroup,
@@ -18,7 +18,6 @@ import {
   type BrokerMemberGroup,
   type ClusterInfo,
   type DataVersion,
-  MASTER_ID,
   type QueueData,
   type QueueMappingInfo,
   type RegisteredTables,

@@ -1,6 +1,7 @@
 // Filters routes for clients that want the brokers of their own zone. RocketMQ calls this ZoneRouteRPCHook.
 
-import { MASTER_ID, type TopicRouteData } from './route-data.ts';
+import { MASTER_ID } from '../protocol/index.ts';
+import type { TopicRouteData } from './route-data.ts';
 
 /**
  * Leaves out brokers of other zones, with their queues and filter servers.

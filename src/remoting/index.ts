@@ -54,6 +54,7 @@ export type {
   ChannelMeter,
   ExtFields,
   HeldRequest,
+  Invoke,
   LocalFields,
   RemotingResponse,
   Request,

@@ -197,3 +197,12 @@ export interface Traffic {
   bytesIn: number;
   bytesOut: number;
 }
+
+/** Sends a request to `host:port`, and resolves with the answer whatever its code. Rejects with GantryError REMOTING_... */
+export type Invoke = (
+  address: string,
+  code: number,
+  ext: ExtFields,
+  body: Uint8Array | null,
+  timeoutMs: number,
+) => Promise<RemotingResponse>;

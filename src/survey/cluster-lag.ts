@@ -5,9 +5,10 @@
 // lag.
 
 import type { BrokerReport, GroupSnapshot, QueueLag, TopicLag } from '../broker/index.ts';
+import type { AdminRequests, QueueProgress, QueueRange } from '../client/index.ts';
 import { groupBy, sumBy, totalLag } from '../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../protocol/index.ts';
-import { type AdminRequests, PROMPT_MS, type QueueProgress, type QueueRange } from './requests.ts';
+import { PROMPT_MS, promptReport } from './reports.ts';
 
 /** The groups on one broker. */
 export interface BrokerGroups {
@@ -36,7 +37,7 @@ export async function clusterLag(
 ): Promise<BrokerGroups[]> {
   const known = await Promise.all(
     brokers.map(async ({ brokerName, address, report: given }) => {
-      const report = given ?? (await requests.promptReport(address, only)).report;
+      const report = given ?? (await promptReport(requests, address, only)).report;
       const groups = report?.groups ?? (await groupsOfJava(requests, address, only));
       return { brokerName: report?.broker.name ?? brokerName, address, groups };
     }),

@@ -3,10 +3,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { AdminRequests } from '../client/index.ts';
 import { FakeClock, GantryError } from '../common/index.ts';
-import { RequestCode } from '../remoting/index.ts';
+import { type Invoke, RequestCode } from '../remoting/index.ts';
 import { diagnoseCluster } from './diagnose-cluster.ts';
-import { AdminRequests, type Invoke } from './requests.ts';
 import { surveyCluster } from './survey.ts';
 
 const [A, B, C] = ['a:10911', 'b:10911', 'c:10911'];

@@ -1,8 +1,9 @@
 // Moves a consumer group on one broker, in two steps: a plan that only reads, and the change.
 
+import type { AdminRequests, QueueProgress, QueueRange } from '../client/index.ts';
 import { GantryError } from '../common/index.ts';
-import type { AdminRequests, QueueProgress, QueueRange } from './requests.ts';
-import { MASTER_ID, type Routes, servingBrokers } from './routes.ts';
+import { MASTER_ID } from '../protocol/index.ts';
+import { type Routes, servingBrokers } from './routes.ts';
 
 /** RocketMQ uses this time to mean the end of a queue. */
 const QUEUE_END = -1;

@@ -1,6 +1,7 @@
 // Asks a name server which brokers it knows.
 
-import type { AdminRequests } from './requests.ts';
+import type { AdminRequests } from '../client/index.ts';
+import { compareText, MASTER_ID, parseClusterInfo } from '../protocol/index.ts';
 
 export interface BrokerPlace {
   readonly cluster: string;
@@ -21,24 +22,13 @@ export interface Routes {
   readonly stopped: readonly BrokerPlace[];
 }
 
-interface ClusterInfo {
-  brokerAddrTable?: Record<string, { cluster: string; brokerName: string; brokerAddrs?: object }>;
-  gantryLostBrokers?: BrokerPlace[];
-  gantryStoppedBrokers?: BrokerPlace[];
-}
-
-export const MASTER_ID = 0;
-
 export async function routesAt(requests: AdminRequests, nameServer: string): Promise<Routes> {
-  const info = await requests.json<ClusterInfo>(nameServer, 'GET_BROKER_CLUSTER_INFO', { gantryLost: true });
-  const brokers = Object.values(info?.brokerAddrTable ?? {}).flatMap(({ cluster, brokerName, brokerAddrs = {} }) => {
-    const entries: Array<[unknown, string]> =
-      brokerAddrs instanceof Map ? [...brokerAddrs] : Object.entries(brokerAddrs);
-    return entries.map(([id, address]) => ({ cluster, brokerName, brokerId: Number(id), address }));
-  });
-  brokers.sort((a, b) =>
-    a.brokerName === b.brokerName ? a.brokerId - b.brokerId : a.brokerName < b.brokerName ? -1 : 1,
+  type Gone = Partial<Record<'gantryLostBrokers' | 'gantryStoppedBrokers', BrokerPlace[]>>;
+  const info = await requests.json<Gone>(nameServer, 'GET_BROKER_CLUSTER_INFO', { gantryLost: true });
+  const brokers = Object.values(parseClusterInfo(info ?? {}).brokers).flatMap(({ brokerAddrs, ...names }) =>
+    Object.entries(brokerAddrs).map(([id, address]) => ({ ...names, brokerId: Number(id), address })),
   );
+  brokers.sort((a, b) => compareText(a.brokerName, b.brokerName) || a.brokerId - b.brokerId);
   return { brokers, lost: info?.gantryLostBrokers ?? [], stopped: info?.gantryStoppedBrokers ?? [] };
 }
 

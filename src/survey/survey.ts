@@ -2,10 +2,11 @@
 // controllers that those brokers name, and last the replicas that only the controllers know. Only RocketMQ's own
 // requests are needed, so any of the servers may be a Java one.
 
+import type { AdminRequests } from '../client/index.ts';
 import { type Clock, errorText, pause } from '../common/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
-import { type AdminRequests, PROMPT_MS, type Reported } from './requests.ts';
+import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
 import { type BrokerPlace, type Routes, routesAt } from './routes.ts';
 
 const HOUR_MS = 3_600_000;
@@ -188,7 +189,7 @@ async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<M
   const { address } = place;
   try {
     const settings = await requests.within(PROMPT_MS).settings(address);
-    const reported = await requests.report(address);
+    const reported = await reportOf(requests, address);
     const own = reported.report?.broker;
     const state = {
       ...reported,
@@ -198,7 +199,7 @@ async function askMember(requests: AdminRequests, place: BrokerPlace): Promise<M
       isMaster: (own?.replication.role ?? settings.get('brokerRole')) !== 'SLAVE',
     };
     if (own === undefined || own.address === address) return state;
-    const there = await requests.promptReport(own.address).catch(() => undefined);
+    const there = await promptReport(requests, own.address).catch(() => undefined);
     return there?.report?.broker.bootMs === own.bootMs ? state : { ...state, deadAddress: own.address };
   } catch (error) {
     const { cluster, brokerName } = place;

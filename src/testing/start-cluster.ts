@@ -2,6 +2,7 @@
 // the groups have replicas, a controller. All listen on free loopback ports, so any RocketMQ client can connect.
 
 import { Broker, type BrokerConfig, defaultBrokerConfig } from '../broker/index.ts';
+import { AdminRequests } from '../client/index.ts';
 import {
   type Override,
   readBrokerSettings,
@@ -12,11 +13,11 @@ import {
 import { guardedLogger, type Logger, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
 import { MemoryFileSystem, makeDirectoryDurably } from '../io/index.ts';
-import { zoneIn } from '../protocol/index.ts';
+import { MASTER_ID, zoneIn } from '../protocol/index.ts';
 import { clusterBrokers, defaultProxyConfig } from '../proxy/index.ts';
 import { RemotingClient, systemNetwork } from '../remoting/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
-import { AdminRequests, MASTER_ID, routesAt } from '../survey/index.ts';
+import { routesAt } from '../survey/index.ts';
 import { Member, type MemberDependencies } from './cluster-member.ts';
 import { masterOf, wayBetween } from './cluster-state.ts';
 import { Publisher } from './publisher.ts';

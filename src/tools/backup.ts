@@ -12,7 +12,7 @@ import {
 } from '../bucket/index.ts';
 import { bytesText, countOf, durationText, errorText, timeText } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
-import { PROMPT_MS } from '../survey/index.ts';
+import { PROMPT_MS, promptReport } from '../survey/index.ts';
 import { quietLogger } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import { figure, printRows } from './commands/cluster-command.ts';
@@ -108,7 +108,7 @@ async function statusOfBrokers(cluster: Cluster): Promise<void> {
 
 async function rowOf(cluster: Cluster, address: string): Promise<StatusRow> {
   const unknown = (problem: string): StatusRow => ({ broker: address, address, state: 'unknown', problem });
-  return cluster.promptReport(address).then(
+  return promptReport(cluster, address).then(
     ({ report }) =>
       report === undefined
         ? unknown('it is no Gantry broker')

@@ -1,23 +1,28 @@
 // Chooses the brokers that a command works on: one (-b), those of a cluster (--cluster), or all that the name server
 // knows.
 
-import { AdminClient, ClientInstance, type MessageQueue, ReceivedMessage } from '../client/index.ts';
+import {
+  AdminClient,
+  AdminRequests,
+  ClientInstance,
+  type MessageQueue,
+  type QueueRange,
+  ReceivedMessage,
+  TIMEOUT_MS,
+} from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
-import { TOOLS_GROUP } from '../protocol/index.ts';
+import { MASTER_ID, TOOLS_GROUP } from '../protocol/index.ts';
 import { NOT_REPLICATED } from '../remoting/index.ts';
 import {
-  AdminRequests,
   type BrokerPlace,
-  MASTER_ID,
   PROMPT_MS,
-  type QueueRange,
+  promptReport,
   type Reported,
   type Routes,
   routesAt,
   type Survey,
   surveyCluster,
-  TIMEOUT_MS,
 } from '../survey/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';
 import { CommandFailure, failureLine } from './exit.ts';
@@ -174,7 +179,9 @@ export class Cluster extends AdminRequests {
   async reports(): Promise<Reported[]> {
     const addresses = await this.addresses('broker', PROMPT_MS);
     return Promise.all(
-      addresses.map((address) => this.promptReport(address).catch((error) => ({ address, error: failureLine(error) }))),
+      addresses.map((address) =>
+        promptReport(this, address).catch((error) => ({ address, error: failureLine(error) })),
+      ),
     );
   }
 }

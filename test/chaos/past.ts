@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
+import type { AdminRequests } from '../../src/client/index.ts';
 import { errorText } from '../../src/common/index.ts';
 import { decodeMessages, propertiesTextInJavaOrder } from '../../src/message/index.ts';
-import type { AdminRequests } from '../../src/survey/index.ts';
 import { until } from '../interop/wait.ts';
 import type { Mode } from './plan.ts';
 import type { Server } from './server.ts';

@@ -1,9 +1,9 @@
 // A cluster with the settings of the manual: a name server, a proxy, one or two broker groups, and controllers if they need any.
 
+import { AdminRequests } from '../../src/client/index.ts';
 import { replicaSettings } from '../../src/common/config/index.ts';
 import { silentLogger, systemClock } from '../../src/common/index.ts';
 import { type Credentials, RemotingClient } from '../../src/remoting/index.ts';
-import { AdminRequests } from '../../src/survey/index.ts';
 import { Ports } from '../interop/ports.ts';
 import type { Conf } from '../interop/replicas.ts';
 import { DnsServers, NAME, resolveAt } from './dns.ts';

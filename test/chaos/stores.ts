@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { AdminRequests } from '../../src/survey/index.ts';
+import type { AdminRequests } from '../../src/client/index.ts';
 import type { Mode } from './plan.ts';
 import { GANTRY, run, type Server } from './server.ts';
 

@@ -4,8 +4,8 @@
 
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { AdminRequests } from '../../src/client/index.ts';
 import { decodeMessages } from '../../src/message/index.ts';
-import type { AdminRequests } from '../../src/survey/index.ts';
 import { until } from '../interop/wait.ts';
 import type { Beat } from './verdict.ts';
 

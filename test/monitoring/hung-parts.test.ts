@@ -9,11 +9,12 @@ import { ColdWorld } from '../../src/broker/replication/backup/cold-world.test.s
 import { GROUP, HOUR_MS, stored } from '../../src/broker/replication/role/group.test.support.ts';
 import { Patience } from '../../src/broker/snapshot/patience.ts';
 import { WaitingRetries } from '../../src/broker/snapshot/waiting-retries.ts';
+import { AdminRequests } from '../../src/client/index.ts';
 import { FakeClock, GantryError, silentLogger, systemClock } from '../../src/common/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { RemotingClient, RequestCode } from '../../src/remoting/index.ts';
 import type { MessageStore } from '../../src/store/index.ts';
-import { AdminRequests, diagnoseCluster, surveyCluster } from '../../src/survey/index.ts';
+import { diagnoseCluster, promptReport, surveyCluster } from '../../src/survey/index.ts';
 
 const LIMIT_MS = 2000;
 const never = <T>(): Promise<T> => new Promise(() => {});
@@ -99,7 +100,7 @@ for (const part of ['replica', 'name server'] as const) {
     assert.equal(limits.length, 1);
     assert.ok(JSON.stringify(diagnoseCluster(survey)).includes(`${hung} did not answer`));
     assert.ok(survey.members.some(({ report }) => report !== undefined));
-    await assert.rejects(requests.promptReport(hung), { code: 'REMOTING_TIMEOUT' });
+    await assert.rejects(promptReport(requests, hung), { code: 'REMOTING_TIMEOUT' });
   });
 }
 

@@ -1,6 +1,6 @@
 // Deletes a topic or a consumer group together with everything that the broker keeps for it.
 
-import { errorText, type JsonObject } from '../../common/index.ts';
+import { errorText } from '../../common/index.ts';
 import {
   dlqTopic,
   isRetryTopic,
@@ -12,7 +12,7 @@ import {
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bindTopicOf, isLiteTopic } from '../lite/lite-metadata.ts';
-import { brokerAddresses, brokerNames, refused, topicRoute } from '../name-servers.ts';
+import { otherBrokers, refused, topicRoute } from '../name-servers.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
 
 export type TopicRemovalContext = Pick<
@@ -179,16 +179,14 @@ function countMessages({ offsets, store, topics }: TopicRemovalContext, topic: s
  * whole cluster, so nothing is done while another broker still has the topic.
  */
 async function unregister({ config, logger, reach }: GroupRemovalContext, topic: string): Promise<void> {
-  const hasTopic = async (brokerName: string, route: JsonObject): Promise<boolean> => {
-    const [address] = brokerAddresses(route, brokerName).values();
-    if (brokerName === config.brokerName || address === undefined) return false;
+  const hasTopic = async (address: string): Promise<boolean> => {
     const { code } = await reach.invoke(address, RequestCode.GET_TOPIC_CONFIG, { topic }, null, MAX_ASK_MS);
     return code !== ResponseCode.TOPIC_NOT_EXIST;
   };
   if (reach.nameServers().length === 0) return;
   try {
-    const route = (await topicRoute(reach, topic, MAX_ASK_MS)) ?? {};
-    if ((await Promise.all(brokerNames(route).map((name) => hasTopic(name, route)))).includes(true)) return;
+    const others = otherBrokers(await topicRoute(reach, topic, MAX_ASK_MS), config.brokerName);
+    if ((await Promise.all(others.map(hasTopic))).includes(true)) return;
     const header = { topic, clusterName: config.brokerClusterName };
     const deleteAt = (address: string) =>
       reach.invoke(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, header, null, MAX_ASK_MS);

@@ -2,11 +2,9 @@
 // asks for its share of the queues, and then every `loadBalancePollNameServerInterval` ms while clients keep asking.
 // RocketMQ calls this TopicRouteInfoManager.
 
-import { type BaseDependencies, errorText, getOrCreate, SeldomWarning, type Timer } from '../../common/index.ts';
-import { isRetryTopic, type MessageQueue } from '../../protocol/index.ts';
-import type { JsonObject } from '../../remoting/index.ts';
-import { type NameServers, routeQueues, topicRoute } from '../name-servers.ts';
-import { isReadable } from '../topic/topic-config.ts';
+import { type BaseDependencies, errorText, getOrCreate, Rounds, SeldomWarning } from '../../common/index.ts';
+import { isRetryTopic, type MessageQueue, subscribeQueues } from '../../protocol/index.ts';
+import { type NameServers, topicRoute } from '../name-servers.ts';
 
 /** After this many rounds without a request, a topic is no longer looked up. */
 const UNUSED_ROUNDS = 4;
@@ -20,17 +18,16 @@ interface KnownTopic {
 
 export class TopicRoutes {
   readonly #deps: TopicRoutesDependencies;
-  readonly #intervalMs: number;
   readonly #warnings: SeldomWarning;
   readonly #known = new Map<string, KnownTopic>();
   readonly #asking = new Map<string, Promise<readonly MessageQueue[] | undefined>>();
-  #timer: Timer | undefined;
-  #stopped = false;
+  readonly #rounds: Rounds;
 
   /** @param intervalMs loadBalancePollNameServerInterval */
   constructor(deps: TopicRoutesDependencies, intervalMs: number) {
     this.#deps = deps;
-    this.#intervalMs = intervalMs;
+    const failure = 'cannot look up routes';
+    this.#rounds = new Rounds({ ...deps, failure, work: () => this.#round(), pauseMs: () => intervalMs });
     this.#warnings = new SeldomWarning(deps.clock, deps.logger);
   }
 
@@ -51,8 +48,7 @@ export class TopicRoutes {
   }
 
   stop(): void {
-    this.#stopped = true;
-    this.#timer?.cancel();
+    this.#rounds.stop();
   }
 
   #ask(topic: string): Promise<readonly MessageQueue[] | undefined> {
@@ -67,44 +63,26 @@ export class TopicRoutes {
         if (!isRetryTopic(topic)) this.#known.delete(topic);
         return undefined;
       }
-      const queues = readableQueues(topic, route);
+      // RocketMQ ignores the logic queues of a static topic here.
+      const queues = subscribeQueues(topic, { ...route, logicQueues: [] });
       const known = this.#known.get(topic);
       if (known === undefined) this.#known.set(topic, { queues, unusedRounds: 0 });
       else known.queues = queues;
-      this.#begin();
+      this.#rounds.start();
       return queues;
     } catch (error) {
-      if (!this.#stopped) this.#warnings.warn('route', `the queues of ${topic} are not found: ${errorText(error)}`);
+      if (!this.#rounds.stopped)
+        this.#warnings.warn('route', `the queues of ${topic} are not found: ${errorText(error)}`);
       return undefined;
     }
-  }
-
-  #begin(): void {
-    if (this.#timer !== undefined || this.#stopped) return;
-    this.#timer = this.#deps.clock.after(this.#intervalMs, () => void this.#round());
   }
 
   /** Looks up all topics in use again, one after the other. */
   async #round(): Promise<void> {
     for (const [topic, known] of [...this.#known]) {
-      if (this.#stopped) return;
+      if (this.#rounds.stopped) return;
       if (++known.unusedRounds > UNUSED_ROUNDS) this.#known.delete(topic);
       else await this.#ask(topic);
     }
-    this.#timer = undefined;
-    if (this.#known.size > 0) this.#begin();
   }
-}
-
-/**
- * Returns the queues of a route that can be read, without regard to static topics.
- * @throws GantryError CONFIG_FILE if the route is invalid.
- */
-function readableQueues(topic: string, route: JsonObject): MessageQueue[] {
-  const queues: MessageQueue[] = [];
-  for (const { brokerName, perm, readQueueNums } of routeQueues(route)) {
-    if (!isReadable(perm)) continue;
-    for (let queueId = 0; queueId < readQueueNums; queueId++) queues.push({ brokerName, queueId, topic });
-  }
-  return queues;
 }

@@ -5,8 +5,8 @@
 // still accepts sends until the producers' cached routes have expired, and refuses sends only after that. Unlike
 // brokerPermission=4, a drain lets consumers hand messages back for a retry.
 
-import { clearFinding, errorText, GantryError, type Logger, raiseFinding, timeText } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole, writeWhole } from '../../io/index.ts';
+import { clearFinding, GantryError, type Logger, raiseFinding, timeText } from '../../common/index.ts';
+import { type FileSystem, StateFile } from '../../io/index.ts';
 import { Perm } from '../../protocol/index.ts';
 
 export interface DrainMarkDependencies {
@@ -24,13 +24,11 @@ export class DrainMark {
   /** From this time on, in ms since 1970, sends are refused. It is Infinity unless the broker is being drained. */
   closesAtMs: number = Number.POSITIVE_INFINITY;
   readonly #deps: DrainMarkDependencies;
-  readonly #folder: string;
-  readonly #path: string;
+  readonly #file: StateFile;
 
   constructor(deps: DrainMarkDependencies) {
     this.#deps = deps;
-    this.#folder = `${deps.root}/gantry`;
-    this.#path = `${this.#folder}/drain.json`;
+    this.#file = new StateFile(deps.fs, `${deps.root}/gantry/drain.json`, 'never');
   }
 
   get isOn(): boolean {
@@ -45,30 +43,19 @@ export class DrainMark {
 
   /** @throws GantryError CONFIG_FILE, IO */
   load(): void {
-    const bytes = readWhole(this.#deps.fs, this.#path);
-    if (bytes === undefined) return;
-    try {
-      const { closesAtMs } = JSON.parse(Buffer.from(bytes).toString()) as { closesAtMs: number };
-      if (!Number.isSafeInteger(closesAtMs)) throw new Error('closesAtMs is no whole number');
-      this.#take(closesAtMs);
-    } catch (error) {
-      const text = `${this.#path} is corrupt (${errorText(error)}); remove it, and begin the drain again`;
-      throw new GantryError('CONFIG_FILE', text, { cause: error });
-    }
+    const closesAtMs = this.#file.load(parse, (problem) => {
+      throw new GantryError('CONFIG_FILE', `${problem}; remove it, and begin the drain again`);
+    });
+    if (closesAtMs !== undefined) this.#take(closesAtMs);
   }
 
   /** Begins the drain, or ends it with undefined. The change is durable on return. @throws GantryError IO, DISK_FULL */
   set(closesAtMs: number | undefined): void {
-    const { changed, fs } = this.#deps;
     if ((closesAtMs ?? Number.POSITIVE_INFINITY) === this.closesAtMs) return;
-    if (closesAtMs !== undefined) {
-      makeDirectoryDurably(fs, this.#folder);
-      writeWhole(fs, `${this.#path}.tmp`, `${JSON.stringify({ closesAtMs })}\n`, true);
-      fs.rename(`${this.#path}.tmp`, this.#path);
-    } else if (fs.stat(this.#path) !== undefined) fs.remove(this.#path);
-    fs.syncDirectory(this.#folder);
+    if (closesAtMs === undefined) this.#file.remove();
+    else this.#file.save(`${JSON.stringify({ closesAtMs })}\n`);
     this.#take(closesAtMs ?? Number.POSITIVE_INFINITY);
-    changed();
+    this.#deps.changed();
   }
 
   #take(closesAtMs: number): void {
@@ -82,4 +69,10 @@ export class DrainMark {
       advice: '"gantry cluster drain -b BROKER" shows what is left, and --undo ends the drain.',
     });
   }
+}
+
+function parse(text: string): number {
+  const { closesAtMs } = JSON.parse(text);
+  if (!Number.isSafeInteger(closesAtMs)) throw new Error('closesAtMs is no whole number');
+  return closesAtMs;
 }

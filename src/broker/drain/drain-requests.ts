@@ -4,7 +4,7 @@ import { GantryError } from '../../common/index.ts';
 import { isRetryOrDeadLetterTopic } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { routeQueues, topicRoute } from '../name-servers.ts';
+import { topicRoute } from '../name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import { type Remainder, type RemainsSource, remainsOf } from './remains.ts';
@@ -66,7 +66,7 @@ async function topicsOnlyHere({ config, mappings, reach, topics }: Dependencies)
     .filter((name) => !topics.systemTopics.isSystem(name) && !isRetryOrDeadLetterTopic(name));
   const isOnlyHere = async (name: string): Promise<boolean> => {
     if (mappings.find(name) !== undefined || reach.nameServers().length === 0) return true;
-    return !routeQueues((await topicRoute(reach, name)) ?? {}).some(
+    return !(await topicRoute(reach, name))?.queueDatas.some(
       ({ brokerName, perm, writeQueueNums }) =>
         brokerName !== config.brokerName && isWriteable(perm) && writeQueueNums !== 0,
     );

@@ -27,6 +27,8 @@ import {
 import type { BrokerContext } from '../broker-context.ts';
 import { messageAt, selectLater } from '../store-reads.ts';
 
+export type SearchContext = Pick<BrokerContext, 'peerClock' | 'store' | 'topics'>;
+
 /** A record, with the topic that its message was sent to. A retry or a dead letter also has its group. */
 export type Copy = StoredMessage & { readonly sentTo: string; readonly group?: string };
 
@@ -54,7 +56,7 @@ export function isRecall({ properties, topic }: Copy): boolean {
 }
 
 /** Returns the ids of a topic's queues that have ever had a message. */
-export function usedQueues({ store, topics }: BrokerContext, topic: string): number[] {
+export function usedQueues({ store, topics }: SearchContext, topic: string): number[] {
   const { readQueueNums = 1, writeQueueNums = 1 } = topics.select(topic) ?? {};
   return [...Array(Math.max(readQueueNums, writeQueueNums)).keys()].filter(
     (id) => store.maxOffsetInQueue(topic, id) > 0,
@@ -66,10 +68,10 @@ export class Search {
   readonly notes: Set<string> = new Set();
   /** False if a read has failed, or was left out for lack of time. */
   isComplete = true;
-  readonly #context: BrokerContext;
+  readonly #context: SearchContext;
   readonly #endMs: number;
 
-  constructor(context: BrokerContext) {
+  constructor(context: SearchContext) {
     this.#context = context;
     this.#endMs = context.peerClock.monotonic() + SEARCH_MS;
   }

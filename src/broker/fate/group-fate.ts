@@ -14,14 +14,16 @@ import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
 import { type HistoryStep, MAX_STEPS, placeOf } from '../offset/group-history.ts';
 import { lastPull } from '../offset/group-positions.ts';
 import type { Copy } from './copies.ts';
-import { findOpenPop } from './open-pop.ts';
+import { findOpenPop, type PopContext } from './open-pop.ts';
+
+export type GroupContext = PopContext & Pick<BrokerContext, 'consumers' | 'groups' | 'locks' | 'offsets' | 'schedule'>;
 
 type Verdict = Partial<GroupFinding> & Pick<GroupFinding, 'state'>;
 
 export const unknown = (reason: string): { state: 'unknown'; reason: string } => ({ state: 'unknown', reason });
 
 /** `copy` is in its own topic, or is a retry or dead letter of the group. */
-export async function groupVerdict(context: BrokerContext, copy: Copy, group: string): Promise<Verdict> {
+export async function groupVerdict(context: GroupContext, copy: Copy, group: string): Promise<Verdict> {
   const { consumers, groups, locks, offsets, pop, schedule, store } = context;
   const { topic, queueId, queueOffset, sentTo, storeTimestamp } = copy;
   const config = groups.find(group);
@@ -81,7 +83,7 @@ export async function groupVerdict(context: BrokerContext, copy: Copy, group: st
 
 /** Returns why the group did not, or will not, get the copy. The result is undefined if no reason is known. */
 function skipOf(
-  { consumers, offsets }: BrokerContext,
+  { consumers, offsets }: GroupContext,
   copy: Copy,
   group: string,
   isUnread: boolean,

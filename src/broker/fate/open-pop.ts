@@ -19,7 +19,9 @@ import type { TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { checkPointOf, decodeRow } from '../pop/kv/pop-row.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { usedQueues } from './copies.ts';
+import { type SearchContext, usedQueues } from './copies.ts';
+
+export type PopContext = SearchContext & Pick<BrokerContext, 'clock' | 'config' | 'pop' | 'transactions'>;
 
 /** One search reads at most this many records of each queue that has check points. */
 const MAX_RECORDS = 20_000;
@@ -35,7 +37,7 @@ export interface PopFinding {
   readonly isCertain: boolean;
 }
 
-export async function findOpenPop(context: BrokerContext, copy: StoredMessage, group: string): Promise<PopFinding> {
+export async function findOpenPop(context: PopContext, copy: StoredMessage, group: string): Promise<PopFinding> {
   const { clock, config, pop, store, transactions } = context;
   const { topic, queueId, queueOffset } = copy;
   const isOwn = (of: Pick<PopCheckPoint, 'group' | 'queueId' | 'topic'> | undefined): boolean =>

@@ -25,7 +25,9 @@ import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { checkTimesOf } from '../transaction/half-message.ts';
 import { type Copy, isRecall, Search } from './copies.ts';
-import { groupVerdict, unknown } from './group-fate.ts';
+import { type GroupContext, groupVerdict, unknown } from './group-fate.ts';
+
+type Context = GroupContext & Pick<BrokerContext, 'access' | 'role' | 'timer'>;
 
 type State = Pick<MessageFinding, 'atMs' | 'checks' | 'reason' | 'state'>;
 type Allows = (need: Need) => boolean;
@@ -35,7 +37,7 @@ const READ = ['Sub', 'Get'] as const;
 /** A broker works on at most this many traces at a time. */
 const MAX_RUNNING = 8;
 
-export function registerTraceMessage(registry: HandlerRegistry, context: BrokerContext): void {
+export function registerTraceMessage(registry: HandlerRegistry, context: Context): void {
   const { access } = context;
   const code = RequestCode.GANTRY_TRACE_MESSAGE;
   let running = 0;
@@ -56,7 +58,7 @@ export function registerTraceMessage(registry: HandlerRegistry, context: BrokerC
 
 /** Leaves out the topics and groups on which the user has neither Sub nor Get. */
 export async function traceOnBroker(
-  context: BrokerContext,
+  context: Context,
   key: string,
   topic: string | undefined,
   allows: Allows = () => true,
@@ -84,7 +86,7 @@ export async function traceOnBroker(
 
 /** `copies` are those of one message. */
 async function findingOf(
-  context: BrokerContext,
+  context: Context,
   search: Search,
   copies: Copy[],
   key: string,
@@ -132,7 +134,7 @@ function kindOf(copy: Copy): FateEvent['kind'] {
 }
 
 /** `copy` is the visible copy of a message, or else its newest one. */
-function stateOf(context: BrokerContext, copy: Copy, all: readonly Copy[]): State {
+function stateOf(context: Context, copy: Copy, all: readonly Copy[]): State {
   const { clock, role, schedule, timer, topics, transactions } = context;
   const { physicalOffset, properties, queueId, queueOffset, storeTimestamp, topic } = copy;
   if (!isWaitingTopic(topic)) return { state: 'visible', atMs: storeTimestamp };

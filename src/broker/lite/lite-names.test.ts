@@ -2,9 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
 import { consistentHash } from '../../protocol/index.ts';
+import type { RemotingResponse } from '../../remoting/index.ts';
 import { isLiteQueue, isLiteQueueOf, liteParts, liteTopicFault } from './lite-names.ts';
 import { LiteSharding } from './lite-sharding.ts';
-import { brokersOfQueues } from './write-queues.ts';
+import { writeQueues } from './write-queues.ts';
 
 test('the queue of a lite topic says its parent and its name; anything else says none', () => {
   assert.deepEqual(liteParts('%LMQ%$p$l'), { parent: 'p', lite: 'l' });
@@ -75,7 +76,7 @@ test('routes that are not to be had are forgotten as others are, however many to
   assert.deepEqual([sharding.isKnown('P0'), sharding.isKnown('P4096')], [false, true]);
 });
 
-test('write queues come by broker name, from masters that may be written to, or as an order configuration says', () => {
+test('write queues come by broker name, from masters that may be written to, or as an order configuration says', async () => {
   const queue = (brokerName: string, writeQueueNums: number, perm = 6) => ({
     brokerName,
     writeQueueNums,
@@ -87,7 +88,11 @@ test('write queues come by broker name, from masters that may be written to, or 
     queueDatas: [queue('b', 2), queue('a', 1), queue('c', 3, 4), queue('d', 2)],
     brokerDatas: [broker('a'), broker('b'), broker('c'), broker('d', '1')],
   };
-  assert.deepEqual(brokersOfQueues(route), ['a', 'b', 'b']);
-  assert.deepEqual(brokersOfQueues({ ...route, orderTopicConf: 'x:2;a:1' }), ['x', 'x', 'a']);
-  assert.equal(brokersOfQueues({ orderTopicConf: 'x:2147483647' }).length, 65_536);
+  const brokersOfQueues = (json: object) => {
+    const invoke = async () => ({ code: 0, body: Buffer.from(JSON.stringify(json)) }) as unknown as RemotingResponse;
+    return writeQueues({ invoke, nameServers: () => ['ns'] })('T');
+  };
+  assert.deepEqual(await brokersOfQueues(route), ['a', 'b', 'b']);
+  assert.deepEqual(await brokersOfQueues({ ...route, orderTopicConf: 'x:2;a:1' }), ['x', 'x', 'a']);
+  assert.equal((await brokersOfQueues({ orderTopicConf: 'x:2147483647' }))?.length, 65_536);
 });

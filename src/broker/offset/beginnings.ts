@@ -5,13 +5,13 @@
 // This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
-import { type BaseDependencies, errorText, type JsonObject, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, errorText, SeldomWarning } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
-import { brokerAddresses, brokerNames, type NameServers, refused, topicRoute } from '../name-servers.ts';
+import { type NameServers, otherBrokers, refused, topicRoute } from '../name-servers.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 
@@ -128,7 +128,7 @@ export class Beginnings {
       this.#seldom.warn('ask', `${text}; it begins here as a new group, and "gantry reset" gives it earlier messages`);
     };
     const addresses = await topicRoute(reach, topic, MAX_ASK_MS)
-      .then((route) => otherBrokers(route ?? {}, config.brokerName))
+      .then((route) => otherBrokers(route, config.brokerName))
       .catch(unknown);
     const answers = await Promise.all((addresses ?? []).map((at) => this.#ask(at, group, topic).catch(unknown)));
     const times = answers.filter((sinceMs) => sinceMs !== undefined);
@@ -153,10 +153,4 @@ export class Beginnings {
     // this broker that its first message has not expired.
     return store.minOffsetInQueue(topic, 0) === 0 ? 0 : undefined;
   }
-}
-
-/** Returns one address for each broker group in a route, except this broker's own: the master's, or else a slave's. */
-function otherBrokers(route: JsonObject, ownName: string): string[] {
-  const others = brokerNames(route).filter((name) => name !== ownName);
-  return others.flatMap((name) => [...brokerAddresses(route, name).values()].slice(0, 1));
 }

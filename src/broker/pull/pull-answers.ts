@@ -2,6 +2,7 @@
 // answer, so no object is made for a message.
 
 import { type GantryError, reportBroken } from '../../common/index.ts';
+import { MASTER_ID } from '../../protocol/index.ts';
 import { FrameWriter, ResponseCode } from '../../remoting/index.ts';
 import { GetResult, getStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -12,7 +13,6 @@ import { pullCode } from './pull-code.ts';
 type Context = Pick<BrokerContext, 'coldData' | 'config' | 'logger' | 'role' | 'stats' | 'store' | 'traffic'>;
 
 const SPARE_RESULTS = 64;
-const MASTER_ID = 0;
 /** Enough for a response header, plus the spare room that its writer reserves. */
 const HEADER_ROOM = 1024;
 /** Longer answers get a buffer of their own: making room in the connection's output would copy what it holds. */

@@ -5,8 +5,8 @@
 import { decodeProperties, parseProperties } from '../../common/config/index.ts';
 import { type BaseDependencies, errorText, type SeldomWarning } from '../../common/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
-import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { type Invoke, refused } from '../name-servers.ts';
+import { type ExtFields, type Invoke, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { refused } from '../name-servers.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 import { MAX_WAITING, TwoTries } from './two-tries.ts';
 

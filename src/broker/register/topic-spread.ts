@@ -10,11 +10,9 @@
 // topic stays on one broker until an administrator creates it on others.
 
 import { errorText, getOrCreate, SeldomWarning } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
-import type { JsonObject } from '../../remoting/index.ts';
-import { readList, readObject, readText } from '../json-fields.ts';
-import { routeQueues, topicRoute } from '../name-servers.ts';
-import { isWriteable, type TopicConfig } from '../topic/topic-config.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, writableMasters } from '../../protocol/index.ts';
+import { topicRoute } from '../name-servers.ts';
+import type { TopicConfig } from '../topic/topic-config.ts';
 import { type SpreadDependencies, SpreadPeer, type TopicNow } from './spread-peer.ts';
 import { MAX_WAITING, TwoTries } from './two-tries.ts';
 
@@ -88,24 +86,7 @@ export class TopicSpread {
     if (nameServers().length === 0) return new Map();
     const { invoke } = this.#deps;
     const route = await topicRoute({ invoke, nameServers }, AUTO_CREATE_TOPIC_KEY_TOPIC);
-    const masters = writableMasters(route ?? {}, clusterName);
-    masters.delete(brokerName);
-    return masters;
+    const others = writableMasters(route).filter((one) => one.cluster === clusterName && one.brokerName !== brokerName);
+    return new Map(others.map((one) => [one.brokerName, one.address]));
   }
-}
-
-/**
- * Returns the addresses of a cluster's writable masters in a TopicRouteData, by broker name.
- * @throws GantryError CONFIG_FILE if the route is invalid.
- */
-function writableMasters(route: JsonObject, clusterName: string): Map<string, string> {
-  const writable = new Set(routeQueues(route).flatMap(({ brokerName, perm }) => (isWriteable(perm) ? brokerName : [])));
-  const masters = new Map<string, string>();
-  for (const broker of (readList(route, 'brokerDatas') ?? []) as readonly JsonObject[]) {
-    const name = readText(broker, 'brokerName') ?? '';
-    const address = readText(readObject(broker, 'brokerAddrs') ?? {}, '0');
-    if (address === undefined || readText(broker, 'cluster') !== clusterName || !writable.has(name)) continue;
-    masters.set(name, address);
-  }
-  return masters;
 }

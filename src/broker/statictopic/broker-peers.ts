@@ -3,28 +3,20 @@
 // answer. Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
 
 import { type Clock, GantryError, SharedRun } from '../../common/index.ts';
-import {
-  type ExtFields,
-  type JsonObject,
-  type RemotingResponse,
-  RequestCode,
-  ResponseCode,
-} from '../../remoting/index.ts';
-import { readObject, readText } from '../json-fields.ts';
+import { MASTER_ID, parseClusterInfo, type TopicRoute } from '../../protocol/index.ts';
+import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { askNameServers, type NameServers, topicRoute } from '../name-servers.ts';
 
 export interface BrokerPeersDependencies extends NameServers {
   readonly clock: Clock;
 }
 
-/** As in RocketMQ, a master has this broker id. */
-const MASTER = '0';
 /** The name servers are asked at most this often. */
 const ASK_AGAIN_MS = 1_000;
 
 export class BrokerPeers {
   readonly #deps: BrokerPeersDependencies;
-  #addresses = new Map<string, string>();
+  #addresses = new Map<string, string | undefined>();
   #askedAt = Number.NEGATIVE_INFINITY;
   readonly #asking = new SharedRun();
 
@@ -55,10 +47,10 @@ export class BrokerPeers {
   }
 
   /**
-   * Returns the TopicRouteData of a topic.
+   * Returns the route of a topic.
    * @throws GantryError if no name server has it.
    */
-  async route(topic: string, timeoutMs: number): Promise<JsonObject> {
+  async route(topic: string, timeoutMs: number): Promise<TopicRoute> {
     const route = await topicRoute(this.#deps, topic, timeoutMs);
     if (route !== undefined) return route;
     throw new GantryError('RESPONSE', `no name server has a route of ${topic}`, {
@@ -82,19 +74,9 @@ export class BrokerPeers {
 
   async #learn(timeoutMs: number): Promise<void> {
     const info = await askNameServers(this.#deps, RequestCode.GET_BROKER_CLUSTER_INFO, {}, timeoutMs);
-    this.#addresses = masters(info ?? {});
+    const brokers = Object.entries(parseClusterInfo(info ?? {}).brokers);
+    this.#addresses = new Map(brokers.map(([name, { brokerAddrs }]) => [name, brokerAddrs[MASTER_ID]]));
   }
-}
-
-/** Returns the addresses of the masters in a ClusterInfo, by broker name. */
-function masters(info: JsonObject): Map<string, string> {
-  const found = new Map<string, string>();
-  const table = readObject(info, 'brokerAddrTable') ?? {};
-  for (const name of Object.keys(table)) {
-    const address = readText(readObject(readObject(table, name) ?? {}, 'brokerAddrs') ?? {}, MASTER);
-    if (address !== undefined) found.set(name, address);
-  }
-  return found;
 }
 
 /** Returns the error for a response code that was not expected. */

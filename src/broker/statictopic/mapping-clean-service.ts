@@ -3,7 +3,7 @@
 // files are deleted (deleteWhen). It asks the brokers concerned; if one doesn't answer, nothing is removed. RocketMQ
 // calls this TopicQueueMappingCleanService.
 
-import { type BaseDependencies, errorText, SharedRun, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, errorText, Rounds } from '../../common/index.ts';
 import {
   type JsonObject,
   type JsonValue,
@@ -14,7 +14,7 @@ import {
 } from '../../remoting/index.ts';
 import { isTimeToDelete } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
-import { readInteger, readIntegerMap, readObject, readText } from '../json-fields.ts';
+import { readInteger, readObject, readText } from '../json-fields.ts';
 import { type BrokerPeers, unexpected } from './broker-peers.ts';
 import {
   isLeader,
@@ -38,25 +38,24 @@ type Places = Map<number, readonly LogicQueueMappingItem[] | undefined>;
 
 export class MappingCleanService {
   readonly #deps: MappingCleanDependencies;
-  #timer: Timer | undefined;
-  readonly #running = new SharedRun();
+  readonly #rounds: Rounds;
 
   constructor(deps: MappingCleanDependencies) {
+    const { clock, deleteWhen, logger, mappings } = deps;
+    const work = async (): Promise<void> => {
+      if (mappings.size > 0 && isTimeToDelete(deleteWhen.deleteWhen, clock.now())) await this.clean();
+    };
     this.#deps = deps;
+    this.#rounds = new Rounds({ clock, logger, work, failure: 'cannot clean static topics', pauseMs: () => PERIOD_MS });
   }
 
   start(): void {
-    const { clock, mappings, deleteWhen } = this.#deps;
-    this.#timer = clock.every(PERIOD_MS, () => {
-      if (mappings.size === 0 || !isTimeToDelete(deleteWhen.deleteWhen, clock.now())) return;
-      void this.#running.run(() => this.clean());
-    });
+    this.#rounds.start();
   }
 
-  async stop(): Promise<void> {
-    this.#timer?.cancel();
-    this.#timer = undefined;
-    await this.#running.current;
+  stop(): Promise<void> {
+    this.#rounds.stop();
+    return this.#rounds.idle();
   }
 
   /** Checks all static topics once, at any hour. Never rejects. */
@@ -113,7 +112,7 @@ export class MappingCleanService {
     const details = new Map<string, TopicQueueMappingDetail>();
     const movedOn: number[] = [];
     for (const [id, items] of gone) {
-      const leader = leaderInRoute(route, id);
+      const leader = route.logicQueues.find(({ at, queueId }) => queueId === id && at !== undefined)?.at;
       if (leader === undefined || leader === items.at(-1)!.bname) continue;
       if (!details.has(leader)) details.set(leader, await this.#detailOf(leader, detail.topic));
       const there = details.get(leader)!;
@@ -158,22 +157,4 @@ function readStats(json: JsonValue): QueueStats[] {
       maxOffset: readInteger(offsets, 'maxOffset') ?? -1,
     };
   });
-}
-
-/**
- * Returns the broker that currently leads a logic queue, by the newest mapping in a route. RocketMQ calls this
- * topicRouteData2EndpointsForStaticTopic.
- */
-function leaderInRoute(route: JsonObject, id: number): string | undefined {
-  let leader: string | undefined;
-  let newest = -1;
-  const mappings = readObject(route, 'topicQueueMappingByBroker') ?? {};
-  for (const name of Object.keys(mappings)) {
-    const info = readObject(mappings, name) ?? {};
-    const epoch = readInteger(info, 'epoch') ?? 0;
-    if (epoch < newest || !readIntegerMap(info, 'currIdMap').has(id)) continue;
-    newest = epoch;
-    leader = readText(info, 'bname');
-  }
-  return leader;
 }

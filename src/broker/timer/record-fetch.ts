@@ -129,7 +129,11 @@ export class RecordFetch {
     for (const i of wanted) {
       const size = due.sizes[i]!;
       const alone = await this.#fetch(due, [i], fetched, from, new Uint8Array(size), size);
-      if (alone !== undefined) fetched.lacks(i - from, { isLater: true, reason: alone });
+      if (alone === undefined) continue;
+      // Retention may have removed the file meanwhile. A postponed round could separate a message from its recall.
+      if (due.offsets[i]! < this.#store.watermarks.minimum && this.#store.older.isUsed)
+        await this.#fetchOlder(due.offsets[i]!, fetched, i - from);
+      else fetched.lacks(i - from, { isLater: true, reason: alone });
     }
     return fetched;
   }

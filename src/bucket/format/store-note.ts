@@ -1,8 +1,8 @@
 // The file `gantry/bucket.json` in a store. It names this store's backup: the one that the store has written, or was
 // restored from, or that it has learned of while it was a slave.
 
-import { attempt, isRecord } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably } from '../../io/index.ts';
+import { isRecord, type Logger } from '../../common/index.ts';
+import { type FileSystem, StateFile } from '../../io/index.ts';
 
 export interface StoreNote {
   readonly storeId: string;
@@ -26,10 +26,14 @@ export interface StoreNote {
     | undefined;
 }
 
-/** Returns undefined if there is no such file, or it can't be read. The logs are then compared without its help. */
-export function readStoreNote(fs: FileSystem, root: string): StoreNote | undefined {
-  const bytes = readWhole(fs, `${root}/gantry/bucket.json`) ?? readWhole(fs, `${root}/gantry/bucket.json.bak`);
-  return attempt(() => noteOf(JSON.parse(Buffer.from(bytes ?? []).toString())));
+function fileOf(fs: FileSystem, root: string): StateFile {
+  return new StateFile(fs, `${root}/gantry/bucket.json`, 'if missing');
+}
+
+/** Returns undefined if there is no such file, or it is corrupt. The logs are then compared without its help. */
+export function readStoreNote(fs: FileSystem, root: string, logger?: Logger): StoreNote | undefined {
+  const corrupt = (problem: string) => logger?.warn(`${problem}, so the log alone must prove which backup is its own`);
+  return fileOf(fs, root).load((text) => noteOf(JSON.parse(text)), corrupt);
 }
 
 function noteOf(json: unknown): StoreNote | undefined {
@@ -64,6 +68,5 @@ export function adoptStoreNote(fs: FileSystem, root: string, json: unknown): voi
 
 /** @throws GantryError IO, DISK_FULL */
 export function saveStoreNote(fs: FileSystem, root: string, note: StoreNote): void {
-  makeDirectoryDurably(fs, `${root}/gantry`);
-  saveDurably(fs, `${root}/gantry/bucket.json`, JSON.stringify({ version: 1, ...note }));
+  fileOf(fs, root).save(JSON.stringify({ version: 1, ...note }));
 }

@@ -7,15 +7,8 @@
 // A resumed restore removes files only if the state is `fetching` or `building`. The order above ensures that in those
 // states no Java broker can have run in the directory.
 
-import { GantryError, isRecord } from '../../common/index.ts';
-import {
-  type FileSystem,
-  makeDirectoryDurably,
-  readWhole,
-  replaceWhole,
-  withFile,
-  writeWhole,
-} from '../../io/index.ts';
+import { GantryError } from '../../common/index.ts';
+import { type FileSystem, makeDirectoryDurably, StateFile, withFile, writeWhole } from '../../io/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
 import {
   allFolders,
@@ -169,27 +162,28 @@ export class WorkDirectory {
   }
 
   #save(state: RestoreState): void {
-    replaceWhole(this.#fs, `${this.#root}/${RESTORE_STATE}`, JSON.stringify({ version: 1, ...state }));
+    stateFile(this.#fs, this.#root).save(JSON.stringify({ version: 1, ...state }));
     this.#state = state;
   }
 }
 
+function stateFile(fs: FileSystem, root: string): StateFile {
+  return new StateFile(fs, `${root}/${RESTORE_STATE}`, 'never');
+}
+
 function readState(fs: FileSystem, root: string): RestoreState | undefined {
-  const path = `${root}/${RESTORE_STATE}`;
-  const bytes = readWhole(fs, path);
-  if (bytes === undefined) return undefined;
-  try {
-    const json: unknown = JSON.parse(Buffer.from(bytes).toString());
+  const parse = (text: string): RestoreState => {
+    const json = JSON.parse(text);
     const isState =
-      isRecord(json) &&
-      json['version'] === 1 &&
+      json.version === 1 &&
       ['step', 'storeId', 'writer', 'folders', 'recipe'].every((name) => typeof json[name] === 'string') &&
       ['from', 'fetched'].every((name) => Number.isSafeInteger(json[name]));
-    if (isState) return json as unknown as RestoreState;
-  } catch {
-    // Text that is not JSON is refused below, like any other invalid state.
-  }
-  throw new GantryError('STORE_DAMAGED', `${path} cannot be read; empty the directory and restore again`);
+    if (!isState) throw new Error('it is not of version 1');
+    return json;
+  };
+  return stateFile(fs, root).load(parse, (problem) => {
+    throw new GantryError('STORE_DAMAGED', `${problem}; empty the directory and restore again`);
+  });
 }
 
 /** Empty folders may stay, as they may be mount points. */

@@ -78,7 +78,7 @@ export async function takeOver(
     return log && { log, head: log.manifest, ...(await judge(deps, log, deposed)) };
   };
   const first = await look(() => {});
-  const note = readStoreNote(deps.fs, store.config.storePathRootDir);
+  const note = readStoreNote(deps.fs, store.config.storePathRootDir, deps.logger);
   const restoredEnd = first && note && (await chooseAfterRestore(deps, note, first, check));
   if (first?.refusal !== undefined) throw first.refusal;
   // The manifest's epoch is considered too, in case somebody has removed the claims. A new backup continues from the

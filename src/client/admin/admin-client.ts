@@ -12,7 +12,16 @@ import {
   timeText,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, type MessageTrace, retryTopic } from '../../protocol/index.ts';
+import {
+  AUTO_CREATE_TOPIC_KEY_TOPIC,
+  type ClusterInfo,
+  MASTER_ID,
+  type MessageTrace,
+  parseClusterInfo,
+  retryTopic,
+  servingAddress,
+  type TopicRoute,
+} from '../../protocol/index.ts';
 import {
   type ExtFields,
   type JsonValue,
@@ -25,17 +34,15 @@ import {
 } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess, isResponse } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
-import { MASTER_ID, type TopicRoute } from '../connection/route.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
+import { AdminRequests, type Request } from './admin-requests.ts';
 import {
-  type ClusterInfo,
   type ConsumerConnection,
   type ConsumerProgress,
-  parseClusterInfo,
   parseConsumerConnection,
   parseConsumerProgress,
   parseTopicStats,
@@ -146,6 +153,10 @@ const REQUEST_TIMEOUT_MS = 5000;
  */
 export class AdminClient extends Closable {
   #running = false;
+  /** The time limit is that of the client's settings. */
+  readonly #requests = new AdminRequests((address, code, ext, body) =>
+    this.client.invokeBroker(address, code, ext, body),
+  );
 
   /** @throws GantryError CONFIG_VALUE */
   constructor(options: AdminClientOptions = {}) {
@@ -216,7 +227,7 @@ export class AdminClient extends Closable {
       force: false,
     };
     for (const address of await this.#targets(settings)) {
-      await this.#broker(`creating ${topic}`, address, RequestCode.UPDATE_AND_CREATE_TOPIC, header);
+      await this.#broker(`creating ${topic}`, address, 'UPDATE_AND_CREATE_TOPIC', header);
     }
   }
 
@@ -227,7 +238,7 @@ export class AdminClient extends Closable {
     // A broker whose replicas have not confirmed the deletion has still made it, so the route must go too.
     let unconfirmed: unknown;
     for (const address of await this.#targets(target)) {
-      await this.#broker(`deleting ${topic}`, address, RequestCode.DELETE_TOPIC_IN_BROKER, { topic }).catch((error) => {
+      await this.#broker(`deleting ${topic}`, address, 'DELETE_TOPIC_IN_BROKER', { topic }).catch((error) => {
         if (!errorText(error).includes(NOT_REPLICATED)) throw error;
         unconfirmed ??= error;
       });
@@ -261,7 +272,7 @@ export class AdminClient extends Closable {
     const unknown = Object.entries(config || {}).filter(([name]) => !Object.hasOwn(GROUP_RULES, name));
     const body = groupBody({ ...Object.fromEntries(unknown), ...fields, groupName: group });
     for (const address of await this.#targets(target)) {
-      await this.#broker(`creating ${group}`, address, RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, null, body);
+      await this.#broker(`creating ${group}`, address, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', null, body);
     }
   }
 
@@ -271,7 +282,7 @@ export class AdminClient extends Closable {
     const target = this.#check('the target', where, { ...TARGET_RULES, cleanOffset: is.boolean });
     const header = { groupName: group, cleanOffset: target.cleanOffset ?? true };
     for (const address of await this.#targets(target)) {
-      await this.#broker(`deleting ${group}`, address, RequestCode.DELETE_SUBSCRIPTIONGROUP, header);
+      await this.#broker(`deleting ${group}`, address, 'DELETE_SUBSCRIPTIONGROUP', header);
     }
   }
 
@@ -297,7 +308,7 @@ export class AdminClient extends Closable {
   async topicStats(topic: string): Promise<QueueStats[]> {
     const stats: QueueStats[] = [];
     for (const address of await this.#masters(topic)) {
-      const response = await this.#broker(`the state of ${topic}`, address, RequestCode.GET_TOPIC_STATS_INFO, {
+      const response = await this.#broker(`the state of ${topic}`, address, 'GET_TOPIC_STATS_INFO', {
         topic,
       });
       stats.push(...parseTopicStats(json(response)));
@@ -315,7 +326,7 @@ export class AdminClient extends Closable {
     let consumeTps = 0;
     for (const address of await this.#masters(topic ?? retryTopic(group))) {
       const header = { consumerGroup: group, topic };
-      const response = await this.#broker(`the progress of ${group}`, address, RequestCode.GET_CONSUME_STATS, header);
+      const response = await this.#broker(`the progress of ${group}`, address, 'GET_CONSUME_STATS', header);
       const progress = parseConsumerProgress(json(response));
       queues.push(...progress.queues);
       consumeTps += progress.consumeTps;
@@ -333,9 +344,7 @@ export class AdminClient extends Closable {
       try {
         const header = { consumerGroup: group };
         const what = `the members of ${group}`;
-        return parseConsumerConnection(
-          json(await this.#broker(what, address, RequestCode.GET_CONSUMER_CONNECTION_LIST, header)),
-        );
+        return parseConsumerConnection(json(await this.#broker(what, address, 'GET_CONSUMER_CONNECTION_LIST', header)));
       } catch (error) {
         if (!isResponse(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error;
       }
@@ -375,7 +384,7 @@ export class AdminClient extends Closable {
     for (const address of await this.#masters(topic)) {
       if (isDryRun) await this.#checkKnowsDryRun(address);
       const what = `the reset of ${group}`;
-      const response = await this.#broker(what, address, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, header);
+      const response = await this.#broker(what, address, 'INVOKE_BROKER_TO_RESET_OFFSET', header);
       if (response.body.length === 0) continue;
       const table = queueEntries(jsonField(json(response), 'offsetTable'));
       for (const [queue, offset] of table) offsets.push([queue, jsonNumber(offset, -1)]);
@@ -396,7 +405,7 @@ export class AdminClient extends Closable {
       commitOffset,
       bname: queue.brokerName,
     };
-    await this.#broker(`an offset of ${group}`, address, RequestCode.UPDATE_CONSUMER_OFFSET, header);
+    await this.#broker(`an offset of ${group}`, address, 'UPDATE_CONSUMER_OFFSET', header);
   }
 
   /**
@@ -411,7 +420,7 @@ export class AdminClient extends Closable {
       if (found[0] !== undefined) return found[0];
     }
     const { address, offset } = decodeOffsetMessageId(id);
-    const response = await this.#broker(`message ${id}`, address, RequestCode.VIEW_MESSAGE_BY_ID, { offset, topic });
+    const response = await this.#broker(`message ${id}`, address, 'VIEW_MESSAGE_BY_ID', { offset, topic });
     const [message] = decodeMessages(response.body);
     if (message === undefined)
       throw new GantryError('FRAME', `${address} answered message ${id} with something that is none`);
@@ -451,7 +460,7 @@ export class AdminClient extends Closable {
     checkArgument('key', key, is.text);
     if (topic !== undefined) checkArgument('topic', topic, is.text);
     const cluster = await this.#nameServer('the cluster', RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true });
-    return traceInCluster(this.client, json(cluster), key, topic);
+    return traceInCluster(this.#requests, json(cluster), key, topic);
   }
 
   /**
@@ -460,7 +469,7 @@ export class AdminClient extends Closable {
    */
   async brokerRuntimeInfo(brokerAddr: string): Promise<Record<string, string>> {
     checkArgument('brokerAddr', brokerAddr, is.text);
-    const response = await this.#broker('runtime info', brokerAddr, RequestCode.GET_BROKER_RUNTIME_INFO, null);
+    const response = await this.#broker('runtime info', brokerAddr, 'GET_BROKER_RUNTIME_INFO', null);
     const table = jsonField(json(response), 'table') ?? {};
     const entries = table instanceof Map ? [...table] : Object.entries(table as Record<string, JsonValue>);
     return Object.fromEntries(entries.map(([key, value]) => [String(key), String(value)]));
@@ -499,12 +508,12 @@ export class AdminClient extends Closable {
     };
     const route = await this.#route(topic);
     const messages: ReceivedMessage[] = [];
-    for (const { brokerName, brokerAddrs } of route.brokerDatas) {
-      const address = brokerAddrs[MASTER_ID] ?? Object.values(brokerAddrs)[0];
+    const more = { what: `messages of ${topic} by key`, allowed: [ResponseCode.QUERY_NOT_FOUND] };
+    for (const broker of route.brokerDatas) {
+      const [{ brokerName }, address] = [broker, servingAddress(broker)];
       if (address === undefined) continue;
-      const response = await this.client.invokeBroker(address, RequestCode.QUERY_MESSAGE, header);
+      const response = await this.#requests.ask(address, 'QUERY_MESSAGE', header, more);
       if (response.code === ResponseCode.QUERY_NOT_FOUND) continue;
-      expectSuccess(`messages of ${topic} by key`, address, response);
       const found = decodeMessages(response.body);
       // A Java broker doesn't tell its limit, so the default is assumed.
       const limit = Math.min(Number(response.ext['gantryLimit'] ?? QUERY_LIMIT), header.maxNum);
@@ -553,11 +562,11 @@ export class AdminClient extends Closable {
   async #broker(
     what: string,
     address: string,
-    code: number,
+    request: Request,
     ext: ExtFields | null,
-    body: Uint8Array | null = null,
+    body?: Uint8Array,
   ): Promise<RemotingResponse> {
-    const response = expectSuccess(what, address, await this.client.invokeBroker(address, code, ext, body));
+    const response = await this.#requests.ask(address, request, ext, { what, ...(body && { body }) });
     if (response.remark?.includes(NOT_REPLICATED)) this.client.logger.warn(`${what} on ${address}: ${response.remark}`);
     return response;
   }

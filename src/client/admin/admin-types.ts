@@ -1,17 +1,8 @@
 // Defines the answers to admin requests, and reads them from JSON.
 
 import type { JsonValue } from '../../remoting/index.ts';
-import { type BrokerData, parseBrokerData } from '../connection/route.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import { compareQueues, type MessageQueue } from '../message/queues.ts';
-
-/** Lists the brokers and clusters that a name server knows. */
-export interface ClusterInfo {
-  /** Maps each broker name to its addresses. */
-  brokers: Record<string, BrokerData>;
-  /** Maps each cluster to its broker names. */
-  clusters: Record<string, string[]>;
-}
 
 /** Which offsets one queue holds. */
 export interface QueueStats {
@@ -65,15 +56,6 @@ function entries(value: JsonValue | undefined): Array<[string, JsonValue]> {
 
 function text(value: JsonValue | undefined): string {
   return typeof value === 'string' ? value : '';
-}
-
-export function parseClusterInfo(json: JsonValue): ClusterInfo {
-  const info: ClusterInfo = { brokers: {}, clusters: {} };
-  for (const [name, data] of entries(jsonField(json, 'brokerAddrTable'))) info.brokers[name] = parseBrokerData(data);
-  for (const [cluster, names] of entries(jsonField(json, 'clusterAddrTable'))) {
-    info.clusters[cluster] = Array.isArray(names) ? names.map(String).sort() : [];
-  }
-  return info;
 }
 
 export function parseTopicStats(json: JsonValue): QueueStats[] {

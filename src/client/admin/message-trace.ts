@@ -10,21 +10,15 @@ import {
   type MessageFate,
   type MessageFinding,
   type MessageTrace,
+  parseClusterInfo,
+  servingAddress,
 } from '../../protocol/index.ts';
-import {
-  type ExtFields,
-  type JsonValue,
-  type RemotingResponse,
-  RequestCode,
-  ResponseCode,
-} from '../../remoting/index.ts';
-import { expectSuccess } from '../connection/client-errors.ts';
-import type { ClientInstance } from '../connection/client-instance.ts';
+import { type JsonValue, type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 import { jsonField } from '../message/queue-json.ts';
-import { parseClusterInfo } from './admin-types.ts';
+import type { AdminRequests } from './admin-requests.ts';
 
-/** Sends a request to one broker. @throws for an answer that is neither a success nor `allowed` */
-type Ask = (request: keyof typeof RequestCode, fields: ExtFields, allowed: number[]) => Promise<RemotingResponse>;
+/** One broker, and the way to ask it. */
+type Asked = { readonly requests: AdminRequests; readonly name: string; readonly address: string };
 
 /** If brokers report different states for a message, the one that comes first here holds. */
 const STATES = ['visible', 'recalled', 'scheduled', 'transaction-open', 'transaction-parked', 'rolled-back', 'unknown'];
@@ -34,7 +28,7 @@ const ONLY_PAST = 'The offset of the group is past the message, but this broker 
 
 /** @param cluster the name server's answer to GET_BROKER_CLUSTER_INFO */
 export function traceInCluster(
-  client: ClientInstance,
+  requests: AdminRequests,
   cluster: JsonValue,
   key: string,
   topic?: string,
@@ -43,14 +37,9 @@ export function traceInCluster(
   const gone = ['gantryLostBrokers', 'gantryStoppedBrokers'].flatMap((field) => jsonField(cluster, field) ?? []);
   const names = new Set([...Object.keys(brokers), ...gone.map((one) => String(jsonField(one, 'brokerName')))]);
   const ask = async (brokerName: string, wanted: string): Promise<BrokerTrace> => {
-    // The master has the lowest id.
-    const [address] = Object.values(brokers[brokerName]?.brokerAddrs ?? {});
+    const address = servingAddress(brokers[brokerName]);
     if (address === undefined) return { brokerName, messages: [], notes: ['This broker is not running.'] };
-    const invoke: Ask = async (request, fields, allowed) => {
-      const response = await client.invokeBroker(address, RequestCode[request], fields);
-      return allowed.includes(response.code) ? response : expectSuccess(request, address, response);
-    };
-    return askForTrace(brokerName, invoke, wanted, topic);
+    return askForTrace({ requests, name: brokerName, address }, wanted, topic);
   };
   return traceWith(key, (wanted) => Promise.all([...names].sort().map((name) => ask(name, wanted))));
 }
@@ -116,25 +105,31 @@ function groupText({ state, atMs, retry, ahead = 0, client, filter, replay }: Om
 }
 
 /** Asks one broker. A broker that fails becomes a note. */
-export async function askForTrace(brokerName: string, ask: Ask, key: string, topic?: string): Promise<BrokerTrace> {
+export async function askForTrace(broker: Asked, key: string, topic?: string): Promise<BrokerTrace> {
+  const { address, name: brokerName, requests } = broker;
   try {
     // Under ACL, an older Gantry refuses a code that it doesn't know as a change of the cluster.
     const unknown = [ResponseCode.REQUEST_CODE_NOT_SUPPORTED, ResponseCode.NO_PERMISSION];
-    const first = await ask('GANTRY_TRACE_MESSAGE', { key, topic }, unknown);
+    const first = await requests.ask(address, 'GANTRY_TRACE_MESSAGE', { key, topic }, { allowed: unknown });
     if (first.code === ResponseCode.SUCCESS) return jsonOf(first);
     if (topic === undefined && first.code === ResponseCode.NO_PERMISSION)
       return { brokerName, messages: [], notes: [`${first.remark}`] };
     if (topic === undefined) return { brokerName, messages: [], notes: [`${OFFSETS_ONLY} Name the topic.`] };
-    return { brokerName, messages: await fromOffsets(brokerName, ask, key, topic), notes: [OFFSETS_ONLY] };
+    return { brokerName, messages: await fromOffsets(broker, key, topic), notes: [OFFSETS_ONLY] };
   } catch (error) {
     return { brokerName, messages: [], notes: [`There is no answer: ${errorText(error)}`] };
   }
 }
 
 /** Finds out what RocketMQ's own requests can tell. */
-async function fromOffsets(brokerName: string, ask: Ask, key: string, topic: string): Promise<MessageFinding[]> {
+async function fromOffsets(
+  { address, name: brokerName, requests }: Asked,
+  key: string,
+  topic: string,
+): Promise<MessageFinding[]> {
+  const unlessMissing = { allowed: [ResponseCode.QUERY_NOT_FOUND] };
   const query = { topic, key, maxNum: MAX_MESSAGES, beginTimestamp: 0, endTimestamp: Number.MAX_SAFE_INTEGER };
-  const { body } = await ask('QUERY_MESSAGE', query, [ResponseCode.QUERY_NOT_FOUND]);
+  const { body } = await requests.ask(address, 'QUERY_MESSAGE', query, unlessMissing);
   const findings: MessageFinding[] = [];
   let names: string[] | undefined;
   for (const one of decodeMessages(body)) {
@@ -142,11 +137,13 @@ async function fromOffsets(brokerName: string, ask: Ask, key: string, topic: str
     // Java's index compares only hashes.
     if (one.topic !== topic || !(msgId === key || properties.get(PropertyName.KEYS)?.split(' ').includes(key)))
       continue;
-    names ??= jsonOf<{ groupList?: string[] }>(await ask('QUERY_TOPIC_CONSUME_BY_WHO', { topic }, [])).groupList;
+    names ??= jsonOf<{ groupList?: string[] }>(
+      await requests.ask(address, 'QUERY_TOPIC_CONSUME_BY_WHO', { topic }),
+    ).groupList;
     const groups: GroupFinding[] = [];
     for (const group of names?.filter((name) => !BUILT_IN_GROUP.test(name)) ?? []) {
       const queue = { consumerGroup: group, topic, queueId, setZeroIfNotFound: false };
-      const { ext } = await ask('QUERY_CONSUMER_OFFSET', queue, [ResponseCode.QUERY_NOT_FOUND]);
+      const { ext } = await requests.ask(address, 'QUERY_CONSUMER_OFFSET', queue, unlessMissing);
       const ahead = one.queueOffset - Number(ext['offset'] ?? 0);
       const state =
         ahead < 0 ? ({ state: 'unknown', reason: ONLY_PAST } as const) : ({ state: 'waiting', ahead } as const);

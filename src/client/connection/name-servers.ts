@@ -2,11 +2,10 @@
 
 import { type Clock, errorText, GantryError, type Logger, type Random } from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
-import { ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
+import { parseTopicRoute, type TopicRoute, ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
 import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { BrokerError, isNetworkError } from './client-errors.ts';
 import type { Connections } from './connections.ts';
-import { parseTopicRoute, type TopicRoute } from './route.ts';
 
 /**
  * The first server is chosen at random. While the number of servers is unknown, this constant is the upper bound for

@@ -2,10 +2,17 @@
 // so that sends and pulls go on while a restarted name server does not know the brokers yet.
 
 import { type Clock, errorText, type Random } from '../../common/index.ts';
+import {
+  type BrokerData,
+  isLogicBroker,
+  MASTER_ID,
+  publishQueues,
+  subscribeQueues,
+  type TopicRoute,
+} from '../../protocol/index.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { NameServers } from './name-servers.ts';
 import type { RepeatedLog } from './repeated-log.ts';
-import { type BrokerData, isLogicBroker, MASTER_ID, publishQueues, subscribeQueues, type TopicRoute } from './route.ts';
 
 /** After a broker has lost its master, messages with a sharding key are still assigned to its queues for this long. */
 const KEEP_QUEUES_MS = 30_000;
@@ -128,7 +135,7 @@ export class RouteTable {
       const before = this.#brokers.get(brokerName)?.brokerAddrs[MASTER_ID];
       const isKnown = this.#brokers.has(brokerName) || known?.outage?.brokers.has(brokerName);
       if (isKnown && before !== brokerAddrs[MASTER_ID]) changes.push([brokerName, before, brokerAddrs[MASTER_ID]]);
-      if (Object.keys(brokerAddrs).some((id) => id !== MASTER_ID)) this.#replicated.add(brokerName);
+      if (Object.keys(brokerAddrs).some((id) => Number(id) !== MASTER_ID)) this.#replicated.add(brokerName);
       this.#brokers.set(brokerName, data);
     }
     const text = JSON.stringify(route);
@@ -239,7 +246,8 @@ export class RouteTable {
   brokerAddresses(mastersOnly: boolean): string[] {
     const list = new Set<string>();
     for (const { brokerAddrs } of this.#brokers.values()) {
-      for (const [id, address] of Object.entries(brokerAddrs)) if (!mastersOnly || id === MASTER_ID) list.add(address);
+      for (const [id, address] of Object.entries(brokerAddrs))
+        if (!mastersOnly || Number(id) === MASTER_ID) list.add(address);
     }
     return [...list];
   }

@@ -3,7 +3,7 @@
 // the server is back.
 
 import { GantryError } from '../../common/index.ts';
-import type { Invoke } from '../../survey/index.ts';
+import type { Invoke } from '../../remoting/index.ts';
 
 const MAX_SILENT = 1000;
 

@@ -2,12 +2,12 @@
 // requests are enough for the queues of one topic and for its messages. Messages are read the way mqadmin reads them,
 // and no group's offset moves.
 
+import type { AdminRequests, QueueRange } from '../../client/index.ts';
 import { askForTrace } from '../../client/index.ts';
 import { getOrCreate } from '../../common/index.ts';
 import { decodeMessages, PropertyName } from '../../message/index.ts';
 import { isDeadLetterTopic, isRetryTopic, TOOLS_GROUP } from '../../protocol/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
-import type { AdminRequests, QueueRange } from '../../survey/index.ts';
 import { type Input, Refusal } from './input.ts';
 import { body, message } from './message-detail.ts';
 import { search } from './message-search.ts';
@@ -30,12 +30,7 @@ export async function javaPart(broker: JavaBroker, part: PartName, input: Input,
   const call = { input, visitor, shelf: shelfAt(broker) };
   if (part === 'message') return message(call);
   if (part === 'trace') {
-    const found = await askForTrace(
-      broker.name,
-      (request, fields, allowed) => broker.requests.ask(broker.address, request, fields, { allowed }),
-      input.required('key'),
-      input.required('topic'),
-    );
+    const found = await askForTrace(broker, input.required('key'), input.required('topic'));
     for (const one of found.messages) one.groups = one.groups.filter(({ group }) => visitor.sees('Group', group));
     return found;
   }

@@ -4,19 +4,11 @@
 // themselves what they allow.
 
 import type { Broker } from '../../broker/index.ts';
+import { AdminRequests } from '../../client/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
-import { parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
-import {
-  AdminRequests,
-  applyReset,
-  expectMasters,
-  type Invoke,
-  MASTER_ID,
-  type Move,
-  planReset,
-  type ResetWish,
-  routesAt,
-} from '../../survey/index.ts';
+import { MASTER_ID } from '../../protocol/index.ts';
+import { type Invoke, parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
+import { applyReset, expectMasters, type Move, planReset, type ResetWish, routesAt } from '../../survey/index.ts';
 import type { Reset } from '../api.ts';
 import { silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';

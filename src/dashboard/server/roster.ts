@@ -2,17 +2,18 @@
 // answer, their roles, and how far their logs go. Unlike a survey it is cheap however many topics and groups there are,
 // so the page can follow a failover by the second.
 
+import type { AdminRequests } from '../../client/index.ts';
 import { type Clock, errorText } from '../../common/index.ts';
+import { MASTER_ID } from '../../protocol/index.ts';
 import {
-  type AdminRequests,
   ANSWER_MS,
   askControllerGroups,
   type BrokerPlace,
   byKey,
-  MASTER_ID,
   type ReplicaSet,
   type Routes,
   replicaPlaces,
+  reportOf,
   routesAt,
 } from '../../survey/index.ts';
 import type { BrokerGroup, ClusterMap, Copy } from '../api.ts';
@@ -120,7 +121,7 @@ export class Roster {
   async #ask({ address, brokerName, cluster }: BrokerPlace): Promise<Heard> {
     const met = this.#met.get(address);
     try {
-      const { report, table = {} } = await this.#requests.report(address, NO_GROUP);
+      const { report, table = {} } = await reportOf(this.#requests, address, NO_GROUP);
       const own = report?.broker;
       const boot = own?.bootMs ?? table['bootTimestamp'];
       // A Java broker reveals its role only in its settings.

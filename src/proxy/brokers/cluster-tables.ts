@@ -1,8 +1,9 @@
 // Asks the brokers of a cluster for the settings of topics and groups. Masters are asked first, and slaves if no master
 // answers. RocketMQ calls this ClusterMetadataService.
 
-import type { BrokerData, TopicRoute } from '../../client/index.ts';
 import { GantryError, isJsonObject } from '../../common/index.ts';
+import type { BrokerData, TopicRoute } from '../../protocol/index.ts';
+import { MASTER_ID, parseClusterInfo } from '../../protocol/index.ts';
 import {
   type ExtFields,
   type JsonObject,
@@ -27,11 +28,6 @@ export interface TopicSettings {
    */
   readonly perm: number;
 }
-
-type Members = Pick<BrokerData, 'brokerName' | 'brokerAddrs'>;
-
-/** A master's address has this key. */
-const MASTER = '0';
 
 export class ClusterTables {
   readonly #cluster: Cluster;
@@ -70,25 +66,22 @@ export class ClusterTables {
   }
 
   /** Returns the brokers of the proxy's cluster, or all brokers if the name servers know no cluster of that name. */
-  async brokers(): Promise<Members[]> {
+  async brokers(): Promise<BrokerData[]> {
     const answer = await this.#cluster.client.nameServers.invoke(RequestCode.GET_BROKER_CLUSTER_INFO, null, null);
-    const info = objectIn(expectSuccess(answer));
-    const brokers = asObject(info['brokerAddrTable']);
-    const ofCluster = asObject(info['clusterAddrTable'])[this.#cluster.name];
-    const names = Array.isArray(ofCluster) ? ofCluster.map(String) : Object.keys(brokers);
-    return names.sort().map((brokerName) => {
-      const brokerAddrs = Object.fromEntries(textsIn(asObject(brokers[brokerName])['brokerAddrs']));
-      return { brokerName, brokerAddrs };
-    });
+    const { brokers, clusters } = parseClusterInfo(objectIn(expectSuccess(answer)));
+    return (clusters[this.#cluster.name] ?? Object.keys(brokers).sort()).flatMap((name) => brokers[name] ?? []);
   }
 
   /** Masters come first, then slaves, and finally any broker that has just failed. */
-  #addresses(brokers: readonly Members[]): string[] {
+  #addresses(brokers: readonly BrokerData[]): string[] {
     return brokers
       .filter(({ brokerName }) => this.#own?.isMasterOf(brokerName) !== true)
       .flatMap(({ brokerAddrs }) => Object.entries(brokerAddrs))
       .filter(([, address]) => address !== this.#own?.broker.address)
-      .map(([id, address]) => ({ address, rank: this.#cluster.hasFailed(address) ? 2 : id === MASTER ? 0 : 1 }))
+      .map(([id, address]) => ({
+        address,
+        rank: this.#cluster.hasFailed(address) ? 2 : Number(id) === MASTER_ID ? 0 : 1,
+      }))
       .sort((a, b) => a.rank - b.rank)
       .map(({ address }) => address);
   }

@@ -3,7 +3,7 @@
 // would keep a route with some of the queues until its next poll.
 
 import { type Clock, getOrCreate, pause } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm, writableMasters } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
 import { expectSuccess, ProxyError } from '../protocol/proxy-error.ts';
@@ -41,14 +41,12 @@ export class NewTopics {
   async #create(name: string): Promise<boolean> {
     const { client } = this.#cluster;
     const template = await client.nameServers.topicRoute(AUTO_CREATE_TOPIC_KEY_TOPIC);
+    // A broker that takes no sends, such as one that is being drained, gets no new topics.
+    const masters = writableMasters(template).filter(({ cluster }) => cluster === this.#cluster.name);
     const outcomes = await Promise.allSettled(
-      (template?.queueDatas ?? []).flatMap(({ brokerName, perm, writeQueueNums }) => {
-        const broker = template!.brokerDatas.find((data) => data.brokerName === brokerName);
-        const master = broker?.cluster === this.#cluster.name ? broker.brokerAddrs['0'] : undefined;
-        // A broker that takes no sends, such as one that is being drained, gets no new topics.
-        const mayCreate = master !== undefined && (perm & Perm.WRITE) !== 0;
-        return mayCreate ? this.#createAt(master, name, Math.min(QUEUES, writeQueueNums)).then(() => brokerName) : [];
-      }),
+      masters.map(({ address, brokerName, writeQueueNums }) =>
+        this.#createAt(address, name, Math.min(QUEUES, writeQueueNums)).then(() => brokerName),
+      ),
     );
     const made = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
     if (made.length === 0 && outcomes[0]?.status === 'rejected') throw outcomes[0].reason;

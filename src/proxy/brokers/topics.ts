@@ -2,8 +2,8 @@
 // master in this process. That master's table is read directly, so a change there takes effect immediately, and its
 // queues are served even when no name server answers. RocketMQ calls this TopicRouteService.
 
-import type { TopicRoute } from '../../client/index.ts';
 import { type BaseDependencies, errorText, GantryError, SeldomWarning } from '../../common/index.ts';
+import type { TopicRoute } from '../../protocol/index.ts';
 import { Perm } from '../../protocol/index.ts';
 import type { TopicInfo, TopicQueues } from './brokers.ts';
 import type { Cluster } from './cluster.ts';

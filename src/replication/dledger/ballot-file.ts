@@ -10,8 +10,10 @@ export class BallotFile {
 
   /** A term is never below that of the log's last entry. @throws GantryError STORE_DAMAGED, IO */
   constructor(fs: FileSystem, folder: string, endTerm: number) {
-    this.#file = new StateFile(fs, `${folder}/currterm`);
-    const found = this.#read();
+    this.#file = new StateFile(fs, `${folder}/currterm`, 'if missing');
+    const found = this.#file.load(parse, (problem) => {
+      throw new GantryError('STORE_DAMAGED', `${problem}; remove it while the other members have a leader`);
+    }) ?? { term: 0 };
     this.saved = found.term >= endTerm ? found : { term: endTerm };
   }
 
@@ -21,14 +23,10 @@ export class BallotFile {
     this.#file.save(`voteLeader=${ballot.votedFor ?? ''}\ncurrTerm=${ballot.term}\n`);
     this.saved = ballot;
   }
+}
 
-  #read(): Ballot {
-    // The backup is safe to use, because nobody was told of a ballot whose save was interrupted.
-    const text = this.#file.read() ?? this.#file.read(this.#file.backupPath);
-    if (text === undefined) return { term: 0 };
-    const term = /^currTerm=(\d{1,15})\s*$/m.exec(text)?.[1];
-    if (term !== undefined) return { term: Number(term), votedFor: /^voteLeader=(\S+)/m.exec(text)?.[1] };
-    const advice = 'remove it while the other members have a leader';
-    throw new GantryError('STORE_DAMAGED', `${this.#file.path} has no line currTerm=NUMBER; ${advice}`);
-  }
+function parse(text: string): Ballot {
+  const term = /^currTerm=(\d{1,15})\s*$/m.exec(text)?.[1];
+  if (term === undefined) throw new Error('it has no line currTerm=NUMBER');
+  return { term: Number(term), votedFor: /^voteLeader=(\S+)/m.exec(text)?.[1] };
 }

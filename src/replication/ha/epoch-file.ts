@@ -12,20 +12,10 @@ export class EpochFile {
 
   /** Reads the file, or else its `.bak`. Epochs that begin past `logEnd` were lost with the end of the log. */
   constructor(fs: FileSystem, logger: Logger, path: string, logEnd: number) {
-    this.#file = new StateFile(fs, path);
+    this.#file = new StateFile(fs, path, 'if missing or corrupt');
     this.#logger = logger;
-    for (const candidate of [path, this.#file.backupPath]) {
-      const text = this.#file.read(candidate);
-      if (text === undefined) continue;
-      const found = parse(text);
-      if (typeof found === 'string') {
-        logger.warn(`${candidate} is corrupt and ignored: ${found}`);
-        continue;
-      }
-      this.#epochs = found;
-      this.cutTo(logEnd);
-      break;
-    }
+    this.#epochs = this.#file.load(parse, (problem) => logger.warn(`${problem}, and is ignored`)) ?? [];
+    this.cutTo(logEnd);
   }
 
   /** The oldest comes first. An epoch without messages has the same start as the next one. */
@@ -76,18 +66,19 @@ function linesOf(epochs: readonly Epoch[]): string {
   return epochs.map(({ epoch, startOffset }) => `${epoch}-${startOffset}\n`).join('');
 }
 
-/** Returns the epochs, or what is wrong with the text. */
-function parse(text: string): Epoch[] | string {
+/** @throws if the text is invalid */
+function parse(text: string): Epoch[] {
   const [count, sum, ...lines] = text.trimEnd().split(/\r?\n/);
-  if (count !== String(lines.length)) return `line 1 must be the number of epochs, ${lines.length}`;
+  if (count !== String(lines.length)) throw new Error(`line 1 must be the number of epochs, ${lines.length}`);
   const epochs: Epoch[] = [];
   for (const [i, line] of lines.entries()) {
     const match = /^(\d{1,10})-(\d{1,16})$/.exec(line);
-    if (match === null) return `line ${i + 3} is not EPOCH-OFFSET`;
+    if (match === null) throw new Error(`line ${i + 3} is not EPOCH-OFFSET`);
     const entry = { epoch: Number(match[1]), startOffset: Number(match[2]) };
-    if (!follows(entry, epochs.at(-1))) return `line ${i + 3} is out of order`;
+    if (!follows(entry, epochs.at(-1))) throw new Error(`line ${i + 3} is out of order`);
     epochs.push(entry);
   }
   const covered = linesOf(epochs).replaceAll('\n', text.includes('\r') ? '\r\n' : '\n');
-  return sum === '0' || sum === String(crc32(Buffer.from(covered))) ? epochs : 'the checksum in line 2 is wrong';
+  if (sum !== '0' && sum !== String(crc32(Buffer.from(covered)))) throw new Error('the checksum in line 2 is wrong');
+  return epochs;
 }

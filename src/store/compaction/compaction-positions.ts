@@ -12,14 +12,14 @@ import {
   WorkQueue,
   withKept,
 } from '../../common/index.ts';
-import { type FileSystem, findSaved, makeDirectoryDurably, saveDurably } from '../../io/index.ts';
-import { saveLater } from './waits.ts';
+import { type FileSystem, findSaved, StateFile } from '../../io/index.ts';
 
 const NAME = 'position-checkpoint';
 
 export class CompactionPositions {
   readonly path: string;
   readonly #fs: FileSystem;
+  readonly #file: StateFile;
   #positions = new Map<string, number>();
   #kept: Kept | undefined;
   readonly #saving = new WorkQueue();
@@ -29,6 +29,7 @@ export class CompactionPositions {
   constructor(fs: FileSystem, folder: string) {
     this.#fs = fs;
     this.path = `${folder}/${NAME}`;
+    this.#file = new StateFile(fs, this.path, 'if missing or corrupt');
   }
 
   /** Reads the file or its `.bak`. Without either, every queue is compacted from its beginning. */
@@ -65,7 +66,7 @@ export class CompactionPositions {
   save(): Promise<void> {
     return this.#saving.run(async () => {
       const covered = this.#changes;
-      await saveLater(this.#fs, this.path, this.text(), true);
+      await this.#file.saveLater(this.text());
       this.#saved = Math.max(this.#saved, covered);
     });
   }
@@ -75,8 +76,7 @@ export class CompactionPositions {
    * @throws GantryError IO, DISK_FULL.
    */
   saveNow(): void {
-    makeDirectoryDurably(this.#fs, this.path.slice(0, this.path.lastIndexOf('/')));
-    saveDurably(this.#fs, this.path, this.text());
+    this.#file.save(this.text());
     // A save under way may still overwrite the file with older positions, so save once more after it.
     void this.save().catch(() => {});
   }

@@ -7,11 +7,10 @@
 // RocketMQ's CompactionLog#replaceFiles has no plan file, so it can't start after a crash in its own replacement
 // either.
 
-import { attempt, promised } from '../../common/index.ts';
-import { type FileSystem, readWhole, syncFolder } from '../../io/index.ts';
+import { promised } from '../../common/index.ts';
+import { type FileSystem, StateFile, syncFolder } from '../../io/index.ts';
 import { segmentName } from '../segment/index.ts';
 import { COMPACTING_FOLDER, DELETE_SUFFIX } from './compaction-format.ts';
-import { saveLater } from './waits.ts';
 
 /** One replacement. Files are identified by their first position in the log. */
 export interface ReplacementPlan {
@@ -31,14 +30,12 @@ function planPath(root: string): string {
 
 /** Saves a plan durably. From then on it will be completed, even after a crash. @throws GantryError IO, DISK_FULL. */
 export function savePlan(fs: FileSystem, root: string, plan: ReplacementPlan): Promise<void> {
-  return saveLater(fs, planPath(root), JSON.stringify(plan), false);
+  return new StateFile(fs, planPath(root), 'never').saveLater(JSON.stringify(plan));
 }
 
 /** Returns the plan found at a start, or undefined if there is none or it was not completely written. */
 export function loadPlan(fs: FileSystem, root: string): ReplacementPlan | undefined {
-  const bytes = readWhole(fs, planPath(root));
-  if (bytes === undefined) return undefined;
-  return attempt(() => JSON.parse(Buffer.from(bytes).toString('utf8')) as ReplacementPlan);
+  return new StateFile(fs, planPath(root), 'never').load(JSON.parse, () => {});
 }
 
 /** Deletes the plan file after the replacement. @throws GantryError IO. */

@@ -2,8 +2,7 @@
 // looks like an empty folder, and only this note tells the two apart (docs/formats/gantry-folder.md). Nothing is marked
 // in the folders themselves, because RocketMQ refuses to start if they hold other files.
 
-import { attempt } from '../../common/index.ts';
-import { type FileSystem, readWhole, removeDurably, replaceWhole } from '../../io/index.ts';
+import { type FileSystem, StateFile } from '../../io/index.ts';
 import type { FolderList } from './folder-list.ts';
 
 export interface FolderNote extends FolderList {
@@ -21,25 +20,27 @@ export function folderNotePath(root: string): string {
   return `${root}/gantry/log-folders.json`;
 }
 
-/** Returns undefined if there is no note, or none that can be understood. @throws GantryError IO. */
-export function readFolderNote(fs: FileSystem, root: string): FolderNote | undefined {
-  const bytes = readWhole(fs, folderNotePath(root));
-  if (bytes === undefined) return undefined;
+export function folderNoteFile(fs: FileSystem, root: string): StateFile {
+  return new StateFile(fs, folderNotePath(root), 'never');
+}
+
+/** Returns undefined if there is no note, or a corrupt one. @throws GantryError IO. */
+export function readFolderNote(
+  fs: FileSystem,
+  root: string,
+  corrupt = (_problem: string): void => {},
+): FolderNote | undefined {
   const isPaths = (list: unknown): boolean => Array.isArray(list) && list.every((path) => typeof path === 'string');
-  return attempt(() => {
-    const note = JSON.parse(Buffer.from(bytes).toString());
+  return folderNoteFile(fs, root).load((text) => {
+    const note = JSON.parse(text);
     const hasPaths = [note.writable, note.readOnly, note.older, [note.root]].every(isPaths) && note.writable.length > 0;
     const hasNumbers = [note.savedMs, ...Object.values(note.files)].every(Number.isFinite);
-    return note.version === 1 && hasPaths && hasNumbers ? note : undefined;
-  });
+    if (note.version !== 1 || !hasPaths || !hasNumbers) throw new Error('it is not of version 1');
+    return note;
+  }, corrupt);
 }
 
 /** Replaces the note atomically and durably. @throws GantryError IO, DISK_FULL. */
 export function writeFolderNote(fs: FileSystem, root: string, note: FolderNote): void {
-  replaceWhole(fs, folderNotePath(root), JSON.stringify({ version: 1, ...note }));
-}
-
-/** Removes the note durably, which needs no space. @throws GantryError IO. */
-export function removeFolderNote(fs: FileSystem, root: string): void {
-  removeDurably(fs, folderNotePath(root));
+  folderNoteFile(fs, root).save(JSON.stringify({ version: 1, ...note }));
 }

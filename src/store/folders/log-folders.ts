@@ -10,7 +10,7 @@ import { GantryError } from '../../common/index.ts';
 import { type DiskDependencies, makeDirectoryDurably } from '../../io/index.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import { allFolders, type FolderList, folderToWrite, hasSeveralFolders } from './folder-list.ts';
-import { removeFolderNote, writeFolderNote } from './folder-note.ts';
+import { folderNoteFile, writeFolderNote } from './folder-note.ts';
 import { type FolderUsage, statFolder, usageOfFolders } from './folder-usage.ts';
 
 export interface LogFoldersDependencies extends DiskDependencies {
@@ -48,7 +48,7 @@ export class LogFolders {
   open(files: readonly SegmentFile[]): void {
     const { fs, root } = this.#deps;
     for (const folder of this.list.writable) makeDirectoryDurably(fs, folder);
-    if (!this.#isSeveral) return removeFolderNote(fs, root);
+    if (!this.#isSeveral) return folderNoteFile(fs, root).remove();
     // A killed process may have made or removed a file without syncing its folder. A power failure could undo that
     // after other folders have changed, and leave a gap or the same file twice.
     this.sync();
@@ -108,7 +108,7 @@ export class LogFolders {
     const note = { root, savedMs: clock.now(), ...this.list, files: Object.fromEntries(newest) };
     const isSaved = this.#attempt(() => writeFolderNote(fs, root, note));
     this.#noted = isSaved ? newest : new Map();
-    if (!isSaved) this.#attempt(() => removeFolderNote(fs, root));
+    if (!isSaved) this.#attempt(() => folderNoteFile(fs, root).remove());
   }
 
   #attempt(change: () => void): boolean {

@@ -33,8 +33,9 @@ export interface FolderFindings {
 
 /** Changes nothing. `fileSize` is the length of a file of the log. @throws GantryError IO. */
 export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fileSize: number): FolderFindings {
-  const note = readFolderNote(fs, root);
-  if (note === undefined && !hasSeveralFolders(list)) return { warnings: [] };
+  const warnings: string[] = [];
+  const note = readFolderNote(fs, root, (problem) => warnings.push(`${problem}, so a missing disk may go unnoticed`));
+  if (note === undefined && !hasSeveralFolders(list)) return { warnings };
   const all = allFolders(list);
   const alias = sameFolderTwice(fs, all);
   if (alias !== undefined) return { missing: alias, warnings: [] };
@@ -60,7 +61,7 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
       `To give its files up, take it out of the settings and delete ${folderNotePath(root)}`;
     return { missing: { folder, reason }, warnings: [] };
   }
-  if (paths.size === 0 || empty.length === 0) return { warnings: [] };
+  if (paths.size === 0 || empty.length === 0) return { warnings };
   const bases = [...paths.keys()].sort((a, b) => a - b);
   const refusal = ([folder, ...others]: string[], evidence: string): FolderFindings => {
     const likewise = others.length > 0 ? ` (and ${others.join(', ')} has none)` : '';
@@ -86,7 +87,7 @@ export function surveyFolders(fs: FileSystem, root: string, list: FolderList, fi
   const doubted = empty.filter((folder) => fs.stat(folder) === undefined || (!isNoted && bases[0]! > 0));
   const warning = (folder: string): string =>
     `${folder}, a folder of the log, ${stateOf(folder)}. No file is known to be missing; check that its disk is mounted`;
-  return { warnings: doubted.map(warning) };
+  return { warnings: [...warnings, ...doubted.map(warning)] };
 }
 
 /**

@@ -2,7 +2,7 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { GantryError, viewOf, WorkQueue } from '../../common/index.ts';
-import { type DiskDependencies, readWhole, syncFile, syncFolder, writeWhole } from '../../io/index.ts';
+import { type DiskDependencies, StateFile } from '../../io/index.ts';
 import { ENTRY_HEAD_BYTES, type EntryHead, readEntryHead, Verify } from '../../message/index.ts';
 import { bytesAt } from '../scan/resync.ts';
 import { scanLog, scanProgress } from '../scan/scan-log.ts';
@@ -24,15 +24,15 @@ export interface LedgerCheckpointDependencies extends DiskDependencies {
 export class LedgerCheckpoint {
   readonly #deps: LedgerCheckpointDependencies;
   readonly #index: EntryIndex;
-  readonly #folder: string;
+  readonly #file: StateFile;
   #text: string;
   readonly #saving = new WorkQueue();
 
   constructor(deps: LedgerCheckpointDependencies, index: EntryIndex) {
     this.#deps = deps;
     this.#index = index;
-    this.#folder = ledgerFolderOf(deps.config);
-    this.#text = Buffer.from(readWhole(deps.fs, `${this.#folder}/checkpoint`) ?? []).toString();
+    this.#file = new StateFile(deps.fs, `${ledgerFolderOf(deps.config)}/checkpoint`, 'never');
+    this.#text = this.#file.load(String, () => {}) ?? '';
   }
 
   /**
@@ -79,16 +79,10 @@ export class LedgerCheckpoint {
   }
 
   async #write(text: string): Promise<void> {
-    const { fs } = this.#deps;
-    const path = `${this.#folder}/checkpoint`;
     await this.#index.sync();
     if (text === this.#text) return;
     this.#text = '';
-    writeWhole(fs, `${path}.tmp`, text);
-    const file = fs.open(`${path}.tmp`, 'write');
-    await syncFile(file).finally(() => file.close());
-    fs.rename(`${path}.tmp`, path);
-    await syncFolder(fs, this.#folder);
+    await this.#file.saveLater(text);
     this.#text = text;
   }
 

@@ -8,8 +8,8 @@
 // Invariant (I5): an end is saved only after the log is durable up to it. If a start finds the log shorter than that,
 // it has lost bytes through damage, and the start lowers the ends before anything is appended.
 
-import { attempt, type Logger } from '../../common/index.ts';
-import { type FileSystem, readWhole, saveDurably } from '../../io/index.ts';
+import type { Logger } from '../../common/index.ts';
+import { type FileSystem, StateFile } from '../../io/index.ts';
 
 interface Saved {
   version: 1;
@@ -22,7 +22,7 @@ const QUEUE_FOLDERS = ['consumequeue', 'batchconsumequeue', 'consumequeue_ext'];
 export class DeletedTopics {
   readonly #fs: FileSystem;
   readonly #root: string;
-  readonly #path: string;
+  readonly #file: StateFile;
   #ends: Map<string, number>;
   /**
    * Topics that were deleted after queue-bounds.json was last saved, so that the file may still have their old queues.
@@ -36,27 +36,21 @@ export class DeletedTopics {
   /** While the queues of a topic are built again, dispatch takes the position of its deletion from here. */
   readonly unsaved: Map<string, number> = new Map();
 
-  private constructor(fs: FileSystem, root: string, ends: Map<string, number>) {
+  private constructor(fs: FileSystem, root: string, logger: Logger) {
     this.#fs = fs;
     this.#root = root;
-    this.#path = `${root}/gantry/deleted-topics.json`;
-    this.#ends = ends;
-    this.#unbound = new Map([...ends.keys()].map((topic) => [topic, 0]));
+    this.#file = new StateFile(fs, `${root}/gantry/deleted-topics.json`, 'if missing or corrupt');
+    const corrupt = (problem: string) =>
+      logger.warn(`${problem}; messages of topics that were deleted may appear again`);
+    this.#ends = this.#file.load(parse, corrupt) ?? new Map();
+    this.#unbound = new Map([...this.#ends.keys()].map((topic) => [topic, 0]));
   }
 
   /**
    * Reads the file, or its `.bak` with a warning. Without either, no topic counts as deleted. @throws GantryError IO.
    */
   static load(fs: FileSystem, root: string, logger: Logger): DeletedTopics {
-    const path = `${root}/gantry/deleted-topics.json`;
-    for (const candidate of [path, `${path}.bak`]) {
-      const bytes = readWhole(fs, candidate);
-      if (bytes === undefined) continue;
-      const ends = parse(bytes);
-      if (ends !== undefined) return new DeletedTopics(fs, root, ends);
-      logger.warn(`${candidate} cannot be read; messages of topics that were deleted may appear again`);
-    }
-    return new DeletedTopics(fs, root, new Map());
+    return new DeletedTopics(fs, root, logger);
   }
 
   /** Whether no topic was ever deleted. */
@@ -130,18 +124,14 @@ export class DeletedTopics {
 
   #save(ends: Map<string, number>): void {
     const saved: Saved = { version: 1, ends: Object.fromEntries(ends) };
-    saveDurably(this.#fs, this.#path, JSON.stringify(saved));
+    this.#file.save(JSON.stringify(saved));
     this.#ends = ends;
     this.#isInDoubt = false;
   }
 }
 
-/** Returns undefined if the bytes are not a valid file of this kind. */
-function parse(bytes: Uint8Array): Map<string, number> | undefined {
-  return attempt(() => {
-    const { version, ends } = JSON.parse(Buffer.from(bytes).toString('utf8')) as Saved;
-    if (version !== 1) return undefined;
-    const entries = Object.entries(ends);
-    return entries.every(([, end]) => Number.isSafeInteger(end)) ? new Map(entries) : undefined;
-  });
+function parse(text: string): Map<string, number> {
+  const { version, ends } = JSON.parse(text) as Saved;
+  if (version !== 1 || !Object.values(ends).every(Number.isSafeInteger)) throw new Error('it is not of version 1');
+  return new Map(Object.entries(ends));
 }

@@ -6,6 +6,7 @@
 //   finish         after recovery: notes the state of both sides, before the log accepts a message
 
 import { errorText, GantryError, promised, silentLogger } from '../../common/index.ts';
+import type { StateFile } from '../../io/index.ts';
 import {
   CombinedQueues,
   ConsumeQueueStore,
@@ -29,7 +30,7 @@ import {
 import { nameRulesOf, TopicFolders } from '../names/index.ts';
 import { isSameBoot } from '../notes/boot.ts';
 import { noBounds, type QueueBounds } from '../notes/queue-bounds.ts';
-import { DamageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
+import { damageNote, type QueueSides, readQueueSides, saveQueueSides } from '../notes/queue-sides.ts';
 import type { ReadCache } from '../segment/index.ts';
 import { planSides } from './plan-sides.ts';
 import { QueueEnds } from './recover-queues.ts';
@@ -65,7 +66,7 @@ export class QueueLoader {
   readonly #options: QueueLoaderOptions;
   readonly #layout: QueueLayout;
   readonly #folder: string;
-  readonly #note: DamageNote;
+  readonly #note: StateFile;
   readonly #files: ConsumeQueueStore;
   readonly #rocksDb: RocksDbQueues | undefined;
   /** Whether the database on disk has its own folder; undefined if there is none. */
@@ -83,7 +84,7 @@ export class QueueLoader {
     this.#options = options;
     this.#layout = queueLayout(config);
     this.#folder = `${root}/consumequeue`;
-    this.#note = new DamageNote(fs, root);
+    this.#note = damageNote(fs, root);
     this.#files = this.#newFiles();
     this.#isSeparate = [false, true].find((isSeparate) => hasQueueDatabase(fs, queueDatabasePath(root, isSeparate)));
     if (!this.#layout.sides.includes(ROCKSDB)) return;
@@ -96,7 +97,7 @@ export class QueueLoader {
     const { fs, root, config, bounds, logMinimum, isOurs } = this.#options;
     const { sides, leader, lightLeader } = this.#layout;
     const rocksDb = this.#rocksDb;
-    this.#saved = isOurs ? readQueueSides(fs, root) : undefined;
+    this.#saved = isOurs ? readQueueSides(fs, root, this.#options.logger) : undefined;
     if (this.#knowsRocksDb) await this.#chooseSides();
     const isLightApart = lightLeader !== leader;
     if (sides.includes(FILES))
@@ -310,7 +311,7 @@ export class QueueLoader {
     this.#options.onDamagedDatabase();
     logger.error(`${error.message}; a start of the broker builds the queues in RocksDB again`);
     try {
-      this.#note.write(error.message);
+      this.#note.save(error.message);
     } catch (failure) {
       logger.error(`the corruption cannot be noted for that start (${errorText(failure)}); run gantry store rebuild`);
     }

@@ -12,7 +12,7 @@
 // only cuts the index. RocketMQ never replaces a record.
 
 import { sameBytes } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, readWhole, saveDurably, writeWhole } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, StateFile, writeWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import { bytesAt, type DamagedRun } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
@@ -46,7 +46,6 @@ export function skipRuns(
   const { fs, root, checkpoint } = input;
   const folder = `${root}/gantry`;
   makeDirectoryDurably(fs, `${folder}/cut`);
-  const path = planPath(root);
   const earlier = plannedSkip(fs, root, checkpoint);
   const records = [...earlier];
   for (const run of runs) {
@@ -65,7 +64,9 @@ export function skipRuns(
   } else if (checkpoint.logicsPhysicalOffset === 0) {
     checkpoint.logicsMsgTimestamp = Math.min(checkpoint.logicsMsgTimestamp, Math.max(0, before.lastTime - 1));
   }
-  saveDurably(fs, path, JSON.stringify({ version: 1, checkpoints: [now, checkpoint.values], records } satisfies Saved));
+  planFile(fs, root).save(
+    JSON.stringify({ version: 1, checkpoints: [now, checkpoint.values], records } satisfies Saved),
+  );
 
   if (fs.stat(`${root}/abort`) === undefined) writeWhole(fs, `${root}/abort`, '0', true);
   fs.syncDirectory(root);
@@ -95,11 +96,7 @@ export function writePlanned(
 
 /** Call this when everything derived has been truncated, too. @throws GantryError IO. */
 export function endSkip(fs: FileSystem, root: string): void {
-  const path = planPath(root);
-  if (fs.stat(path) === undefined && fs.stat(`${path}.bak`) === undefined) return;
-  fs.remove(`${path}.bak`);
-  fs.remove(path);
-  fs.syncDirectory(`${root}/gantry`);
+  planFile(fs, root).remove();
 }
 
 /** Whether the records follow one another without a gap up to `end`. */
@@ -107,27 +104,22 @@ function tiles(records: readonly Placeholder[], end: number): boolean {
   return records.every((one, i) => one.start + one.size === (records[i + 1]?.start ?? end));
 }
 
-function planPath(root: string): string {
-  return `${root}/gantry/skip.json`;
+function planFile(fs: FileSystem, root: string): StateFile {
+  return new StateFile(fs, `${root}/gantry/skip.json`, 'if missing or corrupt');
 }
 
 /** Returns the records that an unfinished skip was about to write, in log order. */
 export function plannedSkip(fs: FileSystem, root: string, checkpoint: StoreCheckpoint): Placeholder[] {
-  const path = planPath(root);
-  for (const candidate of [path, `${path}.bak`]) {
-    try {
-      const bytes = readWhole(fs, candidate);
-      if (bytes === undefined) continue;
-      const saved = JSON.parse(Buffer.from(bytes).toString('utf8')) as Saved;
-      const now = checkpoint.values;
-      // indexMsgTimestamp may differ, because this start may have changed the index.
-      const fits = saved.checkpoints.some((then) => then.every((value, i) => i === INDEX_TIME || value === now[i]));
-      if (saved.version === 1 && fits) return saved.records;
-    } catch {
-      // The file was torn while it was written. Then no record was overwritten yet.
-    }
-  }
-  return [];
+  const parse = (text: string): Placeholder[] => {
+    const { checkpoints, records, version } = JSON.parse(text) as Saved;
+    const now = checkpoint.values;
+    // indexMsgTimestamp may differ, because this start may have changed the index.
+    const fits = checkpoints.some((then) => then.every((value, i) => i === INDEX_TIME || value === now[i]));
+    if (version !== 1 || !fits) throw new Error('it belongs to another checkpoint');
+    return records;
+  };
+  // If the file was torn while it was written, no record was overwritten yet.
+  return planFile(fs, root).load(parse, () => {}) ?? [];
 }
 
 /** Copies the damaged bytes to `<root>/gantry/cut/skipped-<offset>-<time>`. The caller must sync the folder. */

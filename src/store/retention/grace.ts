@@ -2,7 +2,7 @@
 // limits are saved in `gantry/retention.json`, so an edit of the settings before a restart gets that period too.
 
 import { bytesText, clearFinding, raiseFinding, timeText } from '../../common/index.ts';
-import { type DiskDependencies, readWhole, saveDurably } from '../../io/index.ts';
+import { type DiskDependencies, StateFile } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 
 const HOUR_MS = 3_600_000;
@@ -53,11 +53,12 @@ export class DiskGrace {
   /** Begins and ends grace periods as the settings demand. @throws GantryError IO, DISK_FULL */
   follow(): void {
     const { clock, config, fs, logger } = this.#deps;
-    const path = `${config.storePathRootDir}/gantry/retention.json`;
+    const file = new StateFile(fs, `${config.storePathRootDir}/gantry/retention.json`, 'if missing or corrupt');
     const graceMs = config.gantryRetentionGraceHours * HOUR_MS;
-    if (this.#saved === undefined)
-      this.#text = Buffer.from(readWhole(fs, path) ?? readWhole(fs, `${path}.bak`) ?? []).toString();
-    const old = this.#saved ?? parse(this.#text);
+    // Without a readable file, the settings apply at once, as in a store that RocketMQ has left.
+    const corrupt = (problem: string): void => logger.warn(`${problem}, so a lower retention may apply at once`);
+    const old = this.#saved ?? file.load(parse, corrupt) ?? {};
+    if (this.#saved === undefined) this.#text = JSON.stringify(old);
     const hours = nextLimit(old.hours, config.fileReservedTime, clock.now(), graceMs);
     const bytes = nextLimit(old.bytes, config.gantryLocalReservedBytes || NO_LIMIT, clock.now(), graceMs);
     this.#saved = { hours, bytes };
@@ -74,17 +75,13 @@ export class DiskGrace {
     if (lines.length === 0) clearFinding(logger, FINDING.id, FINDING.subject);
     else raiseFinding(logger, { ...FINDING, severity: 'note', text: lines.join(' '), advice });
     const text = JSON.stringify(this.#saved);
-    if (text !== this.#text) saveDurably(fs, path, text);
+    if (text !== this.#text) file.save(text);
     this.#text = text;
   }
 }
 
-/** Without a readable file, the settings apply at once, as in a store that RocketMQ has left. */
 function parse(text: string): Saved {
-  try {
-    const { hours, bytes } = JSON.parse(text);
-    return Number.isInteger(hours.value) && Number.isInteger(bytes.value) ? { hours, bytes } : {};
-  } catch {
-    return {};
-  }
+  const { hours, bytes } = JSON.parse(text);
+  if (!Number.isInteger(hours.value) || !Number.isInteger(bytes.value)) throw new Error('a limit is no whole number');
+  return { hours, bytes };
 }

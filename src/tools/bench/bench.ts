@@ -1,10 +1,9 @@
 // Runs `gantry bench`: finds or starts the brokers, gives them topics and a load, reports, and cleans up.
 
 import { randomBytes } from 'node:crypto';
-import { clientSecurity } from '../../client/index.ts';
+import { AdminRequests, clientSecurity } from '../../client/index.ts';
 import { bytesText, countOf, countText, durationText, silentLogger, systemClock } from '../../common/index.ts';
 import { RemotingClient } from '../../remoting/index.ts';
-import { AdminRequests } from '../../survey/index.ts';
 import { clientAddress, withHints } from '../client-side.ts';
 import { Cluster } from '../cluster.ts';
 import { CommandFailure, ExitCode, reportFailure } from '../exit.ts';

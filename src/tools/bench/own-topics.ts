@@ -1,8 +1,8 @@
 // Creates the topics and the group of one run of `gantry bench`, and removes them again.
 
+import type { AdminRequests } from '../../client/index.ts';
 import { BrokerError } from '../../client/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
-import type { AdminRequests } from '../../survey/index.ts';
 import { failureLine } from '../exit.ts';
 import { Progress } from '../output/index.ts';
 

@@ -133,11 +133,6 @@ async function traceOf(
   if (cluster.onlyAddress === undefined) return cluster.admin.traceMessage(key, topic);
   const { askForTrace, traceWith } = await import('../../client/index.ts');
   return traceWith(key, async (wanted) => [
-    await askForTrace(
-      brokerName,
-      (request, fields, allowed) => cluster.ask(address, request, fields, { allowed }),
-      wanted,
-      topic,
-    ),
+    await askForTrace({ requests: cluster, name: brokerName, address }, wanted, topic),
   ]);
 }

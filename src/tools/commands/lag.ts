@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { durationText, sumBy } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
+import { promptReport } from '../../survey/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
 import { type Column, safeText } from '../output/index.ts';
@@ -36,7 +37,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   const { clusterLag } = await import('../../survey/index.ts');
   const chosenBrokers = await brokersToCount(cluster);
   const asked = await Promise.allSettled(
-    chosenBrokers.map(async (broker) => ({ ...broker, ...(await cluster.promptReport(broker.address, group)) })),
+    chosenBrokers.map(async (broker) => ({ ...broker, ...(await promptReport(cluster, broker.address, group)) })),
   );
   const answered = asked.flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
   const [failure] = asked.filter((one) => one.status === 'rejected');

@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import type { QueueProgress } from '../../client/index.ts';
 import { countText, sumBy, timeText } from '../../common/index.ts';
 import {
   AUTO_CREATE_TOPIC_KEY_TOPIC,
@@ -9,7 +10,6 @@ import {
   parseKeep,
   SYSTEM_TOPIC_PREFIX,
 } from '../../protocol/index.ts';
-import type { QueueProgress } from '../../survey/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { CommandFailure } from '../exit.ts';
 import { Progress, safeText } from '../output/index.ts';

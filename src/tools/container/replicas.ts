@@ -5,6 +5,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { authConfigOf, innerCredentials, tlsOf } from '../../auth/index.ts';
+import { AdminRequests } from '../../client/index.ts';
 import {
   type Override,
   readNamesrvSettings,
@@ -16,8 +17,9 @@ import {
 } from '../../common/config/index.ts';
 import { GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
+import { MASTER_ID, parseClusterInfo } from '../../protocol/index.ts';
 import { parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
-import { AdminRequests, type ControllerGroup, MASTER_ID } from '../../survey/index.ts';
+import type { ControllerGroup } from '../../survey/index.ts';
 import { checkPort } from '../preflight.ts';
 import type { Running } from '../running.ts';
 import { openController } from '../start-controller.ts';
@@ -285,13 +287,12 @@ class GroupWatch {
    * Returns the group's master and the number of replicas in sync. Only those that the name server lists are counted.
    */
   async #look(name: string): Promise<{ master?: string; inSync: number }> {
-    type Routes = { brokerAddrTable: Record<string, { brokerAddrs: Record<string, string> }> };
     const [{ body }, routes] = await Promise.all([
       this.#requests.ask(this.#controller, 'CONTROLLER_GET_SYNC_STATE_DATA', null, { body: JSON.stringify([name]) }),
-      this.#requests.json<Routes>(this.#deps.namesrvAddr, 'GET_BROKER_CLUSTER_INFO'),
+      this.#requests.json<object>(this.#deps.namesrvAddr, 'GET_BROKER_CLUSTER_INFO'),
     ]);
     const set = (parseJson(body) as { replicasInfoTable?: ControllerGroup['sets'] }).replicasInfoTable?.[name];
-    const addresses = routes?.brokerAddrTable[name]?.brokerAddrs ?? {};
+    const addresses = parseClusterInfo(routes ?? {}).brokers[name]?.brokerAddrs ?? {};
     const master = addresses[MASTER_ID];
     if (master === undefined || master !== set?.masterAddress) return { inSync: 0 };
     const found = set.inSyncReplicas.filter(({ brokerAddress }) => Object.values(addresses).includes(brokerAddress));

@@ -2,7 +2,7 @@
 // standing findings log themselves.
 
 import { type BrokerContext, brokerSnapshot, diagnose, type Finding, groupSnapshots } from '../../broker/index.ts';
-import { type Clock, errorText, guardedLogger, type Logger, withFindings } from '../../common/index.ts';
+import { type Clock, guardedLogger, type Logger, Rounds, withFindings } from '../../common/index.ts';
 
 const DIAGNOSIS_MS = 10_000;
 /** The lag of all groups costs much more than the rest of a diagnosis, so it is renewed only every sixth time. */
@@ -19,10 +19,10 @@ export function logFindings(context: BrokerContext, clock: Clock, logger: Logger
     const derived = diagnose(await brokerSnapshot(context), groups).filter(({ figures }) => !('subject' in figures));
     findings?.replace(derived.map((one) => ({ ...one, subject: subjectOf(one) })));
   };
-  const failed = (error: unknown): void => logger.debug(`no diagnosis: ${errorText(error)}`);
-  const timer = clock.every(DIAGNOSIS_MS, () => void renew().catch(failed));
+  const diagnoses = new Rounds({ clock, logger, failure: 'no diagnosis', work: renew, pauseMs: () => DIAGNOSIS_MS });
+  diagnoses.start();
   return () => {
-    timer.cancel();
+    diagnoses.stop();
     // A diagnosis that is under way would report the shutdown as a fault.
     findings = undefined;
   };

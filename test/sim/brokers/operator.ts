@@ -2,17 +2,11 @@
 
 import assert from 'node:assert/strict';
 import type { Finding, HandoverState } from '../../../src/broker/index.ts';
-import { AdminClient, ClientInstance, type ClientOptions } from '../../../src/client/index.ts';
+import { AdminClient, AdminRequests, ClientInstance, type ClientOptions } from '../../../src/client/index.ts';
 import { errorText, GantryError } from '../../../src/common/index.ts';
+import { MASTER_ID } from '../../../src/protocol/index.ts';
 import { type ExtFields, RemotingClient, type RemotingResponse } from '../../../src/remoting/index.ts';
-import {
-  AdminRequests,
-  askControllers,
-  diagnoseCluster,
-  MASTER_ID,
-  routesAt,
-  surveyCluster,
-} from '../../../src/survey/index.ts';
+import { askControllers, diagnoseCluster, routesAt, surveyCluster } from '../../../src/survey/index.ts';
 import { addressOf, BROKER_NAME, CLUSTER_NAME, type Cluster } from './cluster.ts';
 import { Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { ADMIN } from './set-up.ts';

@@ -4,9 +4,9 @@
 
 import { GantryError } from '../../../common/index.ts';
 import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';
-import { TOOLS_GROUP } from '../../../protocol/index.ts';
+import { servingAddress, TOOLS_GROUP } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import { brokerAddresses, type NameServers, refused, topicRoute } from '../../name-servers.ts';
+import { type NameServers, refused, topicRoute } from '../../name-servers.ts';
 
 const TIMEOUT_MS = 3000;
 /** The pull carries its own subscription. */
@@ -21,7 +21,8 @@ export async function remoteMessage(
   { brokerName = '', topic, queueId }: PopCheckPoint,
   queueOffset: number,
 ): Promise<StoredMessage | undefined> {
-  const [address] = brokerAddresses((await topicRoute(reach, topic)) ?? {}, brokerName).values();
+  const route = await topicRoute(reach, topic);
+  const address = servingAddress(route?.brokerDatas.find((broker) => broker.brokerName === brokerName));
   if (address === undefined) throw new GantryError('RESPONSE', `no broker of ${brokerName} has the topic ${topic}`);
   const header = {
     consumerGroup: TOOLS_GROUP,

@@ -3,9 +3,9 @@
 // under ACL it needs Update on the cluster. docs/formats/replica-requests.md describes it.
 
 import { GantryError } from '../../../common/index.ts';
-import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { type Invoke, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { LogSource, MessageStore } from '../../../store/index.ts';
-import { type Invoke, refused } from '../../name-servers.ts';
+import { refused } from '../../name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../../requests/handler-registry.ts';
 
 /** One answer holds at most MAX_RANGE_BYTES, and at most MAX_READS answers are prepared at the same time. */

@@ -27,8 +27,8 @@ export class BrokerIdentityFile {
   constructor(deps: Dependencies) {
     this.#deps = deps;
     const path = deps.config.storePathBrokerIdentity || `${deps.store.config.storePathRootDir}/brokerIdentity`;
-    this.#file = new StateFile(deps.fs, path);
-    this.#wishFile = new StateFile(deps.fs, `${path}-temp`);
+    this.#file = new StateFile(deps.fs, path, 'never');
+    this.#wishFile = new StateFile(deps.fs, `${path}-temp`, 'never');
     this.#id = this.#read(this.#file)?.id;
     if (this.#id === undefined) this.#wish = this.#read(this.#wishFile);
   }
@@ -60,7 +60,7 @@ export class BrokerIdentityFile {
   }
 
   #read(file: StateFile): Claim | undefined {
-    const text = file.read()?.trim() ?? '';
+    const text = file.load(String, () => {})?.trim() ?? '';
     if (text === '') return undefined;
     const [, group, id, checkCode = ''] = /^([^#]+#[^#]+)#([1-9]\d{0,14})(?:#(.+))?$/.exec(text) ?? [];
     if (group === this.#group) return { id: Number(id), checkCode };
@@ -73,6 +73,6 @@ export class BrokerIdentityFile {
 
   #dropWish(): void {
     this.#wish = undefined;
-    if (this.#wishFile.read() !== undefined) this.#deps.fs.remove(this.#wishFile.path);
+    this.#wishFile.remove();
   }
 }

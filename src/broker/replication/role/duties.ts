@@ -1,6 +1,7 @@
 // The services that write messages by themselves: delay levels, timer, transaction checks and the return of popped
 // messages. Only one broker of a group may run them. RocketMQ calls this changeSpecialServiceStatus.
 
+import type { Rounds } from '../../../common/index.ts';
 import { errorText, type Logger } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { DutySet } from '../../../replication/index.ts';
@@ -16,7 +17,6 @@ import { escapeHalves } from './escape-halves.ts';
 import { type EscapeDependencies, EscapeSender } from './escape-sender.ts';
 import { escapeServices } from './escape-services.ts';
 import type { MasterDuty, RoleDuties } from './role.ts';
-import type { Rounds } from './rounds.ts';
 
 export type DutyDependencies = EscapeDependencies & {
   readonly logger: Logger;

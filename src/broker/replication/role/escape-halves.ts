@@ -1,7 +1,7 @@
 // A slave that acts as master can't end transactions. It hands each open half message to another broker, which then
 // asks the producer.
 
-import { nextTurn } from '../../../common/index.ts';
+import { nextTurn, Rounds } from '../../../common/index.ts';
 import type { StoredMessage } from '../../../message/index.ts';
 import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
@@ -10,7 +10,6 @@ import { messagesOf, selectLater } from '../../store-reads.ts';
 import { originOf } from '../../transaction/half-message.ts';
 import { offsetsIn } from '../../transaction/op-batches.ts';
 import type { EscapeSender } from './escape-sender.ts';
-import { Rounds } from './rounds.ts';
 
 interface Dependencies extends PeerDependencies {
   readonly offsets: ConsumerOffsetManager;

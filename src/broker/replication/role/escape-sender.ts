@@ -1,6 +1,6 @@
 // Sends a message from an acting master to the master of another broker group. RocketMQ calls this EscapeBridge.
 
-import { type Clock, GantryError, type JsonObject, javaStringHash } from '../../../common/index.ts';
+import { type Clock, GantryError, javaStringHash } from '../../../common/index.ts';
 import {
   normalTopicOf,
   PropertyName,
@@ -8,13 +8,19 @@ import {
   reviveTopic,
   SysFlag,
 } from '../../../message/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic, TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
+import {
+  AUTO_CREATE_TOPIC_KEY_TOPIC,
+  isRetryTopic,
+  TIMER_TOPIC,
+  type TopicRoute,
+  TRANS_HALF_TOPIC,
+  writableMasters,
+} from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { InternalMessage } from '../../internal-put.ts';
-import { brokerAddresses, type NameServers, refused, routeQueues, topicRoute } from '../../name-servers.ts';
+import { type NameServers, refused, topicRoute } from '../../name-servers.ts';
 import { timerPrecision } from '../../timer/timer-put.ts';
-import { isWriteable } from '../../topic/topic-config.ts';
 
 export interface EscapeDependencies {
   readonly config: BrokerConfig;
@@ -140,18 +146,14 @@ export class EscapeSender {
       this.#routesUntil = peerClock.monotonic() + ROUTE_KEPT_MS;
     }
     const targets =
-      this.#routes.get(topic) ?? topicRoute(reach, topic).then((route) => mastersIn(route ?? {}, config.brokerName));
+      this.#routes.get(topic) ?? topicRoute(reach, topic).then((route) => mastersIn(route, config.brokerName));
     this.#routes.set(topic, targets);
     return targets;
   }
 }
 
-function mastersIn(route: JsonObject, ownName: string): Target[] {
-  const targets: Target[] = [];
-  for (const { brokerName, perm, writeQueueNums: queues } of routeQueues(route)) {
-    const address = brokerAddresses(route, brokerName).get(0);
-    if (brokerName === ownName || address === undefined || queues <= 0) continue;
-    if (isWriteable(perm)) targets.push({ brokerName, address, queues });
-  }
-  return targets.sort((a, b) => (a.brokerName < b.brokerName ? -1 : 1));
+function mastersIn(route: TopicRoute | undefined, ownName: string): Target[] {
+  return writableMasters(route).flatMap(({ address, brokerName, writeQueueNums: queues }) =>
+    brokerName === ownName || queues === 0 ? [] : { brokerName, address, queues },
+  );
 }

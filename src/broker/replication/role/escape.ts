@@ -11,12 +11,11 @@
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
 // it is dropped with all that follows it, as in a truncation of the log.
 
-import { type BaseDependencies, clearFinding, errorText, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, Rounds, raiseFinding } from '../../../common/index.ts';
 import { parsePropertyBytes } from '../../../message/index.ts';
 import { type AckTarget, PutMessageStatus, type PutRequest, type PutResult } from '../../../store/index.ts';
 import type { MessageSink } from '../../own-log.ts';
 import type { EscapedMessage } from './escape-sender.ts';
-import { Rounds } from './rounds.ts';
 
 /** Positions begin above every real one, so that none is mistaken for a synced part of the store's log. */
 const FIRST_POSITION = 2 ** 52;

@@ -1,12 +1,11 @@
 // Makes a broker's role follow its DLedger group: the leader is the master, all others are slaves.
 
-import { errorText, GantryError, SeldomWarning, waitFor } from '../../../common/index.ts';
+import { errorText, GantryError, Rounds, SeldomWarning, waitFor } from '../../../common/index.ts';
+import { MASTER_ID } from '../../../protocol/index.ts';
 import { LedgerCode, LedgerServer, type LedgerServerOptions } from '../../../replication/dledger/index.ts';
 import type { Elector, Replica } from './elector.ts';
 import type { Member, Registration } from './member.ts';
 import { registeredMembers } from './registered-members.ts';
-import { MASTER_ID } from './role.ts';
-import { Rounds } from './rounds.ts';
 import { type RouteWatchDependencies, watchRoute } from './route-watch.ts';
 
 type Dependencies = RouteWatchDependencies & Pick<Member, 'fs' | 'random' | 'store'>;

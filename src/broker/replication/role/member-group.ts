@@ -3,17 +3,16 @@
 // master take back the progress of the slave that stood in for it. RocketMQ calls this syncBrokerMemberGroup and
 // BrokerPreOnlineService.
 
-import { GantryError, type Timer, waitFor } from '../../../common/index.ts';
-import { SYNC_BROKER_MEMBER_PREFIX } from '../../../protocol/index.ts';
+import { GantryError, Rounds, type Timer, waitFor } from '../../../common/index.ts';
+import { MASTER_ID, SYNC_BROKER_MEMBER_PREFIX } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type AutoSwitchHAService, DefaultHAService } from '../../../replication/ha/index.ts';
-import { brokerAddresses, type NameServers, topicRoute } from '../../name-servers.ts';
+import { type NameServers, topicRoute } from '../../name-servers.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import type { Member, Registration } from './member.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { registeredMembers } from './registered-members.ts';
-import { MASTER_ID, type StateFollower } from './role.ts';
-import { Rounds } from './rounds.ts';
+import type { StateFollower } from './role.ts';
 
 export type MemberGroupDependencies = Pick<
   Member,
@@ -144,7 +143,9 @@ export class MemberGroup {
     const all = (): string[] => this.#registration.states().map(({ address }) => address);
     const servers: NameServers = role.isOnline ? reach : { invoke: reach.invoke, nameServers: all };
     if (config.compatibleWithOldNameSrv) {
-      return brokerAddresses((await topicRoute(servers, SYNC_BROKER_MEMBER_PREFIX + brokerName)) ?? {}, brokerName);
+      const route = await topicRoute(servers, SYNC_BROKER_MEMBER_PREFIX + brokerName);
+      const { brokerAddrs = {} } = route?.brokerDatas.find((broker) => broker.brokerName === brokerName) ?? {};
+      return new Map(Object.entries(brokerAddrs).map(([id, address]) => [Number(id), address]));
     }
     return await registeredMembers(servers, config, TIMEOUT_MS);
   }

@@ -3,13 +3,14 @@
 import { GantryError, type JsonObject } from '../../../common/index.ts';
 import {
   type ExtFields,
+  type Invoke,
   parseJson,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
 } from '../../../remoting/index.ts';
 import { readDataVersion, readInteger, readObject } from '../../json-fields.ts';
-import { type Invoke, refused } from '../../name-servers.ts';
+import { refused } from '../../name-servers.ts';
 
 /** A table that is sent in pages: its request, the names of its header fields, and its maps, the main one first. */
 export interface PagedTable {

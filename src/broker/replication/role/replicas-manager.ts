@@ -2,7 +2,8 @@
 // gives it. The controller announces each election; the broker also asks regularly, in case that news was lost. Only an
 // election with a higher number (epoch) changes anything. RocketMQ calls this ReplicasManager.
 
-import { clearFinding, GantryError, type JsonObject, raiseFinding, type Timer } from '../../../common/index.ts';
+import { clearFinding, GantryError, type JsonObject, Rounds, raiseFinding, type Timer } from '../../../common/index.ts';
+import { MASTER_ID } from '../../../protocol/index.ts';
 import {
   parseJson,
   type RemotingClient,
@@ -27,8 +28,6 @@ import { ControllerClient } from './controller-client.ts';
 import type { Elector, Replica } from './elector.ts';
 import type { Member } from './member.ts';
 import { PeerBroker } from './peer-broker.ts';
-import { MASTER_ID } from './role.ts';
-import { Rounds } from './rounds.ts';
 
 export type ControllerRoleDependencies = Pick<
   Member,

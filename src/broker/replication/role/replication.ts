@@ -3,7 +3,7 @@
 // replication port.
 
 import type { ReplicaAccess } from '../../../auth/index.ts';
-import { errorText, waitFor } from '../../../common/index.ts';
+import { errorText, Rounds, waitFor } from '../../../common/index.ts';
 import {
   addressText,
   type ExtFields,
@@ -22,7 +22,6 @@ import type { Registration } from './member.ts';
 import { MemberGroup, type MemberGroupDependencies } from './member-group.ts';
 import { PeerBroker } from './peer-broker.ts';
 import { type ControllerRoleDependencies, ReplicasManager } from './replicas-manager.ts';
-import { Rounds } from './rounds.ts';
 import { watchRoute } from './route-watch.ts';
 
 export type ReplicationDependencies = ControllerRoleDependencies &

@@ -14,8 +14,6 @@ import {
 } from '../../../replication/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 
-export const MASTER_ID = 0;
-
 /** Work that only the real master does; an acting master does not. */
 export interface MasterDuty {
   start(): void;

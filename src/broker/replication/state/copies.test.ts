@@ -2,14 +2,13 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CollectingLogger, FakeClock, GantryError, systemClock, withFindings } from '../../../common/index.ts';
+import { CollectingLogger, FakeClock, GantryError, Rounds, systemClock, withFindings } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
 import { defaultBrokerConfig } from '../../broker-config.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { PeerBroker, TOPICS } from '../role/peer-broker.ts';
-import { Rounds } from '../role/rounds.ts';
 import { CopyStatus } from './copy-status.ts';
 
 /** The names so long that the offsets of these groups take more than the 16 MiB of a frame. */

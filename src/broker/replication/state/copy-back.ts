@@ -2,19 +2,18 @@
 // power failure. It then copies the rest back from the slave with the longest log, before it registers or takes a
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
-import { clearFinding, errorText, GantryError, pause, raiseFinding } from '../../../common/index.ts';
+import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding } from '../../../common/index.ts';
+import type { Invoke } from '../../../remoting/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { DataVersion } from '../../data-version.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
-import type { Invoke } from '../../name-servers.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { registeredMembers } from '../role/registered-members.ts';
 import type { Role } from '../role/role.ts';
-import { Rounds } from '../role/rounds.ts';
 import type { PrimaryState } from './primary-state.ts';
 import type { Pass } from './state-reader.ts';
 

@@ -3,9 +3,9 @@
 
 import type { TableSource } from '../../../bucket/index.ts';
 import { errorText, GantryError, toJsonBytes } from '../../../common/index.ts';
+import type { Invoke } from '../../../remoting/index.ts';
 import { type Request, RequestCode } from '../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../store/index.ts';
-import type { Invoke } from '../../name-servers.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import type { AdminChangeDependencies } from './admin-changes.ts';

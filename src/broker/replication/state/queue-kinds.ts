@@ -55,7 +55,8 @@ function deletionKind({ beginSnapshot, fs, note, store }: QueueKindDependencies)
       // The log can't bring back what has expired of a topic that this copy has deleted alone.
       if (part.isWhole && [...ends].some(([topic, at]) => at < store.deletedBelow(topic))) beginSnapshot();
       // A deletion that is adopted late removes the compaction logs of the new topic, which may have expired keys.
-      if (part.isWhole && [...ends].some(([topic, at]) => at !== store.deletedBelow(topic))) {
+      const compacted = part.isWhole ? [...(store.compaction?.logs() ?? [])] : [];
+      if (compacted.some(({ topic }) => ends.has(topic) && ends.get(topic) !== store.deletedBelow(topic))) {
         note.change({ hasCompacted: false });
         await note.saved();
       }

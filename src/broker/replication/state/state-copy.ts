@@ -5,10 +5,9 @@
 // What describes messages must not arrive before them, or the slave would skip messages after a failover. It waits here
 // until the slave's log is durable up to where the master's ended. RocketMQ's SlaveSynchronize applies it immediately.
 
-import { GantryError, waitFor } from '../../../common/index.ts';
+import { GantryError, Rounds, waitFor } from '../../../common/index.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
-import { Rounds } from '../role/rounds.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
 import type { StateKind } from './kind.ts';
 import { addPart, type Pass, StateReader } from './state-reader.ts';

@@ -3,10 +3,10 @@
 // enableSlaveActingMaster, a case that MemberGroup handles in Gantry.
 
 import { errorText, GantryError, type Logger } from '../../../common/index.ts';
+import type { Invoke } from '../../../remoting/index.ts';
 import { hasBytes } from '../../../replication/history/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
-import type { Invoke } from '../../name-servers.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { registeredMembers } from '../role/registered-members.ts';

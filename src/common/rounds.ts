@@ -1,6 +1,8 @@
-// Repeats background work that talks to other servers. Rounds never overlap, and a lasting failure is logged once.
+// Repeats asynchronous background work, such as that with other servers. Rounds never overlap, and a lasting failure is logged once.
 
-import { type BaseDependencies, errorText, type Timer } from '../../../common/index.ts';
+import type { Timer } from './clock.ts';
+import type { BaseDependencies } from './dependencies.ts';
+import { errorText } from './errors.ts';
 
 export interface RoundsOptions extends BaseDependencies {
   /** The warning about a failed round begins with this text. */
@@ -34,16 +36,28 @@ export class Rounds {
   run(): Promise<void> {
     if (this.#stopped) return Promise.resolve();
     this.#timer?.cancel();
+    this.#timer = undefined;
     this.#running ??= this.#round().finally(() => {
       this.#running = undefined;
-      if (!this.#stopped) this.#timer = this.#options.clock.after(this.#options.pauseMs(), () => void this.run());
+      this.start();
     });
     return this.#running;
+  }
+
+  /** Runs the first round after a pause. It does nothing once rounds have begun. */
+  start(): void {
+    if (this.#stopped || this.#running !== undefined) return;
+    this.#timer ??= this.#options.clock.after(this.#options.pauseMs(), () => void this.run());
   }
 
   stop(): void {
     this.#stopped = true;
     this.#timer?.cancel();
+  }
+
+  /** Resolves when no round is under way. */
+  async idle(): Promise<void> {
+    await this.#running;
   }
 
   async #round(): Promise<void> {

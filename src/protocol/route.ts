@@ -1,9 +1,10 @@
-// Reads the route of a topic, as a name server sends it, and lists the queues in it. In RocketMQ, see TopicRouteData
-// and TopicPublishInfo.
+// Reads what a name server says about a topic or the cluster, and lists the queues in a route. Clients, brokers, the
+// proxy and the tools share this. In RocketMQ, see TopicRouteData, TopicPublishInfo and ClusterInfo.
 
-import { GantryError } from '../../common/index.ts';
-import { LOGIC_BROKER_PREFIX, Perm } from '../../protocol/index.ts';
-import { compareText, type MessageQueue } from '../message/queues.ts';
+import { GantryError } from '../common/index.ts';
+import { LOGIC_BROKER_PREFIX } from './names.ts';
+import { Perm } from './permissions.ts';
+import { compareText, type MessageQueue } from './queue-sharing.ts';
 
 /** The queues of a topic on one broker name. */
 export interface QueueData {
@@ -46,8 +47,18 @@ export interface TopicRoute {
   logicQueues: LogicQueue[];
 }
 
-/** The master's key in `brokerAddrs`. */
-export const MASTER_ID = '0';
+/** Lists the brokers and clusters that a name server knows. */
+export interface ClusterInfo {
+  /** Maps each broker name to its addresses. */
+  brokers: Record<string, BrokerData>;
+  /** Maps each cluster to its broker names. */
+  clusters: Record<string, string[]>;
+}
+
+/** The broker id of a master. */
+export const MASTER_ID = 0;
+/** Unlike RocketMQ, we limit the number of queues, because readers of a route hold all of them in memory. */
+const MAX_QUEUES = 65_536;
 
 function record(value: unknown, what: string): Record<string, unknown> {
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Record<string, unknown>;
@@ -60,7 +71,7 @@ function list(value: unknown): unknown[] {
 
 function count(value: unknown): number {
   const number = Number(value ?? 0);
-  return Number.isInteger(number) && number > 0 ? number : 0;
+  return Number.isInteger(number) && number > 0 ? Math.min(number, MAX_QUEUES) : 0;
 }
 
 /** Reads one BrokerData object. @throws GantryError FRAME */
@@ -71,6 +82,35 @@ export function parseBrokerData(value: unknown): BrokerData {
     brokerAddrs[id] = String(address);
   }
   return { cluster: String(data['cluster'] ?? ''), brokerName: String(data['brokerName'] ?? ''), brokerAddrs };
+}
+
+/** Reads a ClusterInfo that was parsed from JSON. @throws GantryError FRAME when it is malformed. */
+export function parseClusterInfo(json: unknown): ClusterInfo {
+  const table = <T>(name: string, parse: (value: unknown) => T): Record<string, T> => {
+    const entries = Object.entries(record(record(json, 'the cluster')[name] ?? {}, name));
+    return Object.fromEntries(entries.map(([key, value]) => [key, parse(value)]));
+  };
+  return {
+    brokers: table('brokerAddrTable', parseBrokerData),
+    clusters: table('clusterAddrTable', (names) => list(names).map(String).sort()),
+  };
+}
+
+/** Returns the address of the master, or without one that of the slave that consumers turn to. */
+export function servingAddress(broker: BrokerData | undefined): string | undefined {
+  // An object lists keys that are whole numbers in ascending order.
+  return Object.values(broker?.brokerAddrs ?? {})[0];
+}
+
+/** Returns the masters of a route that take sends, sorted by name. */
+export function writableMasters(route: TopicRoute | undefined): Array<QueueData & BrokerData & { address: string }> {
+  const brokers = new Map(route?.brokerDatas.map((broker) => [broker.brokerName, broker]));
+  const masters = (route?.queueDatas ?? []).flatMap((queues) => {
+    const broker = brokers.get(queues.brokerName);
+    const address = broker?.brokerAddrs[MASTER_ID];
+    return address === undefined || (queues.perm & Perm.WRITE) === 0 ? [] : { ...queues, ...broker!, address };
+  });
+  return masters.sort((a, b) => compareText(a.brokerName, b.brokerName));
 }
 
 /** Reads a TopicRouteData that was parsed from JSON. @throws GantryError FRAME when it is malformed. */
@@ -95,8 +135,6 @@ export function parseTopicRoute(json: unknown): TopicRoute {
 }
 
 const GLOBAL_SCOPE = '__global__';
-/** Unlike RocketMQ, we limit the number of queues, because every client holds all of them in memory. */
-const MAX_LOGIC_QUEUES = 65_536;
 
 export function isLogicBroker(brokerName: string): boolean {
   return brokerName.startsWith(LOGIC_BROKER_PREFIX);
@@ -113,7 +151,7 @@ function parseLogicQueues(mappings: unknown): LogicQueue[] {
       scope: String(info['scope'] ?? GLOBAL_SCOPE),
       bname: String(info['bname'] ?? ''),
       epoch: Number(info['epoch'] ?? 0),
-      totalQueues: Math.min(count(info['totalQueues']), MAX_LOGIC_QUEUES),
+      totalQueues: count(info['totalQueues']),
       ids: Object.keys(record(info['currIdMap'] ?? {}, 'currIdMap')).map(Number),
     };
   });
@@ -152,12 +190,7 @@ export function publishQueues(topic: string, route: TopicRoute): MessageQueue[] 
       });
   }
   if (route.logicQueues.length > 0) return logicQueues(topic, route);
-  const masters = new Set<string>();
-  for (const data of route.brokerDatas) if (data.brokerAddrs[MASTER_ID] !== undefined) masters.add(data.brokerName);
-  return [...route.queueDatas]
-    .sort((a, b) => compareText(a.brokerName, b.brokerName))
-    .filter((data) => (data.perm & Perm.WRITE) !== 0 && masters.has(data.brokerName))
-    .flatMap((data) => queuesOf(topic, data.brokerName, data.writeQueueNums));
+  return writableMasters(route).flatMap((data) => queuesOf(topic, data.brokerName, data.writeQueueNums));
 }
 
 /** Returns the queues to read from. They need no master: slaves serve them too. */

@@ -1,26 +1,19 @@
-// Sends RocketMQ's admin requests to one server, Gantry or Java, and returns the answers as plain values.
+// Sends RocketMQ's admin requests to one server, Gantry or Java, and returns the answers as plain values. The commands,
+// the dashboard and the public AdminClient all ask through this.
 
-import type { BrokerReport } from '../broker/index.ts';
-import { BrokerError, type MessageQueue } from '../client/index.ts';
-import { GantryError, getOrCreate } from '../common/index.ts';
-import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../remoting/index.ts';
-
-/** Sends a request to `host:port`. Rejects with a GantryError if no answer comes in time. */
-export type Invoke = (
-  address: string,
-  code: number,
-  ext: ExtFields,
-  body: Uint8Array | null,
-  timeoutMs: number,
-) => Promise<RemotingResponse>;
-
-/** A broker's report, or why there is none. A Java broker answers with its table of figures. */
-export interface Reported {
-  readonly address: string;
-  readonly report?: BrokerReport;
-  readonly table?: Readonly<Record<string, string>>;
-  readonly error?: string;
-}
+import { getOrCreate } from '../../common/index.ts';
+import {
+  type ExtFields,
+  type Invoke,
+  type JsonObject,
+  parseJson,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+} from '../../remoting/index.ts';
+import { BrokerError } from '../connection/client-errors.ts';
+import { queueEntries } from '../message/queue-json.ts';
+import { compareQueues, type MessageQueue } from '../message/queues.ts';
 
 export interface QueueRange extends MessageQueue {
   readonly address: string;
@@ -32,15 +25,10 @@ export interface QueueRange extends MessageQueue {
 /** A queue in the answer to GET_CONSUME_STATS. */
 export type QueueProgress = Record<'brokerOffset' | 'consumerOffset' | 'pullOffset', number>;
 
-type Request = keyof typeof RequestCode;
+export type Request = keyof typeof RequestCode;
 type Fields = ExtFields | null;
 
 export const TIMEOUT_MS = 10_000;
-/**
- * Diagnosis takes a server for hung that leaves a simple question open for this long. The rest of its 2 s is for the
- * start of the command, and for the questions before and after.
- */
-export const PROMPT_MS = 1200;
 const NOT_THERE: readonly number[] = [
   ResponseCode.TOPIC_NOT_EXIST,
   ResponseCode.QUERY_NOT_FOUND,
@@ -85,17 +73,17 @@ export class AdminRequests {
     }, this.#timeoutMs);
   }
 
-  /** @throws BrokerError for an answer that is neither a success nor `allowed`. */
+  /** @throws BrokerError for an answer that is neither a success nor `allowed`. Its text begins with `what`. */
   async ask(
     address: string,
     request: Request,
     fields: Fields,
-    more: { body?: string; allowed?: readonly number[] } = {},
+    more: { body?: string | Uint8Array; allowed?: readonly number[]; what?: string } = {},
   ): Promise<RemotingResponse> {
     const body = more.body === undefined ? null : Buffer.from(more.body);
     const answer = await this.#invoke(address, RequestCode[request], fields ?? {}, body, this.#timeoutMs);
     if (answer.code === ResponseCode.SUCCESS || more.allowed?.includes(answer.code)) return answer;
-    throw new BrokerError(request, address, answer);
+    throw new BrokerError(more.what ?? request, address, answer);
   }
 
   /** Returns the answer's body, or undefined if the broker does not have what was asked for. */
@@ -125,9 +113,8 @@ export class AdminRequests {
 
   /** Returns the rows of an answer that has a value for each queue, ordered by topic and queue. */
   async offsetTable<T>(address: string, request: Request, fields: Fields): Promise<Array<[MessageQueue, T]>> {
-    const table = (await this.json<{ offsetTable: unknown }>(address, request, fields))?.offsetTable;
-    const rows: Array<[MessageQueue, T]> = table instanceof Map ? [...table] : [];
-    return rows.sort(([a], [b]) => (a.topic === b.topic ? a.queueId - b.queueId : a.topic < b.topic ? -1 : 1));
+    const table = (await this.json<JsonObject>(address, request, fields))?.['offsetTable'];
+    return (queueEntries(table) as Array<[MessageQueue, T]>).sort(([a], [b]) => compareQueues(a, b));
   }
 
   /** Returns the settings of all groups. Asking for a single unknown group would make a Java broker create it. */
@@ -156,24 +143,5 @@ export class AdminRequests {
       maxOffset,
       lastMs: ms > 0 ? ms : undefined,
     }));
-  }
-
-  /**
-   * Works like `report`, but gives up early if the broker hangs. The report of a large broker may take longer than
-   * `PROMPT_MS`, so a simple question is asked beside it.
-   */
-  promptReport(address: string, group?: string): Promise<Reported> {
-    const probe = this.within(PROMPT_MS).settings(address);
-    const report = this.report(address, group);
-    const unlessHung = (error: unknown) =>
-      error instanceof GantryError && error.code === 'REMOTING_TIMEOUT' ? Promise.reject(error) : report;
-    return Promise.race([report, probe.then(() => report, unlessHung)]);
-  }
-
-  /** With `group`, the report has only that group, and all its queues. */
-  async report(address: string, group?: string): Promise<Reported> {
-    const { body } = await this.ask(address, 'GET_BROKER_RUNTIME_INFO', { gantryReport: true, consumerGroup: group });
-    const answer = parseJson(body) as unknown as BrokerReport | { table: Record<string, string> };
-    return 'table' in answer ? { address, table: answer.table } : { address, report: answer };
   }
 }
