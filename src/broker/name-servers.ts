@@ -2,15 +2,17 @@
 // answers.
 
 import { GantryError } from '../common/index.ts';
-import { parseTopicRoute, servingAddress, type TopicRoute } from '../protocol/index.ts';
 import {
   type ExtFields,
   type Invoke,
   type JsonObject,
   parseJson,
+  parseTopicRoute,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
+  servingAddress,
+  type TopicRoute,
 } from '../remoting/index.ts';
 
 export interface NameServers {

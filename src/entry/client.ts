@@ -58,13 +58,5 @@ export {
 export { allocateAveragely } from '../client/rebalance/allocate-averagely.ts';
 export { stderrLogger } from '../client/stderr-logger.ts';
 export { ErrorCode, GantryError, type Logger, silentLogger } from '../common/index.ts';
-export type {
-  BrokerData,
-  ClusterInfo,
-  FateEvent,
-  GroupFate,
-  MessageFate,
-  MessageTrace,
-  QueueData,
-  TopicRoute,
-} from '../protocol/index.ts';
+export type { FateEvent, GroupFate, MessageFate, MessageTrace } from '../protocol/index.ts';
+export type { BrokerData, ClusterInfo, QueueData, TopicRoute } from '../remoting/index.ts';

@@ -1,6 +1,6 @@
 // Holds the brokers that share one broker name: a master (id 0) and its slaves. An address has only one id.
 
-import { MASTER_ID } from '../protocol/index.ts';
+import { MASTER_ID } from '../remoting/index.ts';
 import type { BrokerData } from './route-data.ts';
 
 /** Holds the addresses by broker id, and what the last registration said of the group. */

@@ -3,7 +3,8 @@
 // which brokers to tell.
 
 import { innerSet } from '../common/index.ts';
-import { MASTER_ID, Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
+import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
+import { MASTER_ID } from '../remoting/index.ts';
 import {
   addresses,
   type BrokerGroup,

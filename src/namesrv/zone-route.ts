@@ -1,6 +1,6 @@
 // Filters routes for clients that want the brokers of their own zone. RocketMQ calls this ZoneRouteRPCHook.
 
-import { MASTER_ID } from '../protocol/index.ts';
+import { MASTER_ID } from '../remoting/index.ts';
 import type { TopicRouteData } from './route-data.ts';
 
 /**

@@ -41,6 +41,7 @@ export { type AnswerListener, type LoopbackChannel, type LoopbackPeer, textsOf }
 export { type Claim, MemoryBudget } from './memory-budget.ts';
 export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
+export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { SlabPool } from './slab-pool.ts';

@@ -2,7 +2,7 @@
 
 import type { Finding } from '../broker/index.ts';
 import { countOf } from '../common/index.ts';
-import { MASTER_ID } from '../protocol/index.ts';
+import { MASTER_ID } from '../remoting/index.ts';
 import { advertised, type MemberState, nameServersOf, type Survey } from './survey.ts';
 
 /** `members` have the same broker name. */

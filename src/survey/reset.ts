@@ -2,7 +2,7 @@
 
 import type { AdminRequests, QueueProgress, QueueRange } from '../client/index.ts';
 import { GantryError } from '../common/index.ts';
-import { MASTER_ID } from '../protocol/index.ts';
+import { MASTER_ID } from '../remoting/index.ts';
 import { type Routes, servingBrokers } from './routes.ts';
 
 /** RocketMQ uses this time to mean the end of a queue. */

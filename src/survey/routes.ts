@@ -1,7 +1,8 @@
 // Asks a name server which brokers it knows.
 
 import type { AdminRequests } from '../client/index.ts';
-import { compareText, MASTER_ID, parseClusterInfo } from '../protocol/index.ts';
+import { compareText } from '../protocol/index.ts';
+import { MASTER_ID, parseClusterInfo } from '../remoting/index.ts';
 
 export interface BrokerPlace {
   readonly cluster: string;

@@ -13,9 +13,9 @@ import {
 import { guardedLogger, type Logger, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
 import { MemoryFileSystem, makeDirectoryDurably } from '../io/index.ts';
-import { MASTER_ID, zoneIn } from '../protocol/index.ts';
+import { zoneIn } from '../protocol/index.ts';
 import { clusterBrokers, defaultProxyConfig } from '../proxy/index.ts';
-import { RemotingClient, systemNetwork } from '../remoting/index.ts';
+import { MASTER_ID, RemotingClient, systemNetwork } from '../remoting/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from '../store/index.ts';
 import { routesAt } from '../survey/index.ts';
 import { Member, type MemberDependencies } from './cluster-member.ts';

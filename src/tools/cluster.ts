@@ -12,8 +12,8 @@ import {
 } from '../client/index.ts';
 import { silentLogger, systemClock } from '../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../message/index.ts';
-import { MASTER_ID, TOOLS_GROUP } from '../protocol/index.ts';
-import { NOT_REPLICATED } from '../remoting/index.ts';
+import { TOOLS_GROUP } from '../protocol/index.ts';
+import { MASTER_ID, NOT_REPLICATED } from '../remoting/index.ts';
 import {
   type BrokerPlace,
   PROMPT_MS,

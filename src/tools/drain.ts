@@ -4,8 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DrainState, Remainder } from '../broker/index.ts';
 import { countOf, countText, durationText, GantryError, systemClock } from '../common/index.ts';
-import { MASTER_ID } from '../protocol/index.ts';
-import { type ExtFields, ResponseCode } from '../remoting/index.ts';
+import { type ExtFields, MASTER_ID, ResponseCode } from '../remoting/index.ts';
 import type { Cluster } from './cluster.ts';
 import { figure } from './commands/cluster-command.ts';
 import type { DrainOptions } from './commands/cluster-drain.ts';

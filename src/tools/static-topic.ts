@@ -10,7 +10,8 @@
 // MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, MASTER_ID } from '../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../protocol/index.ts';
+import { MASTER_ID } from '../remoting/index.ts';
 import { withoutMaster } from '../survey/index.ts';
 import type { Cluster } from './cluster.ts';
 import { CommandFailure } from './exit.ts';

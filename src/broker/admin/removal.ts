@@ -1,4 +1,7 @@
 // Deletes a topic or a consumer group together with everything that the broker keeps for it.
+//
+// A deletion that a failover has interrupted is repeated on a master that may have copied only half of it: the table no
+// longer has the topics, but their queues are still there. So the queues count as well as the table.
 
 import { errorText } from '../../common/index.ts';
 import {
@@ -58,8 +61,8 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
   const unwanted = [topic];
   for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
-      const queues = topics.select(retry)?.readQueueNums;
-      if (queues === undefined) continue;
+      const queues = topics.select(retry)?.readQueueNums ?? store.replication.queues.endsOf(retry).length;
+      if (queues === 0 && !topics.has(retry)) continue;
       if (!isUsedByOthers(context, retry, group)) unwanted.push(retry);
       else {
         for (let queueId = 0; queueId < queues; queueId++)
@@ -67,7 +70,7 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
       }
     }
   }
-  const isParent = isLiteTopic(topics.select(topic));
+  const isParent = !topics.has(topic) || isLiteTopic(topics.select(topic));
   if (isParent) await lite.lifecycle.deleteAll(topic);
   await removeTopics(context, unwanted);
   // This deletes the lite topics that sends created while the parent was being deleted.
@@ -85,10 +88,11 @@ export async function removeGroup(
   group: string,
   cleanOffset: boolean,
 ): Promise<string | undefined> {
-  const { groups, logger, offsets, topics } = context;
+  const { groups, logger, offsets, store, topics } = context;
   const forgetsOffsets = cleanOffset || bindTopicOf(groups.find(group)) !== undefined;
   const hasRead = offsets.topicsOf(group).length > 0;
-  const retries = [...topics.all()].map(({ topicName }) => topicName).filter((name) => isRetryOf(context, name, group));
+  const names = [...Array.from(topics.all(), ({ topicName }) => topicName), ...store.replication.queues.topics()];
+  const retries = [...new Set(names)].filter((name) => isRetryOf(context, name, group));
   const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
   groups.delete(group);
   if (unread > 0) logger.warn(`up to ${unread} messages that group ${group} was to retry are dropped with it`);

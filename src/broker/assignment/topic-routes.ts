@@ -3,7 +3,8 @@
 // RocketMQ calls this TopicRouteInfoManager.
 
 import { type BaseDependencies, errorText, getOrCreate, Rounds, SeldomWarning } from '../../common/index.ts';
-import { isRetryTopic, type MessageQueue, subscribeQueues } from '../../protocol/index.ts';
+import { isRetryTopic, type MessageQueue } from '../../protocol/index.ts';
+import { subscribeQueues } from '../../remoting/index.ts';
 import { type NameServers, topicRoute } from '../name-servers.ts';
 
 /** After this many rounds without a request, a topic is no longer looked up. */

@@ -109,6 +109,15 @@ test('the lite topics of a parent go with it, and the offsets of a lite group wi
   assert.equal(context.lite.subscriptions.count, 0);
 });
 
+test('a repeated deletion removes the lite topics of a parent that a new master no longer lists', async () => {
+  const world = await LiteWorld.open();
+  const { lite, topics } = world.broker.context;
+  await world.sends('a', 'a0');
+  topics.delete('P');
+  assert.equal((await world.broker.ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'P' })).code, 0);
+  assert.equal(lite.lifecycle.lightQueues, 0);
+});
+
 test('a lite topic that a send makes while its parent is being deleted goes with it', async () => {
   const world = await LiteWorld.open();
   const { lite } = world.broker.context;

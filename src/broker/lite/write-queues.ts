@@ -1,7 +1,7 @@
 // The write queues of a topic in the whole cluster, in the order that Java clients use. RocketMQ calls this
 // TopicRouteInfoManager and MQClientInstance#topicRouteData2TopicPublishInfo.
 
-import { publishQueues } from '../../protocol/index.ts';
+import { publishQueues } from '../../remoting/index.ts';
 import { type NameServers, topicRoute } from '../name-servers.ts';
 import type { WriteQueues } from './lite-sharding.ts';
 

@@ -48,13 +48,11 @@ export function noteReset(
 export function noteFilters(deps: Dependencies, group: string, topic: string): void {
   const { consumers, offsets } = deps;
   const difference = consumers.differences.of(group, topic);
-  const isUnprotected = difference?.isProtecting === false;
-  // After the grace period no message waits for a member that may return, so only the connected ones count.
-  const variants = isUnprotected ? consumers.find(group)?.variantsOf(topic) : difference?.variants;
-  const filters = [...(variants?.values() ?? [consumers.subscription(group, topic)])].flatMap((one) =>
+  const filters = [...(difference?.variants.values() ?? [consumers.subscription(group, topic)])].flatMap((one) =>
     one?.data ? { subString: one.data.subString, expressionType: one.data.expressionType } : [],
   );
   if (filters.length === 0 || consumers.find(group)?.isBroadcasting) return;
+  const isUnprotected = difference?.isProtecting === false;
   offsets.history.subscribed(`${topic}@${group}`, filters, isUnprotected, () => {
     const positions: QueueOffsets = {};
     for (const name of [topic, popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)]) {

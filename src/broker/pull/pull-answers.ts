@@ -2,8 +2,7 @@
 // answer, so no object is made for a message.
 
 import { type GantryError, reportBroken } from '../../common/index.ts';
-import { MASTER_ID } from '../../protocol/index.ts';
-import { FrameWriter, ResponseCode } from '../../remoting/index.ts';
+import { FrameWriter, MASTER_ID, ResponseCode } from '../../remoting/index.ts';
 import { GetResult, getStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';

@@ -10,7 +10,8 @@
 // topic stays on one broker until an administrator creates it on others.
 
 import { errorText, getOrCreate, SeldomWarning } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, writableMasters } from '../../protocol/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
+import { writableMasters } from '../../remoting/index.ts';
 import { topicRoute } from '../name-servers.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 import { type SpreadDependencies, SpreadPeer, type TopicNow } from './spread-peer.ts';

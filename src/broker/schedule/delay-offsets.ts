@@ -109,7 +109,10 @@ export class DelayOffsets extends ConfigManager {
     }
   }
 
-  /** Saves the offsets that have been synced since the last call, and remembers the present ones for the next call. */
+  /**
+   * Saves the offsets whose deliveries are synced. An idle log with ASYNC_FLUSH is synced only every ten seconds, and a
+   * crash would repeat the deliveries of several intervals. So the sync is asked for, and the save follows it.
+   */
   save(): void {
     const { watermarks } = this.#store;
     this.#settlePending();
@@ -118,7 +121,15 @@ export class DelayOffsets extends ConfigManager {
       else this.#pending = { offsets: new Map(this.#offsets), end: watermarks.wrote };
     }
     this.persistInSlices();
-    if (!sameOffsets(this.#safe, this.#offsets)) this.markChanged();
+    if (sameOffsets(this.#safe, this.#offsets)) return;
+    this.markChanged();
+    const synced = (): void => {
+      this.#settlePending();
+      this.markChanged();
+      this.persistInSlices();
+    };
+    // The store reports a sync that fails.
+    this.#store.flushLog().then(synced, () => {});
   }
 
   /** Saves for the last time, after the store has closed. */

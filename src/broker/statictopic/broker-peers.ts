@@ -3,8 +3,15 @@
 // answer. Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
 
 import { type Clock, GantryError, SharedRun } from '../../common/index.ts';
-import { MASTER_ID, parseClusterInfo, type TopicRoute } from '../../protocol/index.ts';
-import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import {
+  type ExtFields,
+  MASTER_ID,
+  parseClusterInfo,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+  type TopicRoute,
+} from '../../remoting/index.ts';
 import { askNameServers, type NameServers, topicRoute } from '../name-servers.ts';
 
 export interface BrokerPeersDependencies extends NameServers {

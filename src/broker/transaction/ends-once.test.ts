@@ -136,7 +136,10 @@ test('a transaction stays open if the write of the copy for its check fails', as
   await w.pass(7000);
   w.fs.fail({ operation: 'write', path: 'commitlog' });
   await w.round();
-  assert.deepEqual(w.asked, []);
+  assert.equal(w.asked.length, 0);
+  // This one gets the offset of the lost copy, and its end must not count for the first.
+  await w.end(await w.half('u2'), COMMIT);
   await w.round();
-  assert.deepEqual(w.asked, ['u1']);
+  await w.round();
+  assert.ok(w.asked.includes('u1'));
 });

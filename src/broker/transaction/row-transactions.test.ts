@@ -65,6 +65,17 @@ test('checks are counted across a restart, and the last one parks the message', 
   );
 });
 
+test('a transaction whose parked copy is not written is parked by a later round', async () => {
+  const w = await started({ transactionCheckMax: 1 });
+  await w.half('a');
+  assert.deepEqual(await askedNext(w), ['a']);
+  w.fs.fail({ operation: 'write', path: 'commitlog' });
+  await w.round();
+  assert.deepEqual(await w.all(TRANS_CHECK_MAX_TIME_TOPIC), []);
+  await w.round();
+  assert.equal((await w.all(TRANS_CHECK_MAX_TIME_TOPIC)).length, 1);
+});
+
 for (const isRemoved of [false, true]) {
   test(`open transactions of both kinds outlive the setting${isRemoved ? ' and the database' : ''}`, async () => {
     const w = await started();

@@ -12,24 +12,20 @@ import {
   timeText,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, type MessageTrace, retryTopic } from '../../protocol/index.ts';
 import {
-  AUTO_CREATE_TOPIC_KEY_TOPIC,
   type ClusterInfo,
-  MASTER_ID,
-  type MessageTrace,
-  parseClusterInfo,
-  retryTopic,
-  servingAddress,
-  type TopicRoute,
-} from '../../protocol/index.ts';
-import {
   type ExtFields,
   type JsonValue,
+  MASTER_ID,
   NOT_REPLICATED,
+  parseClusterInfo,
   parseJson,
   type RemotingResponse,
   RequestCode,
   ResponseCode,
+  servingAddress,
+  type TopicRoute,
   toJsonBytes,
 } from '../../remoting/index.ts';
 import { BrokerError, expectSuccess, isResponse } from '../connection/client-errors.ts';

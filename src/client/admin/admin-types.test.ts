@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseClusterInfo } from '../../protocol/index.ts';
-import { parseJson } from '../../remoting/index.ts';
+import { parseClusterInfo, parseJson } from '../../remoting/index.ts';
 import { parseConsumerConnection, parseConsumerProgress, parseTopicStats } from './admin-types.ts';
 
 // Bodies as a Java 5.5.0 broker and name server write them: bare numeric keys, objects as keys.

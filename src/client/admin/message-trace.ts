@@ -10,10 +10,14 @@ import {
   type MessageFate,
   type MessageFinding,
   type MessageTrace,
-  parseClusterInfo,
-  servingAddress,
 } from '../../protocol/index.ts';
-import { type JsonValue, type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
+import {
+  type JsonValue,
+  parseClusterInfo,
+  type RemotingResponse,
+  ResponseCode,
+  servingAddress,
+} from '../../remoting/index.ts';
 import { jsonField } from '../message/queue-json.ts';
 import type { AdminRequests } from './admin-requests.ts';
 

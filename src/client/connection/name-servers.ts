@@ -2,8 +2,16 @@
 
 import { type Clock, errorText, GantryError, type Logger, type Random } from '../../common/index.ts';
 import type { NameServerSource } from '../../discovery/index.ts';
-import { parseTopicRoute, type TopicRoute, ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
-import { type ExtFields, parseJson, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { ZONE_MODE, ZONE_NAME, type Zone } from '../../protocol/index.ts';
+import {
+  type ExtFields,
+  parseJson,
+  parseTopicRoute,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+  type TopicRoute,
+} from '../../remoting/index.ts';
 import { BrokerError, isNetworkError } from './client-errors.ts';
 import type { Connections } from './connections.ts';
 

@@ -9,7 +9,7 @@ import {
   publishQueues,
   subscribeQueues,
   type TopicRoute,
-} from '../../protocol/index.ts';
+} from '../../remoting/index.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { NameServers } from './name-servers.ts';
 import type { RepeatedLog } from './repeated-log.ts';

@@ -3,8 +3,8 @@
 
 import { checkArgument, errorText, GantryError, is } from '../../common/index.ts';
 import { PropertyName, SysFlag } from '../../message/index.ts';
-import { dlqTopic, INNER_PRODUCER_GROUP, isLogicBroker, retryTopic } from '../../protocol/index.ts';
-import { RequestCode } from '../../remoting/index.ts';
+import { dlqTopic, INNER_PRODUCER_GROUP, retryTopic } from '../../protocol/index.ts';
+import { isLogicBroker, RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type EncodedMessage, propertyText } from '../message/message-encoder.ts';

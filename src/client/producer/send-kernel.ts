@@ -2,8 +2,15 @@
 // DefaultMQProducerImpl.
 
 import { errorText, GantryError } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, cappedRoute, MASTER_ID, type TopicRoute } from '../../protocol/index.ts';
-import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
+import {
+  cappedRoute,
+  MASTER_ID,
+  type RemotingResponse,
+  RequestCode,
+  ResponseCode,
+  type TopicRoute,
+} from '../../remoting/index.ts';
 import { type AbortSignalLike, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isFromSlave, isMasterAway, isQueueGone, isResponse } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';

@@ -6,8 +6,7 @@
 import type { Broker } from '../../broker/index.ts';
 import { AdminRequests } from '../../client/index.ts';
 import { errorText, GantryError } from '../../common/index.ts';
-import { MASTER_ID } from '../../protocol/index.ts';
-import { type Invoke, parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
+import { type Invoke, MASTER_ID, parseJson, RemotingClient, RequestCode } from '../../remoting/index.ts';
 import { applyReset, expectMasters, type Move, planReset, type ResetWish, routesAt } from '../../survey/index.ts';
 import type { Reset } from '../api.ts';
 import { silentGroups } from './brokers.ts';

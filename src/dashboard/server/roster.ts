@@ -4,7 +4,7 @@
 
 import type { AdminRequests } from '../../client/index.ts';
 import { type Clock, errorText } from '../../common/index.ts';
-import { MASTER_ID } from '../../protocol/index.ts';
+import { MASTER_ID } from '../../remoting/index.ts';
 import {
   ANSWER_MS,
   askControllerGroups,

@@ -5,8 +5,15 @@ import { AccessControl, RemoteAccounts } from '../../auth/index.ts';
 import type { Broker } from '../../broker/index.ts';
 import { AdminRequests } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import { MASTER_ID } from '../../protocol/index.ts';
-import { hostBytes, type Invoke, LanguageCode, MQ_VERSION, RemotingClient, type Tls } from '../../remoting/index.ts';
+import {
+  hostBytes,
+  type Invoke,
+  LanguageCode,
+  MASTER_ID,
+  MQ_VERSION,
+  RemotingClient,
+  type Tls,
+} from '../../remoting/index.ts';
 import { ANSWER_MS, routesAt } from '../../survey/index.ts';
 import type { ClusterReach, DashboardOptions } from './dashboard.ts';
 import { impatient } from './impatient.ts';

@@ -6,8 +6,7 @@ import type { Socket } from 'node:net';
 import type { AccessControl } from '../../auth/index.ts';
 import type { StandingFinding } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
-import type { QueueData } from '../../protocol/index.ts';
-import type { AnswerListener, LocalFields, MemoryBudget, RemotingResponse } from '../../remoting/index.ts';
+import type { AnswerListener, LocalFields, MemoryBudget, QueueData, RemotingResponse } from '../../remoting/index.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
 

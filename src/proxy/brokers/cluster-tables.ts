@@ -2,12 +2,13 @@
 // answers. RocketMQ calls this ClusterMetadataService.
 
 import { GantryError, isJsonObject } from '../../common/index.ts';
-import type { BrokerData, TopicRoute } from '../../protocol/index.ts';
-import { MASTER_ID, parseClusterInfo } from '../../protocol/index.ts';
+import type { BrokerData, TopicRoute } from '../../remoting/index.ts';
 import {
   type ExtFields,
   type JsonObject,
   type JsonValue,
+  MASTER_ID,
+  parseClusterInfo,
   parseJson,
   type RemotingResponse,
   RequestCode,

@@ -3,8 +3,8 @@
 // would keep a route with some of the queues until its next poll.
 
 import { type Clock, getOrCreate, pause } from '../../common/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm, writableMasters } from '../../protocol/index.ts';
-import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
+import { RequestCode, ResponseCode, writableMasters } from '../../remoting/index.ts';
 import { Code } from '../protocol/codes.ts';
 import { expectSuccess, ProxyError } from '../protocol/proxy-error.ts';
 import type { Cluster } from './cluster.ts';

@@ -3,8 +3,8 @@
 // queues are served even when no name server answers. RocketMQ calls this TopicRouteService.
 
 import { type BaseDependencies, errorText, GantryError, SeldomWarning } from '../../common/index.ts';
-import type { TopicRoute } from '../../protocol/index.ts';
 import { Perm } from '../../protocol/index.ts';
+import type { TopicRoute } from '../../remoting/index.ts';
 import type { TopicInfo, TopicQueues } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
 import type { ClusterTables, TopicSettings } from './cluster-tables.ts';

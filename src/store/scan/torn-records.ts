@@ -36,8 +36,8 @@ export function looksTorn(bytes: Uint8Array, record: RecordView, start: number, 
 }
 
 /**
- * Works like `looksTorn`, for a record anywhere in the part of the log that was not synced. It demands a longer run of
- * zeros, because a false alarm would also cut off the records after this one. Lost bytes reach to the end of a sector
+ * Works like `looksTorn`, for a record anywhere in the part of the log that was not synced. Inside the properties it demands a longer
+ * run of zeros, because a false alarm would also cut off the records after this one. Lost bytes reach to the end of a sector
  * or of the record.
  */
 export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: number): boolean {
@@ -45,7 +45,8 @@ export function hasLostBytes(bytes: Uint8Array, record: RecordView, fileBytes: n
   const { propertiesStart, propertiesEnd, totalSize, physicalOffset } = record;
   const start = propertiesEnd - totalSize;
   const inLastSector = ((physicalOffset % fileBytes) + totalSize) % SECTOR_BYTES;
-  let isTorn = endsWithZeros(bytes, propertiesStart, propertiesEnd);
+  // A broker ends the properties with a separator, so a single zero is enough there.
+  let isTorn = propertiesEnd > propertiesStart && bytes[propertiesEnd - 1] === 0;
   for (let end = propertiesEnd - inLastSector; !isTorn && end > propertiesStart; end -= SECTOR_BYTES) {
     isTorn = endsWithZeros(bytes, propertiesStart, end);
   }

@@ -17,8 +17,7 @@ import {
 } from '../../common/config/index.ts';
 import { GantryError, type Logger, silentLogger, systemClock } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
-import { MASTER_ID, parseClusterInfo } from '../../protocol/index.ts';
-import { parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
+import { MASTER_ID, parseClusterInfo, parseJson, RemotingClient, ResponseCode } from '../../remoting/index.ts';
 import type { ControllerGroup } from '../../survey/index.ts';
 import { checkPort } from '../preflight.ts';
 import type { Running } from '../running.ts';

@@ -17,12 +17,10 @@ import { NameServer } from '../../../src/namesrv/index.ts';
 import { defaultStoreConfig, type MessageStore, type MessageStoreConfig } from '../../../src/store/index.ts';
 import { brokerIdOf, haPortOption } from '../../../src/tools/start-replication.ts';
 import { forkRandom, Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
-import { INNER_LOGIN, type SetUp } from './set-up.ts';
+import { leaveList, leaveQueues, mountTier } from './model/java-tier.ts';
+import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
 import type { Process } from './timeline.ts';
 
-export const BROKER_NAME = 'broker-a';
-export const CLUSTER_NAME = 'DefaultCluster';
-export const STORE = '/data/store';
 const CONFIG_FILE = '/etc/broker.conf';
 const [NAMESRV_PORT, CONTROLLER_PORT, BROKER_PORT, DLEDGER_PORT] = [9876, 9878, 10_911, 40_911];
 
@@ -41,6 +39,8 @@ export class Cluster {
   fixedMaster: Machine;
   /** The bucket fails all requests until this time. */
   bucketAwayUntil = 0;
+  /** Until this time, the bucket fails some requests, loses answers, and takes changes after it has refused them. */
+  bucketFlakyUntil = 0;
   readonly #objects = new Map<string, Uint8Array>();
   readonly #around: Surroundings;
 
@@ -96,6 +96,9 @@ export class Cluster {
     bucket.before = async () => {
       await new Promise<void>((resolve) => process.after(1 + random.int(10), resolve));
       bucket.outage = time.elapsed < this.bucketAwayUntil ? 'away' : undefined;
+      const isFlaky = time.elapsed < this.bucketFlakyUntil;
+      bucket.faults = isFlaky ? { random, fails: 0.1, losesAnswer: 0.2, arrivesLate: 0.2 } : undefined;
+      if (isFlaky) time.after(20 + random.int(1000), () => bucket.deliverLate());
     };
     return bucket;
   }
@@ -156,7 +159,10 @@ export class Cluster {
   async #startBroker(at: number, deps: ProcessDependencies, process: Process): Promise<Broker> {
     const machine = this.brokers[at]!;
     const settings = this.settingsOf(machine);
-    return await Broker.start({
+    if (this.setUp.hasTier) mountTier(deps);
+    const isJavas = this.setUp.hasTier && this.isSingle && deps.fs.stat(STORE) === undefined;
+    if (isJavas) leaveList(deps);
+    const broker = await Broker.start({
       config: { ...settings.fill(defaultBrokerConfig()), brokerId: brokerIdOf(settings) },
       storeConfig: settings.fill<MessageStoreConfig>(defaultStoreConfig(STORE)),
       settings,
@@ -172,6 +178,8 @@ export class Cluster {
         processId: 1,
       },
     });
+    if (isJavas) await leaveQueues(broker.internals.store);
+    return broker;
   }
 }
 

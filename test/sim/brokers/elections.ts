@@ -18,14 +18,14 @@ import { checkQueue, checkSameEpochs, checkSameLog, type Replica } from '../clus
 import { send } from '../cluster/machine.ts';
 import { readLog } from '../store-files.ts';
 import { type Care, untilHealthy } from './care.ts';
-import { BROKER_NAME, Cluster, STORE } from './cluster.ts';
+import { Cluster } from './cluster.ts';
 import { Faults } from './faults.ts';
 import { isolated } from './isolation.ts';
 import { forkRandom, type Machine, type Surroundings, type Trace } from './machine.ts';
 import { createTopic } from './model/feature.ts';
 import { SimulatedNetwork } from './network.ts';
 import { Operator } from './operator.ts';
-import { drawSetUp, type SetUp } from './set-up.ts';
+import { BROKER_NAME, drawSetUp, type SetUp, STORE } from './set-up.ts';
 import { Timeline } from './timeline.ts';
 
 const VARIANTS = ['strict', 'strict', 'strict', 'strict', 'strict', 'lying', 'loose', 'fixed'] as const;
@@ -63,7 +63,11 @@ export async function runElectionsHistory(seed: number, trace?: Trace): Promise<
 }
 
 function drawVariant(variant: Variant, random: Random): SetUp {
-  const drawn = drawSetUp(variant === 'fixed' ? 'pair' : 'controller', random, { hasBucket: false, hasUsers: false });
+  const drawn = drawSetUp(variant === 'fixed' ? 'pair' : 'controller', random, {
+    grows: false,
+    hasBucket: false,
+    hasUsers: false,
+  });
   const isAsync = variant === 'loose' || (variant === 'fixed' && random.int(2) === 0);
   const segments = random.int(8);
   const broker = {
@@ -84,7 +88,6 @@ function drawVariant(variant: Variant, random: Random): SetUp {
     ...drawn,
     brokers: 3,
     controllers: variant === 'fixed' ? 0 : 1,
-    grows: false,
     syncs: true,
     overrides: { broker, controller: { enableElectUncleanMaster: String(variant === 'loose') } },
   };

@@ -33,11 +33,16 @@ interface Member {
 }
 
 export class Fates implements Feature {
-  /** `filters` are those of the members, the oldest first. They have differed since `differSince`. */
-  state: { parcels: Map<string, Parcel>; filters: string[]; differSince?: number | undefined; hasUnknown?: boolean } = {
-    parcels: new Map(),
-    filters: ['red || blue'],
-  };
+  state: {
+    parcels: Map<string, Parcel>;
+    /** The filters of the members, the oldest first. */
+    filters: string[];
+    /** The filters of members that left before a new master had heard from them. It expects them for a while. */
+    expected: string[];
+    /** Since when the filters of both lists have differed. */
+    differSince?: number | undefined;
+    hasUnknown?: boolean;
+  } = { parcels: new Map(), filters: ['red || blue'], expected: [] };
   readonly #world: World;
   #members: Member[] = [];
   #producer: TransactionProducer | undefined;
@@ -157,19 +162,21 @@ export class Fates implements Feature {
     const { state } = this;
     this.#excuse(state.filters);
     this.#world.trace?.(`the member with ${state.filters[0]} leaves`);
+    if (state.hasUnknown) state.expected.push(state.filters[0]!);
     state.filters.shift();
     this.#excuse(state.filters);
     await closeMember(this.#members.shift()!);
-    if (new Set(state.filters).size < 2) state.differSince = undefined;
+    if (new Set([...state.filters, ...state.expected]).size < 2) state.differSince = undefined;
   }
 
   /** Notes the parcels that members with these filters may pass over. */
   #excuse(filters: readonly string[]): void {
-    const { differSince = Number.POSITIVE_INFINITY, parcels } = this.state;
+    const { differSince = Number.POSITIVE_INFINITY, expected, parcels } = this.state;
     for (const parcel of parcels.values()) {
       const wanting = filters.filter((filter) => filter.includes(parcel.tag)).length;
       parcel.mayBeFiltered ||= wanting === 0 || (this.state.hasUnknown === true && wanting < filters.length);
-      parcel.mayBeUnprotected ||= wanting < filters.length && this.#world.time.now - differSince > GRACE_MS;
+      const isUnwanted = wanting < filters.length || expected.some((filter) => !filter.includes(parcel.tag));
+      parcel.mayBeUnprotected ||= isUnwanted && this.#world.time.now - differSince > GRACE_MS;
     }
   }
 

@@ -3,11 +3,11 @@
 
 import type { Random } from '../../../src/common/index.ts';
 import { backupOf, restore } from '../cluster/backup.ts';
-import { type Cluster, STORE } from './cluster.ts';
+import type { Cluster } from './cluster.ts';
 import { forkRandom, type Machine, type Surroundings } from './machine.ts';
 import { pick } from './model/feature.ts';
 import { attempt, type Operator } from './operator.ts';
-import { MAX_SKEW_MS } from './set-up.ts';
+import { MAX_SKEW_MS, STORE } from './set-up.ts';
 
 /** A fault resolves when it is over. `ms` is how long it should last. */
 type Fault = (victim: Machine, ms: number) => Promise<unknown> | undefined;
@@ -36,6 +36,10 @@ export class Faults {
       ...(hasBucket && {
         'the bucket is away': (_: Machine, ms: number) => {
           cluster.bucketAwayUntil = Math.max(cluster.bucketAwayUntil, around.time.elapsed + ms);
+          return around.time.sleep(ms);
+        },
+        'the bucket is flaky': (_: Machine, ms: number) => {
+          cluster.bucketFlakyUntil = Math.max(cluster.bucketFlakyUntil, around.time.elapsed + ms);
           return around.time.sleep(ms);
         },
       }),
@@ -127,6 +131,7 @@ export class Faults {
         victim.process.pause(ms);
         return this.#around.time.sleep(ms);
       },
+      'the name server drops the master': () => attempt(this.#operator.unregisterMaster()),
       'the name server restarts': (_, ms) => this.#restart(nameServer, ms / 4, () => nameServer.end('kill')),
     };
   }

@@ -8,7 +8,7 @@ import { errorText, type Random, SeededRandom } from '../../../src/common/index.
 import { readWhole } from '../../../src/io/index.ts';
 import { defaultSettings } from '../../../src/offline/index.ts';
 import { untilHealthy } from './care.ts';
-import { addressOf, Cluster, STORE } from './cluster.ts';
+import { addressOf, Cluster } from './cluster.ts';
 import { Faults } from './faults.ts';
 import { isolated } from './isolation.ts';
 import { forkRandom, type Machine, type Surroundings, type Trace } from './machine.ts';
@@ -16,7 +16,7 @@ import { pick } from './model/feature.ts';
 import { Model } from './model/model.ts';
 import { SimulatedNetwork } from './network.ts';
 import { attempt, Operator } from './operator.ts';
-import { BUCKET_LAG_MS, drawSetUp, HOUR_MS, MODES, type Mode, SETTLE_MS } from './set-up.ts';
+import { BUCKET_LAG_MS, drawSetUp, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
 import { Timeline } from './timeline.ts';
 
 const CHAPTERS = 3;

@@ -38,6 +38,13 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   notCopied('live settings', 'settings'),
   notCopied('limits of cold reads', 'coldLimits'),
   notCopied('the rows of kvStore', 'popRows'),
+  notCopied('the files of a Java tier', 'javaTier'),
+  fault(
+    "a backup lacks the list of a Java tier's files",
+    'java-tier-kind',
+    "'config/tieredStoreMetadata.json'",
+    "'none'",
+  ),
   erasedByCopyBack('request modes', 'requestModes'),
   erasedByCopyBack('ordered pops', 'orderedPops'),
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),

@@ -4,12 +4,11 @@ import assert from 'node:assert/strict';
 import type { Finding, HandoverState } from '../../../src/broker/index.ts';
 import { AdminClient, AdminRequests, ClientInstance, type ClientOptions } from '../../../src/client/index.ts';
 import { errorText, GantryError } from '../../../src/common/index.ts';
-import { MASTER_ID } from '../../../src/protocol/index.ts';
-import { type ExtFields, RemotingClient, type RemotingResponse } from '../../../src/remoting/index.ts';
+import { type ExtFields, MASTER_ID, RemotingClient, type RemotingResponse } from '../../../src/remoting/index.ts';
 import { askControllers, diagnoseCluster, routesAt, surveyCluster } from '../../../src/survey/index.ts';
-import { addressOf, BROKER_NAME, CLUSTER_NAME, type Cluster } from './cluster.ts';
+import { addressOf, type Cluster } from './cluster.ts';
 import { Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
-import { ADMIN } from './set-up.ts';
+import { ADMIN, BROKER_NAME, CLUSTER_NAME } from './set-up.ts';
 
 export type RequestName = Parameters<AdminRequests['ask']>[1];
 
@@ -96,6 +95,15 @@ export class Operator {
   async areAllRouted(): Promise<boolean> {
     const { brokers } = await routesAt(this.requests, this.#cluster.namesrvAddr);
     return brokers.length >= this.#cluster.members.length && brokers.some(({ brokerId }) => brokerId === MASTER_ID);
+  }
+
+  /** Has the effect of a deposed master's late registration and departure at a Java name server. @throws GantryError */
+  async unregisterMaster(): Promise<void> {
+    const names = { clusterName: CLUSTER_NAME, brokerName: BROKER_NAME, brokerId: MASTER_ID };
+    await this.requests.ask(this.#cluster.namesrvAddr, 'UNREGISTER_BROKER', {
+      ...names,
+      brokerAddr: await this.findMaster(),
+    });
   }
 
   async master(): Promise<Machine> {

@@ -7,6 +7,9 @@ import type { Random } from '../../../src/common/index.ts';
 export const MODES = ['controller', 'dledger', 'pair'] as const;
 export type Mode = (typeof MODES)[number];
 
+export const BROKER_NAME = 'broker-a';
+export const CLUSTER_NAME = 'DefaultCluster';
+export const STORE = '/data/store';
 export const HOUR_MS = 3_600_000;
 export const ADMIN = { accessKey: 'admin', secretKey: 'admin-password' } as const;
 export const LOG_FILE_BYTES = 16_384;
@@ -22,6 +25,8 @@ export interface SetUp {
   readonly controllers: number;
   /** Whether the history begins with one plain broker, to which the others are added. */
   readonly grows: boolean;
+  /** Whether that broker takes over a store from Java, with old messages in a tier. */
+  readonly hasTier: boolean;
   readonly hasBucket: boolean;
   readonly hasUsers: boolean;
   /** Without SYNC_FLUSH a power cut may lose messages, so processes are only killed. */
@@ -75,6 +80,13 @@ const FEATURES = {
   enableMultiDispatch: true,
 };
 
+export const TIER: SettingTexts = {
+  messageStorePlugIn: 'org.apache.rocketmq.tieredstore.TieredMessageStore',
+  tieredBackendServiceProvider: 'org.apache.rocketmq.tieredstore.provider.PosixFileSegment',
+  tieredStoreFilePath: '/data/tier',
+  tieredStoreIndexFileMaxHashSlotNum: '50',
+};
+
 /** Brokers and controllers sign their requests with this. */
 export const INNER_LOGIN: SettingTexts = {
   innerClientAuthenticationCredentials: JSON.stringify({ accessKey: 'cluster', secretKey: 'cluster-password' }),
@@ -89,13 +101,16 @@ const USERS = {
 
 export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}): SetUp {
   const oneIn = (n: number): boolean => random.int(n) === 0;
-  const { hasBucket = oneIn(2), hasUsers = oneIn(3) } = fixed;
+  // DLedger does not copy the messages of a plain store to its members.
+  const { grows = mode !== 'dledger' && oneIn(3), hasBucket = oneIn(2), hasUsers = oneIn(3) } = fixed;
+  const hasTier = grows && oneIn(2);
   const [syncs, waitsForEver] = [!oneIn(5), oneIn(4)];
   const keepHours = hasBucket ? 720 : 72;
   const settings = {
     ...SMALL_AND_QUICK,
     ...FEATURES,
     ...(hasUsers && USERS),
+    ...(hasTier && TIER),
     ...(hasBucket && {
       gantryBucket: 's3://backups/broker-a',
       gantryBucketMaxLagMillis: BUCKET_LAG_MS,
@@ -113,8 +128,8 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
     mode,
     brokers: mode === 'pair' ? 2 : mode === 'dledger' && oneIn(8) ? 5 : 3,
     controllers: mode !== 'controller' ? 0 : oneIn(6) ? 3 : 1,
-    // DLedger does not copy the messages of a plain store to its members.
-    grows: mode !== 'dledger' && oneIn(4),
+    grows,
+    hasTier,
     hasBucket,
     hasUsers,
     syncs,

@@ -16,7 +16,6 @@ import {
   PutRequest,
   PutResult,
 } from '../../../src/store/index.ts';
-import { Registrant, Routes } from '../cluster/routes.ts';
 
 export const TOPIC = 'T';
 const STEP_MS = 25;
@@ -48,7 +47,6 @@ export class Node {
   stalls = false;
   /** As after SIGSTOP: its clock stands, and it takes nothing from the network. */
   isFrozen = false;
-  registrant!: Registrant;
   clock: FakeClock = new FakeClock(undefined, { manual: true });
   readonly #group: Group;
   #tasks: Array<() => void> = [];
@@ -76,20 +74,9 @@ export class Node {
     this.store = await group.finish(MessageStore.open({ storePathRootDir: '/store', ...this.config }, storeDeps));
     if (this.store.ledger === undefined) return;
     const peers = Object.fromEntries(group.nodes.map(({ id }) => [id, id]));
-    const registrant = new Registrant(group.routes, this.id, this.clock, { ...logger, info() {} });
-    let masterTerm: number | undefined = -1;
-    // As LedgerRole.
-    const changed = (): void => {
-      const term = member.isMaster ? member.term : undefined;
-      if (term === masterTerm) return;
-      masterTerm = term;
-      if (term !== undefined) registrant.registration.term = term;
-      registrant.become(term === undefined ? Number(this.id.slice(1)) + 1 : 0);
-    };
-    const member = new LedgerMember({ ...deps, store: this.store, changed }, peers, group.send.bind(group, this));
-    Object.assign(this, { member, registrant });
+    const member = new LedgerMember({ ...deps, store: this.store, changed() {} }, peers, group.send.bind(group, this));
+    this.member = member;
     member.start();
-    changed();
   }
 
   async stop(): Promise<void> {
@@ -101,7 +88,6 @@ export class Node {
     this.member = undefined;
     this.stalls = false;
     this.#group.disconnect(this);
-    if (how === 'kill') this.#group.routes.disconnected(this.id);
     this.fs[how](this.#group.random);
     this.#tasks = [];
     this.clock = new FakeClock(this.clock.now(), { manual: true });
@@ -151,7 +137,6 @@ interface Connection {
 export class Group {
   readonly random: SeededRandom;
   readonly nodes: readonly Node[];
-  readonly routes: Routes;
   /** These reach each other, but nobody else. */
   cutOff: readonly Node[] = [];
   trace: ((line: string) => void) | undefined;
@@ -162,7 +147,6 @@ export class Group {
 
   constructor(seed: number, size: number, config: Partial<MessageStoreConfig> = {}) {
     this.random = new SeededRandom(seed);
-    this.routes = new Routes(seed % 3 === 2);
     this.nodes = Array.from({ length: size }, (_, i) => new Node(`n${i}`, this, config));
   }
 

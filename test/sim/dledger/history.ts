@@ -1,5 +1,5 @@
 // One seeded history of a DLedger group under SYNC_FLUSH: sends and faults, then a calm in which all must agree.
-// One producer follows the route at a name server, and others send to any member.
+// It tests the protocol alone. Roles and routes are left to the simulation of real brokers.
 
 import assert from 'node:assert/strict';
 import { viewOf } from '../../../src/common/index.ts';
@@ -18,12 +18,12 @@ export async function runLedgerHistory(seed: number, trace?: (line: string) => v
   const { nodes, random } = group;
   const sent: Sent[] = [];
   const watch = new Watch(group);
-  const routed = () => nodes.find(({ id }) => id === group.routes.master);
   group.trace = trace;
   await (await group.start()).inStep();
   group.afterStep = () => {
     watch.check();
-    const node = random.int(16) === 0 ? routed() : nodes[random.int(5 * nodes.length)];
+    const node =
+      random.int(16) === 0 ? nodes.find(({ member }) => member?.isMaster) : nodes[random.int(5 * nodes.length)];
     const body = (_: unknown, i: number) => `m${sent.length + i}`.padEnd(random.int(4) * 150, '.');
     if (node?.member !== undefined && !node.isFrozen)
       sent.push(...node.put(...Array.from({ length: 1 + random.int(3) }, body)));
@@ -41,9 +41,8 @@ export async function runLedgerHistory(seed: number, trace?: (line: string) => v
   group.cutOff = [];
   // A transfer that is under way would add an entry during the comparison.
   await group.step(100);
-  await group.until('the route names the master', () => routed()?.member?.isMaster);
-  const [last] = routed()!.put('the last') as [Sent];
-  await group.until('the producer that follows the route is served', () => isAcknowledged(last));
+  const [last] = (await group.inStep()).put('the last') as [Sent];
+  await group.until('the last message is acknowledged', () => isAcknowledged(last));
   sent.push(last);
   await group.inStep();
   await assertSameEverywhere(group, sent);
@@ -87,13 +86,12 @@ function faultsOf(group: Group): Record<string, (node: Node) => unknown> {
   return {
     'a disk is lost': loseDisk(true),
     'a backup is put back': loseDisk(false),
-    'frozen while a registration is due': async (node) => {
-      void node.registrant.registration.registerAll();
+    frozen: async (node) => {
       node.isFrozen = true;
       await group.step(random.int(300));
       node.isFrozen = false;
     },
-    'the name server restarts': () => group.routes.restart(),
+    calm: () => group.step(20),
     kill: (node) => restart('kill', node),
     'power cut': (node) => restart('powerCut', node),
     'orderly restart': (node) => node.stop().then(() => node.start()),
@@ -132,10 +130,7 @@ class Watch {
   }
 
   check(): void {
-    const { nodes, now, routes } = this.#group;
-    const epoch = Math.max(...this.#leaders.keys());
-    const master = nodes.find(({ member, isFrozen }) => member?.isMaster && member.term === epoch && !isFrozen);
-    routes.check(now, master && { address: master.id, epoch });
+    const { nodes } = this.#group;
     for (const { id, member, ledger, store } of nodes) {
       if (member === undefined) continue;
       const { term, leaderId } = member;

@@ -25,14 +25,6 @@ const BROKEN: ReadonlyArray<readonly [name: string, file: string, find: string, 
   ['a restored member votes at once', MEMBER, 'this.#probation.isOver || isQuestion', 'true'],
   ['a restored member stands at once', MEMBER, '&& this.#probation.isOver &&', '&&'],
   ['a copied store counts after a wait', STANDING, 'this.origin !== undefined && this.isWaitOver', 'this.isWaitOver'],
-  ['a deposed leader takes the route', 'namesrv/route-info.js', 'return live.term > r.term', 'return false'],
-  [
-    'a master does not watch its route',
-    'broker/replication/role/route-watch.js',
-    'registration.registerAt(nameServer)',
-    '0',
-    26,
-  ],
 ];
 
 export const DLEDGER_MUTATIONS: readonly Mutation[] = BROKEN.map(([name, file, find, replace, from = 0]) => ({

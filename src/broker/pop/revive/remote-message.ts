@@ -4,8 +4,8 @@
 
 import { GantryError } from '../../../common/index.ts';
 import { decodeMessages, type PopCheckPoint, type StoredMessage } from '../../../message/index.ts';
-import { servingAddress, TOOLS_GROUP } from '../../../protocol/index.ts';
-import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { TOOLS_GROUP } from '../../../protocol/index.ts';
+import { RequestCode, ResponseCode, servingAddress } from '../../../remoting/index.ts';
 import { type NameServers, refused, topicRoute } from '../../name-servers.ts';
 
 const TIMEOUT_MS = 3000;

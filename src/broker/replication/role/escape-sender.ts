@@ -8,15 +8,8 @@ import {
   reviveTopic,
   SysFlag,
 } from '../../../message/index.ts';
-import {
-  AUTO_CREATE_TOPIC_KEY_TOPIC,
-  isRetryTopic,
-  TIMER_TOPIC,
-  type TopicRoute,
-  TRANS_HALF_TOPIC,
-  writableMasters,
-} from '../../../protocol/index.ts';
-import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic, TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
+import { RequestCode, ResponseCode, type TopicRoute, writableMasters } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { InternalMessage } from '../../internal-put.ts';
 import { type NameServers, refused, topicRoute } from '../../name-servers.ts';

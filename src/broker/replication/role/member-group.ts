@@ -4,8 +4,8 @@
 // BrokerPreOnlineService.
 
 import { GantryError, Rounds, type Timer, waitFor } from '../../../common/index.ts';
-import { MASTER_ID, SYNC_BROKER_MEMBER_PREFIX } from '../../../protocol/index.ts';
-import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { SYNC_BROKER_MEMBER_PREFIX } from '../../../protocol/index.ts';
+import { MASTER_ID, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { type AutoSwitchHAService, DefaultHAService } from '../../../replication/ha/index.ts';
 import { type NameServers, topicRoute } from '../../name-servers.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';

@@ -3,8 +3,8 @@
 // election with a higher number (epoch) changes anything. RocketMQ calls this ReplicasManager.
 
 import { clearFinding, GantryError, type JsonObject, Rounds, raiseFinding, type Timer } from '../../../common/index.ts';
-import { MASTER_ID } from '../../../protocol/index.ts';
 import {
+  MASTER_ID,
   parseJson,
   type RemotingClient,
   type RemotingResponse,

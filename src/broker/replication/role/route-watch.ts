@@ -3,7 +3,7 @@
 // master that registers. In RocketMQ, clients then find no master until the real master's next periodic registration.
 
 import { clearFinding, raiseFinding } from '../../../common/index.ts';
-import { MASTER_ID } from '../../../protocol/index.ts';
+import { MASTER_ID } from '../../../remoting/index.ts';
 import type { Member, Registration } from './member.ts';
 import { registeredMembers } from './registered-members.ts';
 

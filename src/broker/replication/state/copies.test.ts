@@ -159,6 +159,30 @@ test("after a crash a master goes on from its slave's progress, unless it has lo
   assert.equal(offsetOf(await group.start({}, {}, different)), -1);
 });
 
+test("a new copy saves the timer's progress before it is in sync, and a master takes it back after a crash", async (t) => {
+  const group = new Group(t);
+  const unsaved = { timerFlushIntervalMs: HOUR_MS };
+  const master = await group.start(unsaved);
+  await group.send(master, { TIMER_DELAY_SEC: '1' }, 'Later');
+  await group.until(() => stored(master, 'Later') === 1);
+  const slave = await group.startSlave(unsaved);
+  await group.until(() => !slave.internals.state.lacksSnapshot);
+  const [ofMaster, ofSlave] = [killed(master), killed(slave)];
+  t.mock.method(slave.ha!, 'setMaster', () => {});
+  await master.stop();
+
+  for (const [disk, config] of [
+    [ofMaster, {}],
+    [ofSlave, { brokerName: 'alone' }],
+  ] as const) {
+    const again = await group.start(config, {}, disk);
+    await group.send(again, { TIMER_DELAY_SEC: '1' }, 'Next');
+    await group.until(() => stored(again, 'Next') === 1);
+    assert.equal(stored(again, 'Later'), 1);
+    await again.stop();
+  }
+});
+
 test('a table that a Java master refuses holds up no other, and is named', async (t) => {
   const { group, master, slave } = await pair(t);
   const { groups, offsets } = master.internals;

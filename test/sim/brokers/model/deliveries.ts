@@ -31,10 +31,10 @@ interface Waiting {
   recallHandle?: string | undefined;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
-  /** When it first arrived, and the newest offset under which it has. */
-  arrival?: { readonly at: number; offset: number };
-  /** Whether its delivery has been saved and copied, so that the broker must not store it again. */
-  isSettled?: boolean;
+  /** When it first arrived. */
+  arrivedAt?: number;
+  /** From this wall time on, its delivery is saved and copied, so that the broker must not store it again. */
+  settledAt?: number;
 }
 
 export class Deliveries implements Feature {
@@ -87,9 +87,9 @@ export class Deliveries implements Feature {
   async audit(): Promise<void> {}
 
   settled(): void {
-    const { elapsed } = this.#world.time;
+    const { elapsed, now } = this.#world.time;
     for (const one of this.state.waiting.values())
-      one.isSettled ||= !one.mayRepeat && elapsed - (one.arrival?.at ?? elapsed) >= SETTLE_MS;
+      if (!one.mayRepeat && elapsed - (one.arrivedAt ?? elapsed) >= SETTLE_MS) one.settledAt ??= now;
   }
 
   async missing(): Promise<string[]> {
@@ -99,7 +99,7 @@ export class Deliveries implements Feature {
     return [...wanted, ...plain].filter((name) => !received.has(name));
   }
 
-  #received({ body, queue, queueOffset, topic }: ReceivedMessage): void {
+  #received({ body, queue, queueOffset, storeTimestamp, topic }: ReceivedMessage): void {
     const { setUp, time, trace } = this.#world;
     const name = nameIn(body);
     trace?.(`received ${name} from ${queue.topic}:${queue.queueId}@${queueOffset}`);
@@ -113,9 +113,9 @@ export class Deliveries implements Feature {
     assert.ok(waiting !== undefined, `${name} arrives, although it was sent after the time of the restore`);
     assert.ok(waiting.fate !== 'unwanted', `${name} arrives, although it was rolled back or recalled`);
     assert.ok(time.now > waiting.dueAt - EARLY_MS, `${name} arrives ${waiting.dueAt - time.now} ms early`);
-    waiting.arrival ??= { at: time.elapsed, offset: queueOffset };
-    assert.ok(!waiting.isSettled || queueOffset <= waiting.arrival.offset, `${name} is delivered again much later`);
-    waiting.arrival.offset = Math.max(waiting.arrival.offset, queueOffset);
+    waiting.arrivedAt ??= time.elapsed;
+    // A repeat that a fault has caused may reach a consumer late, so the time of its record counts.
+    assert.ok(storeTimestamp < (waiting.settledAt ?? Infinity), `${name} is delivered again much later`);
   }
 
   #note(kind: string, delayMs: number): [string, Waiting] {

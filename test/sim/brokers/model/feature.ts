@@ -8,10 +8,10 @@ import type { ClientInstance, ClientOptions, MessageQueue, TransactionProducer }
 import type { Random } from '../../../../src/common/index.ts';
 import { decodeMessages } from '../../../../src/message/index.ts';
 import { TOOLS_GROUP } from '../../../../src/protocol/index.ts';
-import { BROKER_NAME } from '../cluster.ts';
 import type { Trace } from '../machine.ts';
 import type { Operator } from '../operator.ts';
 import type { SetUp } from '../set-up.ts';
+import { BROKER_NAME } from '../set-up.ts';
 import type { Timeline } from '../timeline.ts';
 
 export interface World {

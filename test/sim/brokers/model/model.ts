@@ -11,6 +11,7 @@ import type { Timeline } from '../timeline.ts';
 import { Compacted } from './compacted.ts';
 import { Deliveries } from './deliveries.ts';
 import type { Application, Feature, World } from './feature.ts';
+import { JavaTier } from './java-tier.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
 import { Queues } from './queues.ts';
@@ -44,7 +45,7 @@ export class Model implements World {
     this.#queues = new Queues(this);
     this.#deliveries = new Deliveries(this, this.#queues);
     const others = [Compacted, Pops, OrderedPops, Progress, Tables, Fates].map((Kind) => new Kind(this));
-    this.#features = [this.#queues, this.#deliveries, ...others];
+    this.#features = [this.#queues, this.#deliveries, ...others, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])];
   }
 
   get application(): Application {

@@ -2,9 +2,7 @@
 // proxy and the tools share this. In RocketMQ, see TopicRouteData, TopicPublishInfo and ClusterInfo.
 
 import { GantryError } from '../common/index.ts';
-import { LOGIC_BROKER_PREFIX } from './names.ts';
-import { Perm } from './permissions.ts';
-import { compareText, type MessageQueue } from './queue-sharing.ts';
+import { compareText, LOGIC_BROKER_PREFIX, type MessageQueue, Perm } from '../protocol/index.ts';
 
 /** The queues of a topic on one broker name. */
 export interface QueueData {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseJson } from '../remoting/index.ts';
+import { parseJson } from './index.ts';
 import { cappedRoute, parseTopicRoute, publishQueues, subscribeQueues } from './route.ts';
 
 const ROUTE =
