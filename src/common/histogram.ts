@@ -28,9 +28,8 @@ export class Histogram {
   /** Returns the number of samples below `ms`, accurate to one bucket. */
   below(ms: number): number {
     let sum = 0;
-    for (let i = 0; i < this.#counts.length && SMALLEST_MS * 2 ** ((i + 1) / this.#steps) <= ms; i++) {
-      sum += this.#counts[i]!;
-    }
+    const end = Math.min(this.#counts.length, Math.floor(Math.log2(ms / SMALLEST_MS) * this.#steps));
+    for (let i = 0; i < end; i++) sum += this.#counts[i]!;
     return sum;
   }
 

@@ -208,7 +208,7 @@ describe('the record of deleted topics', () => {
     small.overwrite(RECORD, 0, Buffer.from('torn'));
     await small.start();
     await expectNew(small, 3);
-    assert.match(small.log.texts('warn').join(), /deleted-topics\.json cannot be read/);
+    assert.match(small.log.texts('warn').join(), /deleted-topics\.json is corrupt/);
   });
 
   it('does not reach beyond a log that was cut by damage', async () => {

@@ -10,11 +10,19 @@ import { readInteger, readObject, readText } from '../json-fields.ts';
 import type { ConsumerManager } from './consumer-manager.ts';
 import { objects, readSubscription } from './heartbeat-data.ts';
 import type { RebalanceLockManager } from './rebalance-lock-manager.ts';
+import type { Variant } from './subscription-difference.ts';
 
 /** A new owner of a lock is saved at once, and renewals at this interval. */
 const RENEWALS_MS = 10_000;
 /** A saved subscription counts for this long without a member. Clients send a heartbeat at least every 30 s. */
 const RETURN_MS = 45_000;
+
+export interface FilterChange {
+  /** The subscription that remains of a difference. */
+  readonly left?: Variant | undefined;
+  /** Whether the change may have come at any time since the last one, as before a broker became master. */
+  readonly isLate?: boolean;
+}
 
 interface Dependencies {
   /** The clock by which locks and subscriptions age. */
@@ -22,7 +30,7 @@ interface Dependencies {
   readonly consumers: ConsumerManager;
   readonly locks: RebalanceLockManager;
   /** Is called on a master whenever the filters of a group's members may have changed. */
-  noteFilters(group: string, topic: string): void;
+  noteFilters(group: string, topic: string, change?: FilterChange): void;
 }
 
 export class SavedClients {
@@ -43,7 +51,8 @@ export class SavedClients {
     this.differences = new EntryTable(configDeps, 'gantrySubscriptions.json');
     deps.locks.onOwnerChange((group) => this.#saveLocksSoon(group));
     deps.consumers.differences.onChange((topic, group) => this.#saveDifference(topic, group));
-    const noteFilters = (topic: string, group: string) => this.#timer && deps.noteFilters(group, topic);
+    const noteFilters = (topic: string, group: string, left?: Variant) =>
+      this.#timer && deps.noteFilters(group, topic, { left });
     deps.consumers.differences.onChange(noteFilters);
     deps.consumers.differences.onCompare(noteFilters);
   }
@@ -66,6 +75,7 @@ export class SavedClients {
       });
       const [group, topic] = [textOf(entry, 'group'), textOf(entry, 'topic')];
       consumers.differences.restore(group, topic, ageOf(entry, 'sinceMs'), variants, RETURN_MS);
+      this.#deps.noteFilters(group, topic, { isLate: true });
     });
     this.#timer = peerClock.every(RENEWALS_MS, () => this.#saveAllLocks());
     for (const info of consumers.groups()) consumers.differences.compare(info, 0);

@@ -36,7 +36,7 @@ export class SubscriptionDifferences {
   readonly #logger: Logger;
   readonly #groups = new Map<string, Map<string, SubscriptionDifference>>();
   readonly #reported = new WeakMap<SubscriptionDifference, Reported>();
-  readonly #listeners: Array<(topic: string, group: string) => void> = [];
+  readonly #listeners: Array<(topic: string, group: string, left?: Variant) => void> = [];
   #compared: ((topic: string, group: string) => void) | undefined;
   #timer: Timer | undefined;
 
@@ -65,8 +65,11 @@ export class SubscriptionDifferences {
     return this.ofGroup(group)?.get(topic);
   }
 
-  /** `listener` is called when a difference begins or ends, its subscriptions change, or its protection ends. */
-  onChange(listener: (topic: string, group: string) => void): void {
+  /**
+   * `listener` is called when a difference begins or ends, its subscriptions change, or its protection ends. At the end,
+   * `left` is the subscription that remains. Its member need not be connected yet.
+   */
+  onChange(listener: (topic: string, group: string, left?: Variant) => void): void {
     this.#listeners.push(listener);
   }
 
@@ -118,7 +121,8 @@ export class SubscriptionDifferences {
     if (!hasShrunk && isProtecting === before?.isProtecting && variantCount === before.variantCount) return;
     if (variantCount < 2) this.#remove(difference);
     else this.#reportDifference(difference);
-    for (const listener of this.#listeners) listener(topic, group);
+    const [left] = variantCount < 2 ? difference.variants.values() : [];
+    for (const listener of this.#listeners) listener(topic, group, left);
   }
 
   #remove({ group, topic }: SubscriptionDifference): void {

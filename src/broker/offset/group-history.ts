@@ -54,13 +54,22 @@ export class GroupHistory extends EntryTable {
     return Array.isArray(entry?.steps) ? entry : { steps: [] };
   }
 
-  /** Notes the subscriptions of a group's members, unless they are known already. */
-  subscribed(key: string, filters: Subscription[], isUnprotected: boolean, offsets: () => QueueOffsets): void {
+  /** Notes the subscriptions of a group's members, unless they are known already. Without offsets, they hold since the last step. */
+  subscribed(
+    key: string,
+    filters: Subscription[],
+    isUnprotected: boolean,
+    offsets: () => QueueOffsets | undefined,
+  ): void {
     const last = this.of(key).steps.at(-1);
     const textOf = (list: readonly Subscription[] = []): string => `${list.map(({ subString }) => subString).sort()}`;
     if (textOf(last?.filters) === textOf(filters) && (last?.isUnprotected ?? false) === isUnprotected) return;
     // The first filter that is known is assumed for all earlier messages too.
-    const step = { atMs: this.deps.clock.now(), offsets: last === undefined ? {} : offsets(), filters };
+    const step = {
+      atMs: this.deps.clock.now(),
+      offsets: last === undefined ? {} : (offsets() ?? last.offsets),
+      filters,
+    };
     this.#add(key, isUnprotected ? { ...step, isUnprotected } : step);
   }
 
@@ -71,6 +80,12 @@ export class GroupHistory extends EntryTable {
   began(key: string, queueId: number, offset: number): void {
     const history = this.of(key);
     this.#put(key, { ...history, began: { ...history.began, [queueId]: offset } });
+  }
+
+  /** Takes the entry of a slave if it has a later step, which this master has lost in a crash. */
+  advance(key: string, theirs: JsonObject | undefined): void {
+    const timeOf = (history?: TopicHistory): number => history?.steps?.at(-1)?.atMs ?? 0;
+    if (timeOf(theirs as TopicHistory | undefined) > timeOf(this.of(key))) this.adoptEntry(key, theirs);
   }
 
   remove(isChosen: (topic: string, group: string) => boolean): void {

@@ -3,6 +3,7 @@
 
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
+import type { FilterChange } from '../client/saved-clients.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
 import { placeOf, type QueueOffsets } from './group-history.ts';
 
@@ -45,15 +46,22 @@ export function noteReset(
   deps.offsets.history.reset(placeOf(group, topic, 0)[0], from, to);
 }
 
-export function noteFilters(deps: Dependencies, group: string, topic: string): void {
+export function noteFilters(
+  deps: Dependencies,
+  group: string,
+  topic: string,
+  { isLate, left }: FilterChange = {},
+): void {
   const { consumers, offsets } = deps;
   const difference = consumers.differences.of(group, topic);
-  const filters = [...(difference?.variants.values() ?? [consumers.subscription(group, topic)])].flatMap((one) =>
+  const variants = difference?.variants ?? consumers.find(group)?.variantsOf(topic);
+  const filters = (variants?.size ? [...variants.values()] : [left]).flatMap((one) =>
     one?.data ? { subString: one.data.subString, expressionType: one.data.expressionType } : [],
   );
   if (filters.length === 0 || consumers.find(group)?.isBroadcasting) return;
   const isUnprotected = difference?.isProtecting === false;
   offsets.history.subscribed(`${topic}@${group}`, filters, isUnprotected, () => {
+    if (isLate && isUnprotected) return undefined;
     const positions: QueueOffsets = {};
     for (const name of [topic, popRetryTopicV1(topic, group), popRetryTopicV2(topic, group)]) {
       const { committed, pulled } = offsets.find(group, name) ?? {};

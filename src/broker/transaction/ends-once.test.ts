@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { TRANS_GROUP, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
+import type { Removal } from '../../store/index.ts';
 import { COMMIT, World } from './transaction.test.support.ts';
 
 test('the late end of the producer and its answer to a check deliver once', async () => {
@@ -128,6 +129,18 @@ test('a stop whose last sync fails saves no position of ends that are not on dis
   w.fs.fail({ operation: 'sync', path: 'commitlog', times: Number.POSITIVE_INFINITY });
   await w.stop();
   assert.ok(offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0) <= 0);
+});
+
+test('a look at the transactions of a slave does not keep its log from expiring', async () => {
+  const w = await new World().start();
+  await w.half('u1');
+  const { transactions } = w.broker.context;
+  const removal = { moves: [{ topic: TRANS_HALF_TOPIC, queueId: 0, from: 0, to: 1 }] } as unknown as Removal;
+  assert.equal(transactions.needed(removal), 1);
+  await transactions.stop();
+  transactions.forget();
+  assert.ok(transactions.queue(0).isOpen(0));
+  assert.equal(transactions.needed(removal), 0);
 });
 
 test('a transaction stays open if the write of the copy for its check fails', async () => {

@@ -216,7 +216,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
         return offset >= 0 ? offset : store.minOffsetInQueue(topic, queueId);
       };
       queue = new HalfQueue(queueId, saved(TRANS_HALF_TOPIC), saved(TRANS_OP_HALF_TOPIC));
-      this.#queues.set(queueId, queue);
+      // On a slave the saved offsets move on with the master's. A state that was kept would hold its log for ever.
+      if (this.#running) this.#queues.set(queueId, queue);
     }
     return queue;
   }

@@ -18,7 +18,7 @@ import {
   type Timer,
   toJson,
 } from '../../common/index.ts';
-import { type DiskDependencies, findSaved, saveDurably } from '../../io/index.ts';
+import { type DiskDependencies, findSaved, StateFile } from '../../io/index.ts';
 import {
   type GetRequest,
   hasKey,
@@ -81,7 +81,9 @@ export class JavaTier implements OlderMessages {
   }
 
   #saveNote(): void {
-    saveDurably(this.#deps.fs, this.#notePath, JSON.stringify({ version: 1, deleted: [...this.#deleted] }));
+    new StateFile(this.#deps.fs, this.#notePath, 'if missing').save(
+      JSON.stringify({ version: 1, deleted: [...this.#deleted] }),
+    );
   }
 
   #serve(list: TierList): void {
@@ -134,7 +136,7 @@ export class JavaTier implements OlderMessages {
     this.#readNote(copy);
     // The deletions go first, so that no crash leaves a list without them.
     this.#saveNote();
-    saveDurably(fs, tierListPath(store.config.storePathRootDir), toJson(list.json));
+    new StateFile(fs, tierListPath(store.config.storePathRootDir), 'if missing').save(toJson(list.json));
     this.#serve(list);
     for (const id of ['java-tier', 'java-tier-unreadable']) clearFinding(logger, id, 'list');
     await this.#expire();

@@ -98,17 +98,13 @@ export class TimerWheel {
 
   #read(path: string): void {
     withFile(this.#fs, path, 'read', (file) => {
-      const block = new Uint8Array(READ_PAGES * PAGE_BYTES);
+      const [block, empty] = [new Uint8Array(READ_PAGES * PAGE_BYTES), Buffer.alloc(PAGE_BYTES)];
       for (let first = 0; first < PAGES; first += READ_PAGES) {
         const count = Math.min(READ_PAGES, PAGES - first);
         file.readSync(block, 0, count * PAGE_BYTES, first * PAGE_BYTES);
-        const words = new Float64Array(block.buffer);
         for (let i = 0; i < count; i++) {
-          const from = (i * PAGE_BYTES) / 8;
-          let k = from;
-          while (k < from + PAGE_BYTES / 8 && words[k] === 0) k++;
-          if (k === from + PAGE_BYTES / 8) continue;
-          this.#pages[first + i] = viewOf(block.slice(i * PAGE_BYTES, (i + 1) * PAGE_BYTES));
+          const page = block.subarray(i * PAGE_BYTES, (i + 1) * PAGE_BYTES);
+          if (!empty.equals(page)) this.#pages[first + i] = viewOf(page.slice());
         }
       }
     });

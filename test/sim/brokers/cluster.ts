@@ -17,7 +17,7 @@ import { NameServer } from '../../../src/namesrv/index.ts';
 import { defaultStoreConfig, type MessageStore, type MessageStoreConfig } from '../../../src/store/index.ts';
 import { brokerIdOf, haPortOption } from '../../../src/tools/start-replication.ts';
 import { forkRandom, Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
-import { leaveList, leaveQueues, mountTier } from './model/java-tier.ts';
+import { leaveJavaStore, mountTier } from './model/java-tier.ts';
 import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
 import type { Process } from './timeline.ts';
 
@@ -160,9 +160,8 @@ export class Cluster {
     const machine = this.brokers[at]!;
     const settings = this.settingsOf(machine);
     if (this.setUp.hasTier) mountTier(deps);
-    const isJavas = this.setUp.hasTier && this.isSingle && deps.fs.stat(STORE) === undefined;
-    if (isJavas) leaveList(deps);
-    const broker = await Broker.start({
+    if (this.setUp.hasTier && this.isSingle && deps.fs.stat(STORE) === undefined) leaveJavaStore(deps);
+    return await Broker.start({
       config: { ...settings.fill(defaultBrokerConfig()), brokerId: brokerIdOf(settings) },
       storeConfig: settings.fill<MessageStoreConfig>(defaultStoreConfig(STORE)),
       settings,
@@ -178,8 +177,6 @@ export class Cluster {
         processId: 1,
       },
     });
-    if (isJavas) await leaveQueues(broker.internals.store);
-    return broker;
   }
 }
 

@@ -7,6 +7,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import { encodeRow, groupAt, ROWS } from '../../../tables/index.ts';
 import type { Adoption } from '../../config-manager.ts';
 import type { DrainMark } from '../../drain/drain-mark.ts';
+import { forEachInTurns } from '../../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject, readText } from '../../json-fields.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import type { PopRows } from '../../pop/kv/pop-rows.ts';
@@ -46,7 +47,11 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
     progress('groupStarts', 'starts of groups', offsets.starts),
     offsetKind(deps),
     progress('resets', 'pending resets', offsets.pendingResets),
-    progress('groupHistory', 'history of groups', offsets.history),
+    {
+      ...progress('groupHistory', 'history of groups', offsets.history),
+      advance: ({ entries }) =>
+        forEachInTurns(clock, Object.keys(entries), (key) => offsets.history.advance(key, readObject(entries, key))),
+    },
     {
       name: 'drain',
       title: 'drain',

@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { tierFolder, tierListPath } from '../../../../src/bucket/java-tier/tier-list.ts';
 import { makeDirectoryDurably, saveDurably, writeWhole } from '../../../../src/io/index.ts';
-import type { MessageStore } from '../../../../src/store/index.ts';
+import { seedStore, segmentName } from '../../../../src/store/index.ts';
 import { readTar } from '../../../compat/golden.ts';
 import type { ProcessDependencies } from '../machine.ts';
-import { BROKER_NAME, CLUSTER_NAME, STORE, TIER } from '../set-up.ts';
+import { BROKER_NAME, CLUSTER_NAME, LOG_FILE_BYTES, STORE, TIER } from '../set-up.ts';
 import { createTopic, type Feature, readQueue, type World } from './feature.ts';
 
 const TOPIC = 'Tiered';
@@ -33,18 +33,15 @@ export function mountTier({ fs }: ProcessDependencies): void {
   saveDurably(fs, `${FOLDER}.mounted`, '');
 }
 
-/** Gives a new store the list of the tier's files. */
-export function leaveList({ fs }: ProcessDependencies): void {
+/** Makes a store whose only file of the log has gone to the tier. */
+export function leaveJavaStore(deps: ProcessDependencies): void {
+  const { fs } = deps;
   const list = Buffer.from(FILES.get('store/config/tieredStoreMetadata.json')!).toString();
-  makeDirectoryDurably(fs, `${STORE}/config`);
+  for (const folder of ['commitlog', 'config', 'gantry']) makeDirectoryDurably(fs, `${STORE}/${folder}`);
   saveDurably(fs, tierListPath(STORE), list.replaceAll('"tiered/', `"${BROKER_NAME}/`));
-}
-
-/** Lets the queues end where the tier does, as they do once all of their messages have left the disk. */
-export function leaveQueues(store: MessageStore): Promise<void> {
-  return store.replication.queues.continueQueues(
-    COUNTS.map((maxOffset, queueId) => ({ topic: TOPIC, queueId, maxOffset })),
-  );
+  saveDurably(fs, `${STORE}/commitlog/${segmentName(LOG_FILE_BYTES)}`, new Uint8Array(LOG_FILE_BYTES));
+  const beginnings = COUNTS.map((minOffset, queueId) => ({ topic: TOPIC, queueId, minOffset }));
+  seedStore(deps, STORE, LOG_FILE_BYTES, beginnings);
 }
 
 export class JavaTier implements Feature {
