@@ -131,7 +131,7 @@ export class SavedClients {
       ...(data && { subscription: { subString: data.subString, expressionType: data.expressionType } }),
     }));
     const sinceMs = Math.round(peerClock.now() - (peerClock.monotonic() - difference.sinceMs));
-    this.differences.set(key, { group, topic, sinceMs, members });
+    this.differences.set(key, { group, topic, sinceMs, members, isOver: !difference.isProtecting });
   }
 }
 

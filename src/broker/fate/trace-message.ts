@@ -81,7 +81,10 @@ export async function traceOnBroker(
   const messages = await find();
   // These states rest on the absence of a visible copy, which may have been stored during the search.
   const isAbsent = messages.some(({ state }) => state === 'rolled-back' || state === 'unknown');
-  return { brokerName, messages: isAbsent ? await find() : messages, notes: [...search.notes] };
+  // Likewise, kvStore may have replaced the row of a pop by its retry.
+  const isPassed = messages.some(({ groups }) => groups.some(({ state }) => state === 'passed'));
+  const mayBeStale = isAbsent || (isPassed && context.pop.rows !== undefined);
+  return { brokerName, messages: mayBeStale ? await find() : messages, notes: [...search.notes] };
 }
 
 /** `copies` are those of one message. */

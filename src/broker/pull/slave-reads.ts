@@ -41,8 +41,10 @@ export function mayLackMembers(
   { askedTopic, filter, group }: PullWants,
 ): boolean {
   if (matchesAll(filter)) return false;
-  const { members, sinceMs } = savedClients.differences.entry(`${askedTopic}@${group}`) ?? {};
+  const { isOver, members, sinceMs } = savedClients.differences.entry(`${askedTopic}@${group}`) ?? {};
   if (!Array.isArray(members)) return state.lacksSnapshot && role.hasMaster;
   const known = consumers.differences.of(group, askedTopic)?.variants.size ?? 1;
-  return members.length > known && peerClock.now() - Number(sinceMs) < config.gantrySubscriptionGracePeriodMs;
+  // The master says when the grace period is over, because it notes in the group's history what may be skipped.
+  const mayBeOver = !role.hasMaster && peerClock.now() - Number(sinceMs) >= config.gantrySubscriptionGracePeriodMs;
+  return members.length > known && isOver !== true && !mayBeOver;
 }

@@ -1,7 +1,7 @@
 // Gives the log's older pages back to the operating system while new pages are expensive, so that appends reuse them.
 // In a virtual machine whose host takes free memory back, the first use of a page costs over ten times the write.
 //
-//    ... dropped from the page cache ... droppedTo | ........ at least `keptBytes` stay ........ | committed
+//    ... dropped from the page cache ... droppedTo | ........ ..... `keptBytes` stay .. ........ | committed
 //
 // Only synced pages are dropped, and no write changes, so durability does not depend on anything here. A later read of
 // dropped bytes goes to the disk. So nothing is dropped unless it pays, and nothing while a reader is far behind.
@@ -14,15 +14,21 @@ const MIB = 1024 * 1024;
 export const STEP_BYTES: number = 8 * MIB;
 /** A step that takes longer belongs to a rate at which the cost of pages doesn't matter. */
 const MAX_STEP_MS = 250;
-/** A write is expensive if it is slower than this. The time of a short write is mostly that of the call. */
+/** A write is expensive if it is slower than this, after the time of the call itself. */
 const MIN_BYTES_PER_MS = 700_000;
-const MIN_JUDGED_BYTES = 32 * 1024;
+const CALL_MS = 0.015;
 /** After an expensive step, pages are recycled for this many steps. Only then can it show whether that is still needed. */
 const RECYCLED_STEPS = 128;
-/** If this many steps in a row stay expensive with recycled pages, the cause is another, such as the file system. */
+/**
+ * If this many steps in a row stay expensive with recycled pages, the cause is another, such as the file system. Pages
+ * from before the burst don't count, because the system may have evicted them already.
+ */
 const MAX_FUTILE_STEPS = 32;
 const PAUSE_AFTER_FUTILE_MS = 60_000;
 const PAUSE_AFTER_READ_MS = 10_000;
+/** If nobody has read the log for this long, only this share of `keptBytes` stays. */
+const UNREAD_MS = 10_000;
+const UNREAD_SHARE = 0.25;
 
 interface RecycledLog {
   readonly files: readonly SegmentFile[];
@@ -42,6 +48,11 @@ export class PageRecycler {
   #stepsLeft = 0;
   #futileSteps = 0;
   #pausedUntil = 0;
+  /** Whether anybody has read during this step. The clock is too slow to ask at every read. */
+  #isRead = false;
+  #readAt = Number.NEGATIVE_INFINITY;
+  /** Where the log ended after the last slow step. */
+  #burstFrom = 0;
 
   /** With `keptBytes` 0, nothing is ever dropped. */
   constructor(clock: Clock, log: RecycledLog, keptBytes: number) {
@@ -53,12 +64,13 @@ export class PageRecycler {
 
   /** Notes where a consumer, a replica or the backup reads. One that is halfway to the dropped pages stops the dropping. */
   noteRead(offset: number): void {
+    this.#isRead = true;
     if (this.#log.committed - offset > this.#keptBytes / 2) this.#pause(PAUSE_AFTER_READ_MS);
   }
 
   /** Notes a write that took `ms` on the event loop. */
   noteWrite(bytes: number, ms: number): void {
-    if (bytes >= MIN_JUDGED_BYTES && bytes < ms * MIN_BYTES_PER_MS) this.#expensiveBytes += bytes;
+    if (bytes < (ms - CALL_MS) * MIN_BYTES_PER_MS) this.#expensiveBytes += bytes;
     this.#stepBytes += bytes;
     if (this.#stepBytes < STEP_BYTES) return;
     const now = this.#clock.monotonic();
@@ -66,10 +78,14 @@ export class PageRecycler {
     const isExpensive = 2 * this.#expensiveBytes > this.#stepBytes;
     if (isExpensive) this.#stepsLeft = RECYCLED_STEPS;
     else this.#futileSteps = 0;
-    const isWanted = this.#stepsLeft-- > 0 && now - this.#stepBeganAt <= MAX_STEP_MS && now >= this.#pausedUntil;
-    if (isWanted && this.#drop() && isExpensive && ++this.#futileSteps % MAX_FUTILE_STEPS === 0) {
-      this.#pause(PAUSE_AFTER_FUTILE_MS);
-    }
+    if (this.#isRead) this.#readAt = now;
+    this.#isRead = false;
+    const isFast = now - this.#stepBeganAt <= MAX_STEP_MS;
+    if (!isFast) this.#burstFrom = this.#log.committed;
+    const keptBytes = this.#keptBytes * (now - this.#readAt < UNREAD_MS ? 1 : UNREAD_SHARE);
+    const hasDropped = this.#stepsLeft-- > 0 && isFast && now >= this.#pausedUntil && this.#drop(keptBytes);
+    const isFutile = hasDropped && isExpensive && this.droppedTo > this.#burstFrom;
+    if (isFutile && ++this.#futileSteps % MAX_FUTILE_STEPS === 0) this.#pause(PAUSE_AFTER_FUTILE_MS);
     this.#stepBytes = 0;
     this.#expensiveBytes = 0;
     this.#stepBeganAt = now;
@@ -80,9 +96,9 @@ export class PageRecycler {
   }
 
   /** Drops about as many bytes as the step has written. Returns whether there were any. */
-  #drop(): boolean {
+  #drop(keptBytes: number): boolean {
     const { files, committed, flushed } = this.#log;
-    const limit = Math.min(flushed, committed - this.#keptBytes);
+    const limit = Math.min(flushed, committed - keptBytes);
     const to = Math.floor(limit / STEP_BYTES) * STEP_BYTES;
     const from = Math.max(this.droppedTo, to - 2 * STEP_BYTES, files[0]?.base ?? to);
     for (let at = from; at < to; ) {
