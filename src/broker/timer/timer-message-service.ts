@@ -16,7 +16,15 @@
 // RocketMQ's TimerMessageStore uses six polling threads. It drops a message after three failed puts, whereas here the
 // message waits. In RocketMQ a damaged message stops all others; here it is set aside, logged and counted.
 
-import { errorText, everyLive, GantryError, type JsonObject, SeldomWarning, type Timer, waitFor } from '../../common/index.ts';
+import {
+  errorText,
+  everyLive,
+  GantryError,
+  type JsonObject,
+  SeldomWarning,
+  type Timer,
+  waitFor,
+} from '../../common/index.ts';
 import { decodeMessages } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type RetentionFloor, readIdleTimer, recoverTimer } from '../../store/index.ts';

@@ -19,6 +19,8 @@ class World {
   readonly dropped: Array<[from: number, to: number]> = [];
   canDrop = true;
   syncs = true;
+  /** Whether a consumer follows the end of the log. */
+  isRead = true;
 
   constructor(keptBytes = KEPT_BYTES) {
     this.pages = new PageRecycler(this.clock, this.log, keptBytes);
@@ -32,6 +34,7 @@ class World {
       if (log.committed % FILE_BYTES === 0) log.files.push(this.#file(log.committed));
       const took = typeof ms === 'number' ? ms : ms(i);
       this.clock.advance(took + pauseMs);
+      if (this.isRead) this.pages.noteRead(log.committed);
       this.pages.noteWrite(WRITE_BYTES, took);
       log.committed += WRITE_BYTES;
       if (this.syncs) log.flushed = log.committed;
@@ -43,7 +46,8 @@ class World {
     const file = new SegmentFile({} as FileSystem, '/log', base, FILE_BYTES, true);
     const dropCached = (position: number, length: number): boolean => {
       assert.ok(position >= 0 && length > 0 && position + length <= FILE_BYTES);
-      assert.ok(base + position + length <= Math.min(this.log.flushed, this.log.committed - KEPT_BYTES));
+      const kept = this.isRead ? KEPT_BYTES : KEPT_BYTES / 4;
+      assert.ok(base + position + length <= Math.min(this.log.flushed, this.log.committed - kept));
       if (this.canDrop) this.dropped.push([base + position, base + position + length]);
       return this.canDrop;
     };
@@ -98,6 +102,22 @@ test('a reader that is far behind stops the dropping for a while, and one that i
 test('the dropping pauses if writes stay expensive with it', () => {
   const world = new World();
   assert.equal(world.write(200, EXPENSIVE_MS), 32 * STEP_BYTES);
+});
+
+test('a log that nobody reads keeps a quarter of the pages, and all of them again once it is read', () => {
+  const world = new World();
+  world.isRead = false;
+  assert.equal(world.write(2, EXPENSIVE_MS), 0);
+  assert.equal(world.write(9, CHEAP_MS), 8 * STEP_BYTES);
+  world.isRead = true;
+  assert.equal(world.write(6, CHEAP_MS), 0);
+  assert.equal(world.write(3, CHEAP_MS), 3 * STEP_BYTES);
+});
+
+test('pages from before a burst do not count toward the pause, because the system may have evicted them', () => {
+  const world = new World();
+  world.write(20, CHEAP_MS, 100);
+  assert.ok(world.write(200, EXPENSIVE_MS) >= (32 + 8) * STEP_BYTES);
 });
 
 test('files that have expired are left out', () => {

@@ -52,7 +52,7 @@ const CHUNK_BYTES = 1024 * 1024;
  * At most FREE_CHUNKS ordinary buffers, and FREE_LONG_BYTES of longer ones, are kept for reuse. Fresh memory costs a
  * page fault every 4 KiB.
  */
-const FREE_CHUNKS = 2;
+const FREE_CHUNKS = 6;
 const FREE_LONG_BYTES = 24 * CHUNK_BYTES;
 
 /** Keeps appended bytes in the memory of the process. */
