@@ -84,8 +84,8 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   }
   let again = 0;
   // Nothing after a torn record was synced. A replica truncates its log there and copies the rest again. Otherwise its
-  // log would differ from the master's for ever.
-  const isReplica = isConfirmedByOthers(config) || config.brokerRole === 'SLAVE';
+  // log would differ from the master's for ever. A SYNC_MASTER copies the rest back from its slave.
+  const isReplica = isConfirmedByOthers(config) || config.brokerRole !== 'ASYNC_MASTER';
   const mayBeTorn = (record: RecordView): boolean => !clean && !damage.wasDurable(record);
   let isTorn = false;
   const scan = await scanLog({

@@ -74,16 +74,18 @@ test('a replica gives up a record that has lost a sector of its properties, thou
   await bench.store.close();
 });
 
-test('a replica gives up a record that has lost only its last byte, though intact records follow it', async () => {
-  const bench = new Bench(1_700_000_000_000, { brokerRole: 'SLAVE' });
-  const master = new Bench(1_700_000_000_000);
-  const torn = await killedWithUnsynced(master, { key: 'value' });
-  Object.assign(bench, { fs: master.fs });
-  tear(bench, torn, 1);
-  await bench.open();
-  assert.equal(bench.store.watermarks.wrote, torn.wroteOffset);
-  await bench.store.close();
-});
+for (const brokerRole of ['SLAVE', 'SYNC_MASTER'] as const) {
+  test(`a ${brokerRole} gives up a record that has lost only its last byte, though intact records follow it`, async () => {
+    const bench = new Bench(1_700_000_000_000, { brokerRole });
+    const master = new Bench(1_700_000_000_000);
+    const torn = await killedWithUnsynced(master, { key: 'value' });
+    Object.assign(bench, { fs: master.fs });
+    tear(bench, torn, 1);
+    await bench.open();
+    assert.equal(bench.store.watermarks.wrote, torn.wroteOffset);
+    await bench.store.close();
+  });
+}
 
 test('a replica keeps a record to whose properties the client has put a few zeros', async () => {
   const bench = new Bench(1_700_000_000_000, { brokerRole: 'SLAVE' });
