@@ -24,7 +24,8 @@ export interface Feature {
 /** The user SHOP may use topics whose names begin so. */
 const TOPIC = 'orders-bench';
 const TURNS_PER_ROUND = 3;
-const WARM_SECONDS = 1.5;
+/** After this long, the code is compiled and the backup uploads at the pace of the sends. */
+const WARM_SECONDS = 6;
 
 export const FEATURES: readonly Feature[] = [
   { name: 'acl', sizes: [128, 1024], conf: () => ACL_CONF, security: { credentials: SHOP } },

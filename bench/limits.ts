@@ -1,6 +1,7 @@
-// Measures what no broker can exceed on this machine: a server that answers at once and stores nothing, and a plain
-// sequential write.
+// Measures what no broker can exceed on this machine: a server that answers at once and stores nothing, a plain
+// sequential write, and a loop that copies records from a file to a socket.
 
+import { execFileSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { Child } from '../test/interop/child.ts';
@@ -8,7 +9,7 @@ import { prepareGo } from '../test/interop/toolchain.ts';
 import { drive, type SendOptions } from './drive.ts';
 import { type Effort, type Figures, sendFigures, sendOptions } from './workloads.ts';
 
-export type Limit = 'echo' | 'write';
+export type Limit = 'echo' | 'write' | 'loop';
 
 /** A record of the log is about this much larger than its body. */
 const RECORD_OVERHEAD = 170;
@@ -32,6 +33,17 @@ export async function measureEcho(
   } finally {
     await echo.kill();
   }
+}
+
+/** Measures the system calls alone that pulls of `count` such records need. */
+export function measureLoop(
+  { size, count }: Partial<SendOptions>,
+  base: string,
+  { seconds }: Effort,
+  say: (line: string) => void,
+): Figures {
+  const words = [join(base, 'plain-reads'), size! + RECORD_OVERHEAD, count, seconds].map(String);
+  return { 'broker CPU µs/msg': Number(execFileSync(prepareGo(say, 'peers/reads'), words, { encoding: 'utf8' })) };
 }
 
 /** Appends as many bytes as the records of such bodies have, without a sync. */

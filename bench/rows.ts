@@ -17,7 +17,7 @@ import { measureFilter } from './filter-load.ts';
 import { measureGrpc } from './grpc.ts';
 import { measureKeyLookups } from './key-lookups.ts';
 import { measureLight } from './light-queues.ts';
-import { measureEcho, measureWrite } from './limits.ts';
+import { measureEcho, measureLoop, measureWrite } from './limits.ts';
 import { measureMixed } from './mixed.ts';
 import { KAFKA, measurePeer, NATS } from './peers.ts';
 import { measureProduction } from './production.ts';
@@ -135,6 +135,9 @@ export const ROWS: readonly Row[] = [
   { name: 'filter', run: measureFilters },
 ];
 
+/** Long bodies are measured after this much uninterrupted load, when the system writes pages back as fast as they fill. */
+const SUSTAINED_SECONDS = 2;
+
 /** In each round, the brokers and the limit take turns. */
 async function measureWorkload(
   workload: Workload,
@@ -150,17 +153,20 @@ async function measureWorkload(
     });
   }
   const limits: Figures[] = [];
+  const warmup = Math.max(effort.warmup, limit?.kind === 'write' ? SUSTAINED_SECONDS : 0);
   for (let round = 1; round <= effort.rounds; round++) {
     const note = (who: string, rounds: Figures[], figures: Figures): void => {
       rounds.push(figures);
       say(`${name} round ${round} ${who}: ${headline(figures)}`);
     };
     for (const broker of brokers) {
-      note(broker.kind, result[broker.kind], await broker.run(() => workload.run(broker, effort)));
+      note(broker.kind, result[broker.kind], await broker.run(() => workload.run(broker, { ...effort, warmup })));
     }
     if (limit?.kind === 'write') note('write', limits, measureWrite(limit.shape.size!, base, effort));
-    else if (limit !== undefined && hasCommand('go'))
-      note('echo', limits, await measureEcho(limit.shape, base, effort, say));
+    else if (limit !== undefined && hasCommand('go')) {
+      const measure = limit.kind === 'echo' ? measureEcho : measureLoop;
+      note(limit.kind, limits, await measure(limit.shape, base, effort, say));
+    }
   }
   return limits.length === 0 ? result : { ...result, others: { [limit!.kind]: limits } };
 }

@@ -151,6 +151,7 @@ function pulling(name: string, size: number, count: number): Workload {
     title: `pulls of 32 × ${size} B, 8 queues over 4 connections`,
     setup: 'async',
     warmShare: 0.25,
+    ...(size >= 4096 && { limit: { kind: 'loop', shape: { size, count } } }),
     async prepare(target, effort) {
       await createTopic(target.addr, topic, 8);
       const fill = { topic, size, count, mixQueues: true, warmup: 0, seconds: 300 };

@@ -1,0 +1,3 @@
+module gantry/peers/reads
+
+go 1.21
