@@ -158,7 +158,7 @@ export const PUTS_AND_READS = {
     default: 1_073_741_824,
     unit: 'bytes',
     min: 0,
-    text: 'How much of the newest CommitLog always stays in the page cache. Older pages are reused for appends while the write rate is high, new pages are expensive (as in some virtual machines) and no reader is far behind. 0 leaves the page cache to the operating system.',
+    text: 'How much of the newest CommitLog stays in the page cache; a quarter of it if nobody has read the log for 10 s. Older pages are reused for appends while the write rate is high, new pages are expensive (as in some virtual machines) and no reader is far behind. 0 leaves the page cache to the operating system.',
   },
   gantryColdReadBytesInFlight: {
     type: 'long',
