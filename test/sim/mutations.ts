@@ -49,17 +49,18 @@ function apply(root: string, { file, find, replace }: Change): void {
   );
 }
 
-async function run(mutation: Mutation): Promise<Outcome> {
-  const root = mkdtempSync(join(tmpdir(), 'gantry-mutation-'));
+async function run(mutation: Mutation, seeds: string, first?: string): Promise<Outcome> {
+  const project = mkdtempSync(join(tmpdir(), 'gantry-mutation-'));
+  const root = join(project, 'dist');
   try {
     for (const part of ['src', 'test']) cpSync(join(compiled, part), join(root, part), { recursive: true });
-    writeFileSync(join(root, 'package.json'), '{"type":"module"}');
-    const modules = compiled.replace(/\/(dist|\.build\/[^/]+)$/, '/node_modules');
-    symlinkSync(modules, join(root, 'node_modules'));
+    writeFileSync(join(project, 'package.json'), '{"type":"module"}');
+    const original = compiled.replace(/\/(dist|\.build\/[^/]+)$/, '');
+    for (const part of ['node_modules', 'test']) symlinkSync(join(original, part), join(project, part));
     for (const change of mutation.changes) apply(root, change);
-    return await simulate(root, values.seeds, mutation);
+    return await simulate(root, seeds, mutation, first);
   } finally {
-    rmSync(root, { recursive: true, force: true });
+    rmSync(project, { recursive: true, force: true });
   }
 }
 
@@ -95,12 +96,12 @@ function firstError(output: string, signal: string | null, limitMs: number): str
     : `no end within ${limitMs / 1000} s`;
 }
 
-/** A failure says something about a mutation only if the same seed passes without it. */
+/** A failure says something about a mutation only if the same seed passes in a copy without it. */
 async function runAndCompare(mutation: Mutation): Promise<Outcome> {
-  const outcome = await run(mutation);
+  const outcome = await run(mutation, values.seeds);
   if (outcome.seed === undefined) return outcome;
   const first = outcome.seed < 0 ? undefined : String(outcome.seed);
-  const { seed, said } = await simulate(compiled, '1', mutation, first);
+  const { seed, said } = await run({ ...mutation, changes: [] }, '1', first);
   return seed === undefined ? outcome : { seed: undefined, said: `SEED ${seed} FAILS WITHOUT THE MUTATION: ${said}` };
 }
 

@@ -59,13 +59,15 @@ export async function groupVerdict(context: GroupContext, copy: Copy, group: str
   const reads = members?.subscriptions.has(sentTo) ?? false;
   // A message that the filter rejects wakes no waiting request, so the group's offset may stay before it for a while.
   const skip = isUnread && !reads ? undefined : skipOf(context, copy, group, isUnread);
-  if (skip !== undefined) return skip;
+  // An open pop settles a doubt about whether the group got the message.
+  if (skip !== undefined && skip.state !== 'unknown') return skip;
   if (isUnread) {
     const ahead = Math.max(0, queueOffset - Math.max(committed, store.minOffsetInQueue(topic, queueId)));
     const absent = reads ? undefined : 'No member that subscribes to the topic is connected.';
     return { state: 'waiting', ahead, reason: config?.consumeEnable === false ? 'The group is suspended.' : absent };
   }
-  if (queueOffset >= committed && pulled !== undefined) return { state: 'in-flight', client: clientAt(pulled.address) };
+  if (queueOffset >= committed && pulled !== undefined)
+    return skip ?? { state: 'in-flight', client: clientAt(pulled.address) };
 
   // A pop that only memory has keeps the committed offset before its messages.
   const unstored = queueOffset >= committed ? held.at(-1) : undefined;
@@ -73,7 +75,7 @@ export async function groupVerdict(context: GroupContext, copy: Copy, group: str
   if (open === undefined && unstored)
     return { state: 'in-flight', atMs: unstored.untilMs, client: clientAt(unstored.address) };
   if (!isCertain && pulled === undefined) return unknown('There are too many records of pops to read them all.');
-  if (open === undefined) return { state: 'passed' };
+  if (open === undefined) return skip ?? { state: 'passed' };
   const [atMs, sinceMs] = [reviveTimeOf(open), open.popTime];
   const known = held.find(({ popTime }) => popTime === open.popTime);
   if (atMs > context.clock.now() && !known?.hasFailed)

@@ -59,7 +59,7 @@ export const REPLICATION = {
     unit: 'ms',
     min: -1,
     live: true,
-    text: 'How long a restarted replica waits for absent members of its group before it takes part in an election without them. A store that is empty or a copy waits without limit. With -1 every store does, which also covers a disk that was rolled back to a snapshot.',
+    text: 'How long a restarted replica waits for absent members of its group before it takes part in an election without them, and how long a SYNC_MASTER waits for its slaves after a crash. A store that is empty or a copy waits without limit. With -1 every store does, which also covers a disk that was rolled back to a snapshot.',
   },
   gantryUncleanElections: {
     type: 'bool',

@@ -27,6 +27,8 @@ const HARMLESS = new Set([
   'hanging-transactions',
   // The members of fate.ts may differ for days, and it checks which messages they skip.
   'messages-skipped',
+  // Its couriers leave half of the parcels unacknowledged.
+  'messages-not-acknowledged',
   'sends-refused',
   'slow-sync',
   'cold-reads',

@@ -118,7 +118,8 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
     }),
     fileReservedTime: hasBucket ? 2 : keepHours,
     flushDiskType: syncs ? 'SYNC_FLUSH' : 'ASYNC_FLUSH',
-    gantryElectionWaitMillis: waitsForEver ? -1 : 2000,
+    // A short wait makes elections without a member likely. A pair has none, so it keeps the default.
+    gantryElectionWaitMillis: waitsForEver ? -1 : mode === 'pair' ? 20_000 : 2000,
     gantrySelfRepair: oneIn(2),
     haTransferBatchSize: oneIn(2) ? 32_768 : 200 + random.int(2000),
     popConsumerKVServiceEnable: oneIn(4),

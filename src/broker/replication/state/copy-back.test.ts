@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '../../../common/index.ts';
-import { MemoryFileSystem } from '../../../io/index.ts';
+import { MemoryFileSystem, writeWhole } from '../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
 import { GROUP, Group, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
@@ -58,3 +58,22 @@ test('a master on a backup that starts before its slave takes no message until i
   assert.deepEqual([master.internals.role.isOnline, stored(master)], [false, 5]);
   await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
 });
+
+for (const [gantryElectionWaitMillis, waits] of [
+  [-1, true],
+  [0, false],
+] as const) {
+  test(`a crashed master waits for its slave only until gantryElectionWaitMillis (${gantryElectionWaitMillis})`, async (t) => {
+    const group = new Group(t);
+    const first = await group.start({}, SYNC);
+    const slave = await group.start({ brokerId: 1 }, SLAVE);
+    await group.until(() => slave.internals.role.hasMaster);
+    assert.equal(await group.send(first), ResponseCode.SUCCESS);
+    await Promise.all([first.stop(), slave.stop()]);
+    writeWhole(first.internals.fs, '/store/abort', Buffer.alloc(0));
+    const master = await group.start({}, { ...SYNC, gantryElectionWaitMillis }, first);
+    assert.equal(master.internals.role.isOnline, !waits);
+    await group.start({ brokerId: 1 }, SLAVE, slave);
+    await group.until(() => master.internals.role.isActive);
+  });
+}

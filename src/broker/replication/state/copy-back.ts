@@ -6,6 +6,7 @@ import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding } fro
 import type { Invoke } from '../../../remoting/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
+import type { BrokerRole } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { DataVersion } from '../../data-version.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
@@ -48,6 +49,8 @@ export class CopyBack {
   #rounds: Rounds | undefined;
   /** Gives this broker its configured master role. This function is set only while the broker is held back. */
   #lead: (() => Promise<unknown>) | undefined;
+  /** The configured role. The store is a slave while the broker is held back. */
+  readonly #brokerRole: BrokerRole;
   /** Where this log ended at the start. */
   readonly #ownEnd: number;
   /** The highest log end that any slave has reported. */
@@ -56,6 +59,7 @@ export class CopyBack {
   constructor(deps: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
     this.#deps = deps;
     this.#ha = ha;
+    this.#brokerRole = deps.store.config.brokerRole;
     this.#ownEnd = deps.store.watermarks.wrote;
     this.#registration = registration;
     this.#invoke = (address, code, ext, body) => deps.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
@@ -68,11 +72,10 @@ export class CopyBack {
     if (slaves === undefined || (!this.#isBehind && this.#absent(slaves) === 0)) {
       return this.#ha.beginToLead();
     }
-    const { brokerRole } = store.config;
     this.#ha.beginToBorrow();
     role.awaitRoleFrom('copy-back');
     this.#lead = () =>
-      role.become({ brokerRole, brokerId: config.brokerId, by: 'copy-back' }, async () => {
+      role.become({ brokerRole: this.#brokerRole, brokerId: config.brokerId, by: 'copy-back' }, async () => {
         await this.#ha.endBorrowing();
         this.#ha.beginToLead();
       });
@@ -136,13 +139,22 @@ export class CopyBack {
   }
 
   /**
-   * Returns how many slaves this master is still waiting for. It waits only if its store is a copy. It does not wait if
-   * the store is empty, because the group may be new and its slaves may never have run.
+   * Returns how many slaves this master is still waiting for. A copy of a store waits without limit. An empty store does
+   * not wait, because the group may be new and its slaves may never have run.
+   *
+   * After a crash, a slave may have records that this log had not synced, and may have shown them to consumers. These
+   * would skip the next messages at the same offsets. So a master that can acknowledge nothing without slaves waits for
+   * them, until gantryElectionWaitMillis have passed.
    */
   #absent(slaves: readonly Slave[]): number {
     const { config, store } = this.#deps;
-    const promised = Math.max(config.totalReplicas, store.config.inSyncReplicas) - 1;
-    return store.replication.standing.isCopy ? Math.max(0, promised - slaves.length) : 0;
+    const { standing } = store.replication;
+    const { enableAutoInSyncReplicas, inSyncReplicas } = store.config;
+    if (standing.isCopy) return Math.max(0, Math.max(config.totalReplicas, inSyncReplicas) - 1 - slaves.length);
+    const hasCrashed = !store.recovery.clean && standing.origin !== undefined && !standing.isWaitOver;
+    const needsSlaves = this.#brokerRole === 'SYNC_MASTER' && !enableAutoInSyncReplicas;
+    const canFindThem = this.#registration.states().length > 0;
+    return hasCrashed && needsSlaves && canFindThem ? Math.max(0, inSyncReplicas - 1 - slaves.length) : 0;
   }
 
   /**
