@@ -78,7 +78,7 @@ export class SettingKind implements StateKind {
    * group without a file of its own. A setting that has another value than at the last start stays as it is.
    */
   restore(): void {
-    const { settings, table } = this.#deps;
+    const { logger, settings, table } = this.#deps;
     const copyId = this.#deps.copyId();
     for (const key of [...table.keys()]) {
       const entry = table.entry(key)!;
@@ -87,8 +87,14 @@ export class SettingKind implements StateKind {
       const isLost = isRestored || (!settings.hasOwnFile && entry['inGroup'] === true);
       // The file of a restored broker may be the original one, which has none of the saved changes.
       const bases = [readText(entry, 'atStart'), isRestored ? readText(entry, 'original') : undefined];
-      if (!isLost || !bases.includes(this.#valueOf(key))) continue;
-      this.#change(key, readText(entry, 'value') ?? '');
+      if (!isLost) continue;
+      const [saved, configured] = [readText(entry, 'value') ?? '', this.#valueOf(key)];
+      if (!bases.includes(configured)) {
+        if (saved !== configured)
+          logger.info(`${key}=${configured} is configured, so the saved value ${saved} is not used`);
+        continue;
+      }
+      this.#change(key, saved);
       table.adoptEntry(key, isRestored ? { ...entry, restoredIn: copyId } : entry);
     }
   }
@@ -100,7 +106,7 @@ export class SettingKind implements StateKind {
       const own = this.#deps.table.entry(key);
       const isKnown = own !== undefined && own['atMs'] === atMs && own['value'] === value;
       if (value === undefined || isKnown || MACHINE_SETTINGS.includes(key)) continue;
-      if (this.#change(key, value)) this.#note(key, value, atMs ?? 0);
+      if (this.#change(key, value)) this.#note(key, value, atMs ?? 0, readText(entry!, 'original'));
     }
     const suspects = isWhole ? [...this.entries.keys()] : this.#onlyHere;
     this.#report(suspects.filter((key) => this.entries.entry(key) !== undefined && !(key in entries)));
@@ -123,10 +129,11 @@ export class SettingKind implements StateKind {
     return String(this.#deps.settings.value(key));
   }
 
-  #note(key: string, value: string, atMs: number): void {
+  /** A member takes the master's `original`, because its own file may have kept a change that its table has lost. */
+  #note(key: string, value: string, atMs: number, theirs?: string): void {
     const { hasReplicas, isMaster, table } = this.#deps;
     const atStart = this.#atStart.get(key) ?? this.#valueOf(key);
-    const original = readText(table.entry(key) ?? {}, 'original') ?? atStart;
+    const original = theirs ?? readText(table.entry(key) ?? {}, 'original') ?? atStart;
     // The change of a single broker is noted too, for its backup and for replicas that may join it.
     table.adoptEntry(key, { value, atMs, atStart, original, inGroup: !isMaster() || hasReplicas() });
   }
