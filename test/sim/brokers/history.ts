@@ -161,6 +161,7 @@ class History {
 
   async #skip(ms: number): Promise<void> {
     this.#around.trace?.(`--- ${ms / HOUR_MS} hours pass`);
+    this.#around.network.resetHalfOpen();
     this.#time.skip(ms);
     await this.#time.sleep(1100);
   }

@@ -62,6 +62,11 @@ export class SimulatedNetwork {
       if (socket.localAddress === ip || socket.remoteAddress === ip) socket.break();
   }
 
+  /** Resets the connections whose other end has vanished in a power cut, as the next heartbeat would. */
+  resetHalfOpen(): void {
+    for (const socket of [...this.sockets]) if (socket.peer?.destroyed) socket.break();
+  }
+
   /** Closes the ports and connections of a process that has ended. After a power cut, its peers are told nothing. */
   release(process: Process, isSilent: boolean): void {
     for (const [address, listener] of this.#listeners)
