@@ -29,6 +29,8 @@ export interface Parcel {
   mayRepeat?: boolean;
   /** Whether there was a time at which no member wanted it. */
   mayBeFiltered?: boolean;
+  /** Whether only some members wanted it while a new master did not know them all. The guarantees name this loss. */
+  hadUnknownMembers?: boolean;
   /** Whether only some members wanted it after the grace period. */
   mayBeUnprotected?: boolean;
   /** Whether the couriers were reset after its send, and whether that has skipped it for certain. */
@@ -69,8 +71,10 @@ export function checkFate(
   if (fate.state !== 'visible') return assert.deepEqual(fate.groups, [], `groups have ${name}, which is not visible`);
   const [couriers, sorters] = fate.groups;
   assert.deepEqual([couriers?.group, sorters?.group], ['couriers', 'sorters'], `the trace of ${name} lacks a group`);
-  expect('of the couriers', courierStates(parcel, now), couriers!);
-  expect('of the sorters', sorterStates(parcel), sorters!);
+  // A broker that does not know all filters can't tell a skipped parcel from a delivered one.
+  const mistaken = parcel.hadUnknownMembers ? ['filtered', 'passed'] : [];
+  expect('of the couriers', [...courierStates(parcel, now), ...mistaken], couriers!);
+  expect('of the sorters', [...sorterStates(parcel), ...mistaken], sorters!);
 }
 
 function statesOf({ dueAt, isStored, isUndecided, kind, sentAt }: Parcel, now: number): Array<MessageFate['state']> {

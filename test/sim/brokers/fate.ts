@@ -174,7 +174,8 @@ export class Fates implements Feature {
     const { differSince = Number.POSITIVE_INFINITY, expected, parcels } = this.state;
     for (const parcel of parcels.values()) {
       const wanting = filters.filter((filter) => filter.includes(parcel.tag)).length;
-      parcel.mayBeFiltered ||= wanting === 0 || (this.state.hasUnknown === true && wanting < filters.length);
+      parcel.mayBeFiltered ||= wanting === 0;
+      parcel.hadUnknownMembers ||= this.state.hasUnknown === true && wanting < filters.length;
       const isUnwanted = wanting < filters.length || expected.some((filter) => !filter.includes(parcel.tag));
       parcel.mayBeUnprotected ||= isUnwanted && this.#world.time.now - differSince > GRACE_MS;
     }
