@@ -72,9 +72,11 @@ export function checkFate(
   const [couriers, sorters] = fate.groups;
   assert.deepEqual([couriers?.group, sorters?.group], ['couriers', 'sorters'], `the trace of ${name} lacks a group`);
   // A broker that does not know all filters can't tell a skipped parcel from a delivered one.
-  const mistaken = parcel.hadUnknownMembers ? ['filtered', 'passed'] : [];
-  expect('of the couriers', [...courierStates(parcel, now), ...mistaken], couriers!);
-  expect('of the sorters', [...sorterStates(parcel), ...mistaken], sorters!);
+  const further = parcel.hadUnknownMembers ? ['filtered', 'passed'] : [];
+  // A group may have begun after the parcel had expired on an earlier master.
+  if (mayHaveExpired) further.push('before-start');
+  expect('of the couriers', [...courierStates(parcel, now), ...further], couriers!);
+  expect('of the sorters', [...sorterStates(parcel), ...further], sorters!);
 }
 
 function statesOf({ dueAt, isStored, isUndecided, kind, sentAt }: Parcel, now: number): Array<MessageFate['state']> {

@@ -21,7 +21,7 @@ export interface AdminChangeDependencies {
   readonly journal: Journal;
   /** Whether this broker is a master that has, or should have, replicas. */
   hasReplicas(): boolean;
-  /** `elected` if this broker is a slave in a group that elects its master. */
+  /** `elected` if this broker is a slave in a group that elects its master, or a master that is held back. */
   readonly slaveRole: 'elected' | 'fixed' | undefined;
 }
 

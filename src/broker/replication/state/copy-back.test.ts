@@ -56,6 +56,8 @@ test('a master on a backup that starts before its slave takes no message until i
   const master = await group.start({}, SYNC, onDisk(backup));
   await group.send(master);
   assert.deepEqual([master.internals.role.isOnline, stored(master)], [false, 5]);
+  const deletion = await group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
+  assert.match(deletion.remark ?? '', /not the master of its group now/, 'the copy would undo a change');
   await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
 });
 

@@ -4,7 +4,7 @@
 import type { TableSource } from '../../../bucket/index.ts';
 import { errorText, GantryError, toJsonBytes } from '../../../common/index.ts';
 import type { Invoke } from '../../../remoting/index.ts';
-import { type Request, RequestCode } from '../../../remoting/index.ts';
+import { MASTER_ID, type Request, RequestCode } from '../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../store/index.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
@@ -19,6 +19,7 @@ import { type Pass, StateReader } from './state-reader.ts';
 import type { TopicRecovery } from './topic-recovery.ts';
 
 export interface StateDependencies extends JournalDependencies, StateCopyDependencies {
+  readonly config: StateCopyDependencies['config'] & { readonly brokerId: number };
   readonly reach: { readonly invoke: Invoke };
   readonly recovery: TopicRecovery;
   restoreSettings(): void;
@@ -77,7 +78,9 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   get slaveRole(): AdminChangeDependencies['slaveRole'] {
     if (this.#isMaster) return undefined;
-    return isConfirmedByOthers(this.#deps.store.config) ? 'elected' : 'fixed';
+    const { config, store } = this.#deps;
+    // A slave with the master's id is a master that copies its log back.
+    return isConfirmedByOthers(store.config) || config.brokerId === MASTER_ID ? 'elected' : 'fixed';
   }
 
   hasReplicas(): boolean {
