@@ -17,7 +17,7 @@ import {
 } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { PutMessageStatus } from '../../store/index.ts';
+import { isStored, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { type InternalMessage, putInternal } from '../internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
@@ -69,26 +69,26 @@ function recall(context: Context, request: Request): void {
       const remark = 'recall failed, topic not match (the message belongs to another topic)';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, remark, common);
     }
-    const done = (): void => {
+    // RocketMQ reports success for a delete order that is not synced or replicated. Such an order may be lost, but takes
+    // effect if it survives.
+    const answer = (status: PutMessageStatus, reason: string): void => {
+      if (status !== PutMessageStatus.PUT_OK)
+        return responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
       const remark = fate === 'unknown' ? UNKNOWN_REMARK : NO_REMARK_SET;
       responder.respond(ResponseCode.SUCCESS, remark, { ...common, msgId: handle.messageId });
     };
     const key = deleteKey(context.config, handle.topic, handle.messageId);
-    if (!context.timer.cancel(slotMs, key)) {
-      if (fate === 'cancelled') return done();
+    const isInTime = context.timer.cancel(slotMs, key);
+    // The order of an earlier try may not be durable yet.
+    if (fate === 'cancelled') return context.store.whenDurable(context.store.watermarks.wrote, true, answer);
+    if (!isInTime) {
       const why = fate === 'unknown' ? 'its time has passed' : 'the message is already delivered';
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
-    if (fate === 'cancelled') return done();
     const order = orderOf(context, handle, key, slotMs, producerGroup, bornHost);
     putInternal(context.store, order, context.storeHost, (status, _result, reason) => {
-      if (status === PutMessageStatus.PUT_OK) return done();
-      if (status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT || status === PutMessageStatus.SLAVE_NOT_AVAILABLE)
-        return done();
-      // Unlike Gantry, RocketMQ reports success here. An unsynced delete order may be lost, but takes effect if it
-      // survives.
-      if (status !== PutMessageStatus.FLUSH_DISK_TIMEOUT) context.timer.uncancel(slotMs, key);
-      responder.respond(ResponseCode.SYSTEM_ERROR, `recall failed, execute error (${reason})`, common);
+      if (!isStored(status)) context.timer.uncancel(slotMs, key);
+      answer(status, reason);
     });
     context.timer.noted();
   });

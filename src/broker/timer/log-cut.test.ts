@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeOffsetMessageId, SysFlag } from '../../message/index.ts';
-import { type RemotingResponse, RequestCode } from '../../remoting/index.ts';
+import { type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
 import { GROUP, Group, HOUR_MS, stored, TOPIC } from '../replication/role/group.test.support.ts';
 import { Readers } from '../subscription/cluster-readers.test.support.ts';
@@ -93,6 +93,22 @@ test('a commit, a recall and a look-up find a record that is acknowledged and no
   assert.ok(isUnwritten());
   await readers.ok(broker, RequestCode.VIEW_MESSAGE_BY_ID, { topic: TOPIC, offset });
   await readers.ok(broker, RequestCode.CONSUMER_SEND_MSG_BACK, { group: GROUP, offset, delayLevel: 1 });
+});
+
+test('a recall, and its repetition, fail until the slave has it', async (t) => {
+  const cluster = new Group(t);
+  const readers = new Readers(cluster);
+  const master = await cluster.start({ recallMessageEnable: true }, { brokerRole: 'SYNC_MASTER', inSyncReplicas: 2 });
+  const slave = await cluster.startSlave();
+  await cluster.until(async () => (await cluster.send(master)) === ResponseCode.SUCCESS);
+  const timed = await send(readers, master, 'TIMER_DELAY_SEC\u00013600\u0002UNIQ_KEY\u0001AB12\u0002');
+  const fields = { topic: TOPIC, recallHandle: timed.ext['recallHandle']! };
+  const recall = async (): Promise<number> => (await cluster.ask(master, RequestCode.RECALL_MESSAGE, fields)).code;
+  await slave.stop();
+  await cluster.until(async () => (await cluster.send(master)) === ResponseCode.SLAVE_NOT_AVAILABLE);
+  assert.deepEqual([await recall(), await recall()], [ResponseCode.SYSTEM_ERROR, ResponseCode.SYSTEM_ERROR]);
+  await cluster.startSlave({}, slave);
+  await cluster.until(async () => (await recall()) === ResponseCode.SUCCESS);
 });
 
 test('a new master does not store a commit again whose end its predecessor had not noted', async (t) => {

@@ -1,8 +1,8 @@
 // Rules of replication, broken on purpose. `npm run mutations -- --only replication` shows that each is noticed.
 //
 // Two rules need events that are too rare for that: a slave doesn't follow the master of an older epoch, and a master
-// remembers a proposal that got no answer. cluster/auto-switch.test.ts arranges both. Which master a
-// name server prefers is tested in src/namesrv, because the route watch hides a wrong choice within a second.
+// remembers a proposal that got no answer. cluster/auto-switch.test.ts arranges both. The route
+// watch and a name server's choice of the master only shorten an outage, so they have direct tests too.
 
 import type { Mutation } from '../mutation-list.ts';
 
@@ -47,10 +47,4 @@ export const CLUSTER_MUTATIONS: readonly Mutation[] = [
   fault('elect a restored store at once', CANDIDATES, "gantryTrust === 'current'", 'true'),
   fault('elect a restored store without the absent', CANDIDATES, 'this.absent.length > 0', 'false'),
   fault('a controller does not relearn', 'controller/controller-core.js', 'forMs >= RELEARN_MS', 'false'),
-  fault(
-    'a master does not watch its route',
-    'broker/replication/role/route-watch.js',
-    'registration.registerAt(nameServer)',
-    '0',
-  ),
 ];

@@ -45,19 +45,20 @@ export class MessageReviver {
   async revive(ck: PopCheckPoint, offset: number): Promise<number> {
     const { seldom, deps } = this.#state;
     let message: Awaited<ReturnType<MessageAt['read']>>;
-    let isDone = false;
+    let isDone: boolean;
     try {
       message = await (this.#isForeign(ck)
         ? remoteMessage(deps.reach, ck, offset)
         : this.#at.read(ck.topic, ck.queueId, offset));
-      isDone = message !== undefined && (await this.#put.isDone(ck, message));
+      if (message === undefined) return GONE;
+      // The topic comes first: after a failover, an earlier copy may be here although its topic's settings are not.
+      const topic = this.#put.retryTopicOf(ck, message);
+      if (!this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
+      isDone = await this.#put.isDone(ck, message);
     } catch (error) {
       seldom.warn('read', `revive: ${nameOf(ck, [offset])} cannot be read (${errorText(error)}); it is tried again`);
       return NEVER;
     }
-    if (message === undefined) return GONE;
-    const topic = this.#put.retryTopicOf(ck, message);
-    if (!isDone && !this.#put.isReady(topic, ck.group) && !(await this.#put.makeReady(topic, ck.group))) return LATER;
     // If a topic is deleted and created again, its offsets restart at 0. So a message that was stored after the pop is
     // not the one that was popped.
     if (deps.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
