@@ -79,11 +79,12 @@ test('a slave leaves a filtered pull to its master while it may not know all mem
   await group.until(async () => (await next('blue')) === '2');
   const members = ['red', 'blue'].map((subString) => ({ clientId: subString, subscription: { subString } }));
   const { peerClock, savedClients } = master.internals;
-  savedClients.differences.set(`${TOPIC}@${GROUP}`, { group: GROUP, topic: TOPIC, sinceMs: peerClock.now(), members });
+  const difference = { group: GROUP, topic: TOPIC, sinceMs: peerClock.now(), members };
+  savedClients.differences.set(`${TOPIC}@${GROUP}`, difference);
   await group.until(() => slave.internals.savedClients.differences.size === 1);
   assert.deepEqual([await next('blue'), await next('*')], ['0', '2']);
-  slave.internals.config.gantrySubscriptionGracePeriodMs = 0;
-  assert.equal(await next('blue'), '2');
+  savedClients.differences.set(`${TOPIC}@${GROUP}`, { ...difference, isOver: true });
+  await group.until(async () => (await next('blue')) === '2');
 });
 
 test('a consumer offset reaches the slave only after the log that it describes', async (t) => {
