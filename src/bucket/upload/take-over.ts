@@ -5,7 +5,8 @@
 // The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
 // decides, because the previous writer may have added a manifest before the claim was stored.
 
-import { bytesText, durationText, GantryError, timeText, waitFor } from '../../common/index.ts';
+import { bytesText, durationText, GantryError, timeText, viewOf, waitFor } from '../../common/index.ts';
+import { BLANK_BYTES, frameSizeAt, isFillerAt } from '../../message/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -23,7 +24,7 @@ import { ask, isAnswered, readClaims } from './claims.ts';
 import { compareLogs, divergenceOf } from './compare-logs.ts';
 import { piecesBelow } from './kept-pieces.ts';
 import type { DraftStart } from './log-draft.ts';
-import type { UploadDependencies } from './source.ts';
+import { readLocal, type UploadDependencies } from './source.ts';
 import { type PackedTable, packTable, type TableCopy } from './table-draft.ts';
 
 /** This master must not write to the prefix as things stand. */
@@ -189,7 +190,7 @@ async function chooseAfterRestore(
   const end = (restored ?? successor)?.end;
   if (storeId !== head.storeId) return end;
   // If the store has replicated messages since the restore that the backup has too, it is a real member of the group.
-  const isMember = end === undefined || (isProven && keptEnd > end);
+  const isMember = end === undefined || (isProven && keptEnd > (await afterFiller(store, end)));
   if (config.gantryBucketTakeOver === epoch) return isMember ? undefined : end;
   const override = `set gantryBucketTakeOver=${epoch}.`;
   if (isRehearsal)
@@ -221,6 +222,15 @@ async function chooseAfterRestore(
     taken,
     `If this is the old machine, shut it down. If the other broker was only a rehearsal, this store has lost nothing: stop that broker and ${override}${added}`,
   );
+}
+
+/** Skips the filler at an offset, if there is one. Two logs can have the same filler although their next records differ. */
+async function afterFiller(store: UploadDependencies['store'], offset: number): Promise<number> {
+  const { minimum, committed } = store.watermarks;
+  if (offset < minimum || offset + BLANK_BYTES > committed) return offset;
+  const head = Buffer.alloc(BLANK_BYTES);
+  await readLocal(store, offset, head);
+  return isFillerAt(viewOf(head), 0) ? offset + frameSizeAt(viewOf(head), 0) : offset;
 }
 
 /** An answer stays in the bucket, so each question is asked only once. @throws BucketError */

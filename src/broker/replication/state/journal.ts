@@ -13,11 +13,11 @@ import {
 } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { JOURNAL_TOPIC } from '../../../protocol/index.ts';
-import { type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import { isStored, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import { putInternal } from '../../internal-put.ts';
 import { readObject, readText } from '../../json-fields.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
-import type { Changes } from './changes.ts';
+import { Changes } from './changes.ts';
 import type { CopyNote } from './copy-note.ts';
 import { wholePart } from './kind.ts';
 import type { StateRegistry } from './registry.ts';
@@ -53,6 +53,8 @@ export class Journal {
   applied = 0;
   readonly #deps: JournalDependencies;
   #derivedKey: Buffer | undefined;
+  /** The changes whose records the log has not taken. A request that is repeated changes nothing, but needs them. */
+  #unwritten = new Changes([], 'changes');
 
   constructor(deps: JournalDependencies) {
     this.#deps = deps;
@@ -103,12 +105,14 @@ export class Journal {
     // A character takes up to three bytes, and an entry is never split.
     const maxChars = Math.min(MAX_RECORD_CHARS, Math.min(mappedFileSizeCommitLog, maxMessageSize) / 8);
     let failure: string | undefined;
+    const all = new Changes([], 'changes').add(changes.add(this.#unwritten));
+    this.#unwritten = new Changes([], 'changes');
     // Without a secret the log would hold passwords for anyone to read. The change feed alone copies them then.
     for (const kind of changes.kinds.filter(({ isSecret }) => !isSecret || this.#deps.secret !== undefined)) {
       while (failure === undefined && changes.has(kind)) {
         const entries = [...changes.take(kind, maxChars)].join('');
         const content = kind.isSecret ? `"sealed":"${this.#seal(entries, this.end)}"` : `"entries":${entries}`;
-        failure = this.#append(`{"kind":"${kind.name}",${content}}`);
+        failure = this.#append(`{"kind":"${kind.name}",${content}}`, all);
       }
     }
     this.applied = this.end;
@@ -118,7 +122,7 @@ export class Journal {
   }
 
   /** Returns why the record was refused, or undefined. */
-  #append(text: string): string | undefined {
+  #append(text: string, changes: Changes): string | undefined {
     const { clock, store, storeHost } = this.#deps;
     const message = {
       topic: JOURNAL_TOPIC,
@@ -134,7 +138,9 @@ export class Journal {
       // The record is stored even if replicas are missing, since the change is in force here.
       waitStoreMsgOK: false,
     };
-    const { status, reason } = putInternal(store, message, storeHost, () => {});
+    const { status, reason } = putInternal(store, message, storeHost, (outcome) => {
+      if (!isStored(outcome)) this.#unwritten.add(changes);
+    });
     return status === PutMessageStatus.PUT_OK ? undefined : reason;
   }
 
