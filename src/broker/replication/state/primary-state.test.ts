@@ -147,17 +147,20 @@ for (const [how, attributes] of [
 test('a deletion that is repeated after its record could not be written survives a failover', async (t) => {
   const pair = new Pair(t);
   const [master, slave] = await pair.start();
-  await pair.send(master, TOPIC, 3);
+  const retries = `%RETRY%${GROUP}`;
+  await pair.must(master, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: GROUP });
+  await pair.createTopic(master, retries);
+  await pair.send(master, retries, 3);
   await pair.current(master, slave);
   await pair.group.holdState(master, slave);
   const remove = async (): Promise<number> =>
-    (await pair.group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC })).code;
+    (await pair.group.ask(master, RequestCode.DELETE_SUBSCRIPTIONGROUP, { groupName: GROUP, cleanOffset: true })).code;
   (master.internals.fs as MemoryFileSystem).fail({ operation: 'write', path: 'commitlog' });
   assert.equal(await remove(), ResponseCode.SYSTEM_ERROR);
   await pair.group.until(async () => (await remove()) === ResponseCode.SUCCESS);
 
   const next = await pair.promote(master, slave);
-  assert.deepEqual([stored(next), next.internals.topics.has(TOPIC)], [0, false]);
+  assert.deepEqual([stored(next, retries), next.internals.topics.has(retries)], [0, false]);
 });
 
 test('a copy builds the queues again of a topic that it has deleted alone', async (t) => {
