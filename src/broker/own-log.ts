@@ -12,6 +12,8 @@ export interface MessageSink extends Pick<MessageStore, 'put' | 'park' | 'whenDu
   readonly replication?: { readonly limit: number };
   /** Why the check points and acknowledgements of pops are refused, if there is no broker that takes them. */
   readonly popRefusal?: string | undefined;
+  /** Only a store has this method. */
+  flushLog?(): Promise<void>;
 }
 
 export class OwnLog implements MessageSink {
@@ -42,6 +44,15 @@ export class OwnLog implements MessageSink {
   /** Whether all records are safe. */
   get isSafe(): boolean {
     return this.safeEnd >= this.sink.watermarks.wrote;
+  }
+
+  /**
+   * Is called by a service whose progress waits for `safeEnd`. A quiet store would flush only after
+   * flushCommitLogThoroughInterval, and a crash would repeat the work of all that time. The store reports a failure.
+   */
+  requestFlush(): void {
+    const { flushed, committed } = this.sink.watermarks;
+    if (flushed < committed) this.sink.flushLog?.().catch(() => {});
   }
 
   put(request: PutRequest, result: PutResult): void {

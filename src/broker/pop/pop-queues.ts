@@ -186,6 +186,7 @@ export class PopQueues {
       queue.synced(safeEnd);
       if (queue.pending === 0) this.#pending.delete(queue);
     }
+    if (this.#pending.size > 0) this.#log.requestFlush();
     return this.#pending.size > 0;
   }
 

@@ -113,6 +113,7 @@ export class TimerSaving implements TimerProgress {
         state.changed = false;
       } else this.#pending = mark;
     }
+    if (this.#pending !== undefined) state.sink.requestFlush();
     await this.#write();
     state.log.removeBelow(state.store.older.minimum, this.#unit);
     this.#saved();

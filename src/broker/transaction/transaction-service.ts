@@ -382,6 +382,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       return;
     }
     if (this.#saveTimer !== undefined || !this.#running) return;
+    this.#log.requestFlush();
     this.#saveTimer = this.#configDeps.clock.after(SAVE_LOOK_MS, () => {
       this.#saveTimer = undefined;
       this.#saveIfFlushed();

@@ -73,8 +73,9 @@ export function checkFate(
   assert.deepEqual([couriers?.group, sorters?.group], ['couriers', 'sorters'], `the trace of ${name} lacks a group`);
   // A broker that does not know all filters can't tell a skipped parcel from a delivered one.
   const further = parcel.hadUnknownMembers ? ['filtered', 'passed'] : [];
-  // A group may have begun after the parcel had expired on an earlier master.
-  if (mayHaveExpired) further.push('before-start');
+  // A group may have begun after the parcel had expired on an earlier master. And a file may expire during the trace,
+  // after the parcel was found in it and before its dead letter is looked up.
+  if (mayHaveExpired) further.push('before-start', 'passed');
   expect('of the couriers', [...courierStates(parcel, now), ...further], couriers!);
   expect('of the sorters', [...sorterStates(parcel), ...further], sorters!);
 }

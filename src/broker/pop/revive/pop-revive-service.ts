@@ -194,8 +194,10 @@ export class PopReviveService implements RetentionFloor {
     this.#commitPending();
     if (this.#pending !== undefined) return;
     const positions = this.#queues.map((queue) => queue.position);
-    this.#pending = { positions, end: this.#state.deps.checkPoints.log.watermarks.wrote };
+    const { log } = this.#state.deps.checkPoints;
+    this.#pending = { positions, end: log.watermarks.wrote };
     this.#commitPending();
+    if (positions.some((position, queueId) => this.#isAhead(queueId, position))) log.requestFlush();
   }
 
   #commitPending(): void {
@@ -208,9 +210,11 @@ export class PopReviveService implements RetentionFloor {
   #commit(positions: readonly number[]): void {
     const { topic, deps } = this.#state;
     for (const [queueId, position] of positions.entries()) {
-      if (position > deps.offsets.query(REVIVE_GROUP, topic, queueId)) {
-        deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
-      }
+      if (this.#isAhead(queueId, position)) deps.offsets.commit('127.0.0.1', REVIVE_GROUP, topic, queueId, position);
     }
+  }
+
+  #isAhead(queueId: number, position: number): boolean {
+    return position > this.#state.deps.offsets.query(REVIVE_GROUP, this.#state.topic, queueId);
   }
 }
