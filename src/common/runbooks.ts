@@ -14,7 +14,7 @@ export const RUNBOOKS: Readonly<Record<string, string>> = {
   'no-quorum': 'no-controller no-spare unknown-to-controller controller-forgot',
   'replica-behind': `replica-behind not-in-sync replica-incomplete snapshot-not-copied table-not-copied
     member-copies-less master-lacks-state-feed failover-may-lose`,
-  'replicas-diverged': `replica-stopped master-behind-slave queues-differ users-differ live-settings-differ
+  'replicas-diverged': `replica-stopped master-behind-slave queues-differ users-differ settings-differ live-settings-differ
     setting-not-copied journal-record-set-aside`,
   'clients-cannot-connect': `wrong-address wrong-route master-not-routed not-registered name-servers-not-found
     no-name-server proxy-lacks-credentials proxy-reports`,

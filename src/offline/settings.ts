@@ -36,8 +36,8 @@ export function settingsOf(store: StoreDirectory): StoreSettings {
   const kinds = queueKindsOf(store);
   const ofKinds = { storeType: STORE_TYPES[kinds[0]!], rocksdbCQDoubleWriteEnable: kinds.length > 1 };
   const { fs, root, given, marks } = store;
-  const asksWheel = given.timerPrecisionMs === undefined && marks.timer.lastTimerLogFlushPos > 0;
-  const timerPrecisionMs = asksWheel ? guessPrecision(fs, root, marks.timer.lastReadTimeMs) : undefined;
+  const { lastReadTimeMs, lastTimerLogFlushPos } = marks.timer;
+  const timerPrecisionMs = given.timerPrecisionMs ?? guessPrecision(fs, root, lastReadTimeMs, lastTimerLogFlushPos > 0);
   const ofWheel = timerPrecisionMs === undefined ? {} : { timerPrecisionMs };
   return { ...defaultSettings(root), ...ofWheel, ...knownSettings(store), ...ofKinds, storePathRootDir: root };
 }

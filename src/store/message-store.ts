@@ -14,7 +14,7 @@ import {
 import { ANY_NAME } from '../io/index.ts';
 import type { RecordView } from '../message/index.ts';
 import type { CommitLog } from './commit-log/commit-log.ts';
-import type { CompactionStore } from './compaction/index.ts';
+import type { CompactionLog, CompactionStore } from './compaction/index.ts';
 import { type ConsumeQueue, canBeFolder, FILES, type QueueKinds, queueLayout } from './consume-queue/index.ts';
 import type { DispatchObserver } from './dispatch/dispatcher.ts';
 import type { ArrivalListener } from './dispatch/queue-dispatch.ts';
@@ -379,9 +379,22 @@ export class MessageStore {
     return this.older.isUsed ? this.older : this.#reader;
   }
 
+  /** Unlike in RocketMQ, this includes the messages that only a compaction log still has. */
   minOffsetInQueue(topic: string, queueId: number): QueueOffset {
+    return queueOffset(this.#compactedPart(topic, queueId)?.list.minOffset ?? this.minOffsetInLog(topic, queueId));
+  }
+
+  /** Returns the offset below which the queue's messages have expired from the CommitLog and its older tiers. */
+  minOffsetInLog(topic: string, queueId: number): QueueOffset {
     if (this.older.isUsed) return queueOffset(this.older.minOffset(topic, queueId));
     return queueOffset(this.#kinds.find(topic, queueId)?.minOffset ?? 0);
+  }
+
+  /** Returns the queue's compaction log, if that has messages which have expired from the CommitLog. */
+  #compactedPart(topic: string, queueId: number): CompactionLog | undefined {
+    const log = this.compaction?.find(topic, queueId);
+    const min = log?.list.minOffset ?? -1;
+    return min >= 0 && min < this.minOffsetInLog(topic, queueId) ? log : undefined;
   }
 
   /**
@@ -398,24 +411,32 @@ export class MessageStore {
    * RocketMQ calls this getOffsetInQueueByTime. LOWER finds the first message stored at `timestamp` or later, UPPER the
    * last one stored by then. Unlike in RocketMQ, that also holds where store times step back.
    */
-  offsetInQueueByTime(
+  async offsetInQueueByTime(
     topic: string,
     queueId: number,
     timestamp: number,
     boundary: 'LOWER' | 'UPPER',
   ): Promise<QueueOffset> {
-    if (this.older.isUsed) return this.older.offsetByTime(topic, queueId, timestamp, boundary).then(queueOffset);
-    return this.#reader.offsetByTime(topic, queueId, timestamp, boundary);
+    const compacted = this.#compactedPart(topic, queueId);
+    const unit =
+      compacted && (await compacted.reads.firstWith('storeTimestamp', timestamp + (boundary === 'LOWER' ? 0 : 1)));
+    if (unit !== undefined && unit.queueOffset < this.minOffsetInLog(topic, queueId)) {
+      const offset = boundary === 'LOWER' ? unit.queueOffset : unit.queueOffset - 1;
+      return queueOffset(Math.max(offset, compacted!.list.minOffset));
+    }
+    return queueOffset(await this.#readers.offsetByTime(topic, queueId, timestamp, boundary));
   }
 
   /** Returns the store time of the message at a queue offset, or -1 if there is none. */
   messageStoreTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
-    return this.#readers.storeTimestamp(topic, queueId, offset);
+    const compacted = offset < this.minOffsetInLog(topic, queueId) ? this.#compactedPart(topic, queueId) : undefined;
+    if (compacted === undefined) return this.#readers.storeTimestamp(topic, queueId, offset);
+    return compacted.reads.firstWith('queueOffset', offset).then((unit) => unit?.storeTimestamp ?? -1);
   }
 
   /** Returns the store time of the queue's first message, or -1 if there is none. */
   earliestMessageTime(topic: string, queueId: number): Promise<number> {
-    return this.#readers.storeTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
+    return this.messageStoreTimestamp(topic, queueId, this.minOffsetInQueue(topic, queueId));
   }
 
   /**

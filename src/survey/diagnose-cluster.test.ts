@@ -128,6 +128,15 @@ const STATES: Array<[string, Record<string, string>, (cluster: Scripted) => unkn
     [`g at ${B}: replica-incomplete`],
   ],
   [
+    'an empty master that was started before its slaves',
+    {},
+    (c) => {
+      Object.assign(c.logEnds, { [A]: 0 });
+      Object.assign(c.logBegins, { [B]: 50, [C]: 50 });
+    },
+    [`g at ${A}: master-behind-slave`, `g at ${A}: master-behind-slave`],
+  ],
+  [
     'a group that was stopped',
     {},
     (c) => c.stopped.push({ brokerName: 'h' }, { brokerName: 'g' }),

@@ -72,6 +72,17 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       advice: 'If the gap does not shrink, check its disk, and the network to the master.',
     };
   }
+  for (const { address: slave, brokerName, surplusBytes } of member.isMaster ? survey.members : []) {
+    if (brokerName !== member.brokerName || surplusBytes === undefined) continue;
+    yield {
+      id: 'master-behind-slave',
+      severity: 'error',
+      figures: { address: slave, bytes: surplusBytes },
+      text: `The slave ${slave} has ${bytesText(surplusBytes)} more log than this master, and may have the only copy of those messages.`,
+      advice:
+        "Keep the slave's store. If this master was started on an empty or restored store, stop it, empty its store, and start it while that slave runs: it then copies the log back.",
+    };
+  }
   if (member.missingOldBytes !== undefined) {
     yield {
       id: 'replica-incomplete',

@@ -3,19 +3,46 @@
 import type { Finding } from '../broker/index.ts';
 import { countOf } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
-import { advertised, type MemberState, nameServersOf, type Survey } from './survey.ts';
+import { advertised, isElected, type MemberState, nameServersOf, type Survey } from './survey.ts';
+
+/** These decide who is let in, and which stored messages are delivered and when. A member's file is not replicated. */
+const SHARED_SETTINGS = [
+  'authenticationEnabled',
+  'authorizationEnabled',
+  'timerWheelEnable',
+  'timerRocksDBEnable',
+  'recallMessageEnable',
+  'messageDelayLevel',
+  'transRocksDBEnable',
+  'popConsumerKVServiceEnable',
+  'reviveQueueNum',
+  'enablePropertyFilter',
+  'enableCompaction',
+  'enableLmq',
+  'enableMultiDispatch',
+  'gantrySendDeduplicationEnable',
+];
 
 /** `members` have the same broker name. */
 export function groupFindings(survey: Survey, members: readonly MemberState[]): Finding[] {
   const present = members.filter(({ error }) => error === undefined);
   return [
     ...masters(survey, members, present),
-    ...routes(survey, present),
+    ...routes(
+      survey,
+      present.filter((member) => !isHeldBack(member)),
+    ),
     ...ledgerMembers(members, present),
     ...replicaCount(members, present),
     ...syncStateSet(survey, present),
     ...mixedVersions(present),
+    ...differingSettings(present),
   ];
+}
+
+/** A master with a fixed role is a slave, and does not register, while it waits for its slaves or copies their log. */
+function isHeldBack(member: MemberState): boolean {
+  return !member.isMaster && !isElected(member) && member.report?.broker.replication.brokerId === MASTER_ID;
 }
 
 function* masters(survey: Survey, members: readonly MemberState[], present: readonly MemberState[]): Iterable<Finding> {
@@ -25,13 +52,19 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
   const isKnown =
     survey.nameServers.some(({ routes }) => routes !== undefined) && (present.length > 0 || members.length > 1);
   if (addresses.length === 0 && isKnown) {
+    const held = present.find(isHeldBack);
+    const fixed =
+      held === undefined
+        ? 'Start the master, or promote a slave as the runbook says.'
+        : `Start the missing slaves. The master ${advertised(held)} serves once it knows that they have no messages that it lacks.`;
+    const elected =
+      'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.';
     yield {
       id: 'group-without-master',
       severity: 'error',
       figures: {},
       text: 'No member that answers is the master, so this group takes no messages.',
-      advice:
-        'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.',
+      advice: present.every(isElected) ? elected : fixed,
     };
   } else if (addresses.length > 1) {
     yield {
@@ -130,6 +163,22 @@ function* mixedVersions(present: readonly MemberState[]): Iterable<Finding> {
     advice:
       'Change users and settings on every member. Delete a topic on every member too, before you create it again. Give such a member a copy of a store, not an empty disk.',
   };
+}
+
+/** RocketMQ's broker has a finding of its own, and other defaults, so only Gantry's members are compared. */
+function* differingSettings(present: readonly MemberState[]): Iterable<Finding> {
+  for (const setting of SHARED_SETTINGS) {
+    const members = present.filter(({ report, settings }) => report !== undefined && settings.has(setting));
+    if (new Set(members.map(({ settings }) => settings.get(setting))).size < 2) continue;
+    const values = members.map((member) => `"${member.settings.get(setting)}" on ${advertised(member)}`).join(', ');
+    yield {
+      id: 'settings-differ',
+      severity: 'warning',
+      figures: { setting, values },
+      text: `${setting} is ${values}. A failover would change what clients get.`,
+      advice: 'Give all members the same value in their files, and restart those that you have changed.',
+    };
+  }
 }
 
 function* syncStateSet({ controllers }: Survey, present: readonly MemberState[]): Iterable<Finding> {

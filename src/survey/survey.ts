@@ -42,6 +42,8 @@ export interface MemberState extends BrokerPlace, Reported {
    * How many bytes later a slave's log begins than its master's. It is absent if the slave's log does not begin later.
    */
   readonly missingOldBytes?: number;
+  /** How many bytes a slave's log has beyond its master's, in a group with fixed roles. It is absent if there are none. */
+  readonly surplusBytes?: number;
   /** The address that the broker advertises, if the broker can't be reached at that address from this machine. */
   readonly deadAddress?: string;
 }
@@ -303,6 +305,10 @@ export function replicaPlaces(
   );
 }
 
+export function isElected({ settings }: MemberState): boolean {
+  return settings.get('enableControllerMode') === 'true' || settings.get('enableDLegerCommitLog') === 'true';
+}
+
 /** The offsets are NaN if the broker has not answered. */
 interface LogRange {
   readonly begin: number;
@@ -343,11 +349,17 @@ async function compareLogs(
       const askedMs = clock.monotonic();
       const { begin, end, firstMs } = await logOf(requests, clock, slave);
       const missingBytes = target.end - end;
+      // The master is asked after the slave, so that its log has all that the slave can have copied from it.
+      const isAhead = missingBytes < 0 && !isElected(slave);
+      const surplusBytes = isAhead ? end - (await logOf(requests, clock, masters[0]!)).end : 0;
+      if (surplusBytes > 0) return { ...slave, surplusBytes };
       // A log without files begins at -1.
       // With a bucket, the members remove their files at different times, and the backup has the older log.
       // A master that has copied its log keeps expired messages longer, since the age of a file counts from its last write.
       const hasExpired = firstMs > 0 && firstMs <= expiredToMs;
-      const missingOldBytes = target.begin < 0 || isBackedUp || hasExpired ? 0 : begin - target.begin;
+      // A slave that does not follow its master may have the better log, and must not be advised to give that up.
+      const isApart = slave.report?.broker.replication.master?.connected === false;
+      const missingOldBytes = target.begin < 0 || isBackedUp || hasExpired || isApart ? 0 : begin - target.begin;
       if (!(missingBytes > 0)) return missingOldBytes > 0 ? { ...slave, missingOldBytes } : slave;
       if (askedMs - target.atMs >= CATCH_UP_MS) return { ...slave, missingBytes };
       await pause(clock, CATCH_UP_LOOK_MS);

@@ -17,6 +17,8 @@ const LOOK_MS = 100;
 const RETRY_MS = 1000;
 /** Producers count as gone from the former master when it has forwarded no send for this long. */
 const QUIET_MS = 2000;
+/** After a handover, the other slaves get this long to be in sync with the new master. */
+const REJOIN_MS = 5000;
 
 const PHASES = {
   preparing: 'the successor catches up',
@@ -59,13 +61,21 @@ export async function handOver(cluster: Cluster, options: HandoverOptions): Prom
   if (options.yes && wasMaster) await untilDispensable(ask, options, status, waitEndMs);
   const lastSend = options.linger > 0 ? recentSend(state) : undefined;
   const isAwaited = lastSend !== undefined || (state.forwarding?.forMs ?? options.linger) < options.linger;
-  finish(!isAwaited);
+  const neededBecause = await whyNeeded(ask, state, wasMaster ? REJOIN_MS : 0);
+  finish(!isAwaited && neededBecause === undefined);
   if (options.yes && lastSend !== undefined)
     throw new CommandFailure(`the master has moved, but ${lastSend.from} still sends to ${state.address}`);
   const rest = isAwaited ? 'and still forwards for clients with an old route' : 'and may be stopped';
-  const { neededBecause } = await ask('GANTRY_GET_HANDOVER', { needed: true }).catch(() => state);
   if (neededBecause === undefined) return say(`${state.address} is a slave of ${brokerName}, ${rest}.`);
   say(`${state.address} is a slave of ${brokerName}. Sends will fail if you stop it: ${neededBecause}.`);
+}
+
+/** Returns why the group would take no sends without this broker, if that is still so after `limitMs`. */
+async function whyNeeded(ask: Ask, state: HandoverState, limitMs: number): Promise<string | undefined> {
+  for (const endMs = systemClock.monotonic() + limitMs; ; await sleep(LOOK_MS)) {
+    const { neededBecause } = await ask('GANTRY_GET_HANDOVER', { needed: true }).catch(() => state);
+    if (neededBecause === undefined || systemClock.monotonic() >= endMs) return neededBecause;
+  }
 }
 
 /**

@@ -25,6 +25,7 @@ export class DrainMark {
   closesAtMs: number = Number.POSITIVE_INFINITY;
   readonly #deps: DrainMarkDependencies;
   readonly #file: StateFile;
+  #listener: (() => void) | undefined;
 
   constructor(deps: DrainMarkDependencies) {
     this.#deps = deps;
@@ -49,8 +50,14 @@ export class DrainMark {
     if (closesAtMs !== undefined) this.#take(closesAtMs);
   }
 
+  /** Calls `listener` at every `set`, since one without a change may repeat a request that was not replicated. */
+  whenSet(listener: () => void): void {
+    this.#listener = listener;
+  }
+
   /** Begins the drain, or ends it with undefined. The change is durable on return. @throws GantryError IO, DISK_FULL */
   set(closesAtMs: number | undefined): void {
+    this.#listener?.();
     if ((closesAtMs ?? Number.POSITIVE_INFINITY) === this.closesAtMs) return;
     if (closesAtMs === undefined) this.#file.remove();
     else this.#file.save(`${JSON.stringify({ closesAtMs })}\n`);

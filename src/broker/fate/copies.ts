@@ -127,7 +127,7 @@ export class Search {
     }
     for (const id of new Set(Array.from(found.values(), ({ messageId }) => messageId)))
       for (const name of id === key ? [] : byId) take(await this.#lookUp(name, id));
-    const isShortened = (queueId: number): boolean => store.minOffsetInQueue(topic!, queueId) > 0;
+    const isShortened = (queueId: number): boolean => store.minOffsetInLog(topic!, queueId) > 0;
     if (
       found.size === 0 &&
       (topic === undefined ? store.watermarks.minimum > 0 : usedQueues(this.#context, topic).some(isShortened))

@@ -121,7 +121,7 @@ function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, r
     const isDecided = first !== undefined && end > min && (first <= min || isRetryTopic(topic));
     if (isDecided) return responder.respond(ResponseCode.SUCCESS, null, { offset: Math.max(first, min) });
     // As in RocketMQ, a new group gets all of a queue whose first message is recent.
-    const mayBeYoung = config.gantryYoungQueueFromZero && min === 0 && end > 0;
+    const mayBeYoung = config.gantryYoungQueueFromZero && store.minOffsetInLog(topic, queueId) === 0 && end > 0;
     if (mayBeYoung && (await isYoungQueue(store, topic, queueId))) {
       return responder.respond(ResponseCode.SUCCESS, null, { offset: 0 });
     }

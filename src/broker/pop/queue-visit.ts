@@ -178,7 +178,7 @@ export class QueueVisit {
   #lookAtOldest(): boolean {
     const { config, store } = this.#deps.context;
     const { topic, queueId } = this.#queue;
-    if (!config.initPopOffsetByCheckMsgInMem || store.minOffsetInQueue(topic, queueId) > 0) return this.#beginAtFirst();
+    if (!config.initPopOffsetByCheckMsgInMem || store.minOffsetInLog(topic, queueId) > 0) return this.#beginAtFirst();
     const request = this.#request;
     request.offset = 0;
     request.maxMessages = 1;

@@ -1,6 +1,7 @@
 // Checks whether clients can reach the broker, and how its replicas are doing.
 
 import { bytesText, countOf } from '../../common/index.ts';
+import { MASTER_ID } from '../../remoting/index.ts';
 import { STALL_MS } from './store-checks.ts';
 import type { BrokerSnapshot, Finding } from './types.ts';
 
@@ -83,10 +84,13 @@ export function* noSnapshot({ replication }: BrokerSnapshot): Iterable<Finding> 
   };
 }
 
-export function* noMaster({ replication: { master }, standing }: BrokerSnapshot): Iterable<Finding> {
+export function* noMaster({ replication: { brokerId, master }, standing }: BrokerSnapshot): Iterable<Finding> {
   if (master === undefined || master.connected) return;
   // The finding `replica-stopped` already says why this slave copies nothing, and its master may well be running.
   if (standing.some(({ id }) => id === 'replica-stopped')) return;
+  // A master with a fixed role is a slave only while it is held back, and says so itself.
+  if (brokerId === MASTER_ID && standing.some(({ id }) => id === 'election-waits' || id === 'master-behind-slave'))
+    return;
   const { address, error } = master;
   const reason = error ?? (address === undefined ? 'it knows no master' : `it is not connected to ${address}`);
   yield {

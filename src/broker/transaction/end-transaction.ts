@@ -20,6 +20,7 @@ import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { isStored, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { asAdminChange } from '../replication/state/admin-changes.ts';
 import { ConnectionAnswersPool } from '../requests/connection-answers.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
@@ -35,6 +36,7 @@ type Context = Pick<
   | 'logger'
   | 'mappings'
   | 'schedule'
+  | 'state'
   | 'stats'
   | 'store'
   | 'storeHost'
@@ -116,7 +118,8 @@ export class EndTransactionProcessor {
       fromCheck,
       fromOperator: header.bool('gantryOperator', false),
     };
-    this.#slow.end(request, end);
+    if (end.fromOperator) asAdminChange(this.#context.state, (held) => this.#slow.end(held, end), request);
+    else this.#slow.end(request, end);
   }
 
   #isFromCheck({ header }: Request): boolean {

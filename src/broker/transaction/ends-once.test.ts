@@ -120,12 +120,15 @@ test('what is left for later is renewed when much has been scanned behind it', a
   assert.equal(w.broker.context.transactions.open, false);
 });
 
-test('a stop whose last sync fails saves no position of ends that are not on disk', async () => {
+test('a stop whose last sync fails saves no position of ends that are not on disk', async (t) => {
   const w = await new World({}, { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 }).start();
-  const { offsets, transactions } = w.broker.context;
+  const { offsets, store, transactions } = w.broker.context;
+  // The flush that the service asks for has not begun by the stop.
+  const flush = t.mock.method(store, 'flushLog', () => new Promise(() => {}));
   await w.end(await w.half('u1'), COMMIT);
   await w.pass(4000);
   await w.settled(transactions.check());
+  flush.mock.restore();
   w.fs.fail({ operation: 'sync', path: 'commitlog', times: Number.POSITIVE_INFINITY });
   await w.stop();
   assert.ok(offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0) <= 0);

@@ -17,7 +17,7 @@ import type { RowTransactions } from './row-transactions.ts';
 
 type Context = Pick<
   BrokerContext,
-  'clock' | 'config' | 'logger' | 'schedule' | 'stats' | 'store' | 'storeHost' | 'traffic' | 'transactions'
+  'clock' | 'config' | 'logger' | 'schedule' | 'state' | 'stats' | 'store' | 'storeHost' | 'traffic' | 'transactions'
 >;
 
 /** At most this many records are compared when looking for a message that may already be stored. */
@@ -154,10 +154,11 @@ export class SlowEnds {
     }
     const mayEndAgain = hasEnded || outcome.by !== 'producer' || this.#isDoubtful(half) || this.#isChecked(half);
     if (mayEndAgain) outcomes.set(half, outcome);
-    if (end.commit) return this.#commit(responder, half, origin, hasEnded, first);
+    if (end.commit) return this.#commit(responder, half, origin, end, hasEnded, first);
     if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
     this.#context.stats.events?.rolledBack(origin.topic);
-    if (end.fromOperator) await outcomes.rollbacks.saved();
+    // The record of the end then precedes that of the journal, so the next master does not list the transaction as open.
+    if (end.fromOperator) transactions.ops.flush();
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
   }
 
@@ -169,12 +170,22 @@ export class SlowEnds {
   }
 
   /** `hasEnded` is true if the commit overrules a rollback. If it fails, the outcome is `first` again. */
-  #commit(responder: Responder, half: StoredMessage, origin: HalfOrigin, hasEnded: boolean, first?: Outcome): void {
+  #commit(
+    responder: Responder,
+    half: StoredMessage,
+    origin: HalfOrigin,
+    { fromOperator }: End,
+    hasEnded: boolean,
+    first?: Outcome,
+  ): void {
     const { transactions, store, storeHost, schedule, stats, traffic, logger } = this.#context;
     const message = committed(half, origin, schedule.maxDelayLevel);
+    // A producer's commit that is lost is asked for again. An operator's is not, so it waits for the disk as a send does.
+    message.waitStoreMsgOK = fromOperator && !this.#context.state.hasReplicas();
     const result = putInternal(store, message, storeHost, (status, _result, reason) => {
       if (isStored(status)) {
-        responder.respond(ResponseCode.SUCCESS);
+        if (status === PutMessageStatus.PUT_OK || !fromOperator) responder.respond(ResponseCode.SUCCESS);
+        else responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is stored, but not durable: ${reason}`);
         return;
       }
       transactions.outcomes.set(half, first);

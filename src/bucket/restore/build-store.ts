@@ -69,7 +69,7 @@ export async function buildStore(
   const nameless = new Set<string>();
   for (const { topic, queueId } of store.queues()) {
     if (isInternalTopic(topic) || isLightQueue(topic)) continue;
-    const count = store.maxOffsetInQueue(topic, queueId) - store.minOffsetInQueue(topic, queueId);
+    const count = store.maxOffsetInQueue(topic, queueId) - store.minOffsetInLog(topic, queueId);
     messages += count;
     if (count > 0 && !topics.has(topic)) nameless.add(topic);
   }

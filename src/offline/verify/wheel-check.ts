@@ -7,12 +7,14 @@ import { MAX_FAULTS } from './fault.ts';
 import { readAt } from './file-bytes.ts';
 
 const BLOCK_SLOTS = 8192;
+const PRECISIONS = [100, 200, 500, 1000];
 
 /**
- * Returns the `timerPrecisionMs` of a wheel that has been used. A slot holds its time divided by that precision, and
- * the time of the newest slot is near the checkpoint's `readMs`.
+ * Returns the `timerPrecisionMs` of a wheel. A slot holds its time divided by that precision, and the time of the
+ * newest slot is near the checkpoint's `readMs`. For an unused wheel, any precision that divides `readMs` will do.
  */
-export function guessPrecision(fs: FileSystem, root: string, readMs: number): number | undefined {
+export function guessPrecision(fs: FileSystem, root: string, readMs: number, isUsed: boolean): number | undefined {
+  if (!isUsed) return PRECISIONS.findLast((precision) => readMs % precision === 0);
   const source = new TimerWheel(fs, root, 1000).source();
   if (source === undefined) return undefined;
   const wheel = viewOf(readAt(fs, source.path, 0, new Uint8Array(SLOTS * WHEEL_SLOT_BYTES)));
@@ -21,7 +23,7 @@ export function guessPrecision(fs: FileSystem, root: string, readMs: number): nu
     if (peekI64(wheel, at) > 0 && peekI64(wheel, at + 16) > newest)
       [tick, newest] = [peekI64(wheel, at), peekI64(wheel, at + 16)];
   }
-  return [100, 200, 500, 1000].find((precision) => Math.abs(tick * precision - readMs) < readMs / 4);
+  return PRECISIONS.find((precision) => Math.abs(tick * precision - readMs) < readMs / 4);
 }
 
 export interface ComparedWheel {

@@ -6,13 +6,15 @@ import { type QueueOffset, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { GetMessageStatus, type GetRequest, type GetResult, type RecordsElsewhere } from '../read/get.ts';
 import { removed, removeRecord } from '../read/result-records.ts';
-import { answer, isFull, NOBODY_WAITS } from '../read/select-rules.ts';
+import { answer, isFull, NOBODY_WAITS, settled } from '../read/select-rules.ts';
 import type { ReadCache, Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
 
 const STEP_UNITS = 64;
+
+type UnitField = 'queueOffset' | 'storeTimestamp';
 
 export interface CompactionReadsOptions {
   readonly list: PairList;
@@ -50,7 +52,7 @@ export class CompactionReads implements RecordsElsewhere {
     if (offset > max) return answer(result, GetMessageStatus.OFFSET_OVERFLOW_BADLY, min === 0 ? 0 : max);
     const pair = list.pairs.find(({ unitsWritten, lastOffset }) => unitsWritten > 0 && lastOffset >= offset);
     if (pair === undefined) return answer(result, GetMessageStatus.OFFSET_FOUND_NULL, max);
-    const first = this.#find(pair, offset, ready);
+    const first = this.#find(pair, 'queueOffset', offset, ready);
     return first >= 0 && this.#scan(pair, first, request, result, ready);
   }
 
@@ -59,6 +61,28 @@ export class CompactionReads implements RecordsElsewhere {
     this.#describe(result);
     result.maxOffset = Math.max(offset, this.maxOffset) as QueueOffset;
     return answer(result, GetMessageStatus.OFFSET_OVERFLOW_ONE, offset);
+  }
+
+  /** Returns the unit of the first message whose `field` is `least` or more. @throws GantryError IO */
+  async firstWith(field: UnitField, least: number): Promise<CompactionUnit | undefined> {
+    const { pairs } = this.#options.list;
+    const { generation } = this;
+    const unit = new CompactionUnit();
+    for (const pair of [...pairs]) {
+      let isFound = false;
+      const look = (ready: Ready): boolean => {
+        if (generation !== this.generation) return true;
+        const index = this.#find(pair, field, least, ready);
+        if (index === pair.unitsWritten) return true;
+        if (index < 0 || this.#readUnits(pair, index, 1, ready) < 1) return false;
+        isFound = unit.read(this.#view, 0);
+        return true;
+      };
+      while (!(await settled(look)));
+      if (generation !== this.generation) return await this.firstWith(field, least);
+      if (isFound) return unit;
+    }
+    return undefined;
   }
 
   #describe(result: GetResult): void {
@@ -70,16 +94,15 @@ export class CompactionReads implements RecordsElsewhere {
   }
 
   /**
-   * Returns the index of the first unit with a queue offset of `offset` or more, or -1 if units must be read from disk
-   * first.
+   * Returns the index of the first unit whose `field` is `least` or more, or -1 if units must be read from disk first.
    */
-  #find(pair: FilePair, offset: number, ready: Ready): number {
+  #find(pair: FilePair, field: UnitField, least: number, ready: Ready): number {
     let low = 0;
     let high = pair.unitsWritten;
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
       if (this.#readUnits(pair, middle, 1, ready) < 1) return -1;
-      if (this.#unit.read(this.#view, 0) && this.#unit.queueOffset < offset) low = middle + 1;
+      if (this.#unit.read(this.#view, 0) && this.#unit[field] < least) low = middle + 1;
       else high = middle;
     }
     return low;

@@ -294,6 +294,17 @@ test('the CommitLog keeps messages until the compaction log has copied them; the
   assert.deepEqual(await offsets(b), [...Array(20).keys()]);
   await again(b);
   assert.deepEqual(await offsets(b), [...Array(20).keys()]);
+  // Resets, lag and pops go by these, and must not skip the messages.
+  const { store } = b;
+  assert.deepEqual([store.minOffsetInQueue(TOPIC, 0), store.minOffsetInLog(TOPIC, 0)], [0, 20]);
+  const [firstMs, lastMs] = [
+    await store.earliestMessageTime(TOPIC, 0),
+    await store.messageStoreTimestamp(TOPIC, 0, 19),
+  ];
+  assert.ok(firstMs > 0 && lastMs >= firstMs);
+  assert.equal(await store.offsetInQueueByTime(TOPIC, 0, 0, 'LOWER'), 0);
+  assert.equal(await store.offsetInQueueByTime(TOPIC, 0, lastMs + 1, 'LOWER'), 20);
+  assert.equal(await store.offsetInQueueByTime(TOPIC, 0, firstMs - 1, 'UPPER'), 0);
   // Queue offsets continue.
   assert.equal((await b.put('k', 'v')).queueOffset, 20);
   const { log } = b.store.compaction!.find(TOPIC, 0)!.list.pairs[0]!;

@@ -1,3 +1,4 @@
+export type { CompactionLog } from './compaction-log.ts';
 export type { CompactionStore } from './compaction-store.ts';
 export { checkCompactionFiles } from './load-pairs.ts';
 export { dropCompactionLogs, openCompaction } from './open-compaction.ts';

@@ -9,7 +9,7 @@
 // The state `waited` lets two of three members restart without the third. An empty store or a copy never reaches that
 // state by waiting.
 
-import { clearFinding, errorText, GantryError, raiseFinding } from '../../common/index.ts';
+import { clearFinding, durationText, errorText, GantryError, raiseFinding } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { type Origin, OriginFile } from './origin-file.ts';
@@ -126,11 +126,13 @@ export class Standing {
     const setting = this.#deps.config.enableControllerMode
       ? 'enableElectUncleanMaster=true on the controller'
       : 'gantryUncleanElections=true here';
+    const limit = this.#deps.config.gantryElectionWaitMillis;
+    const end = this.origin === undefined || limit < 0 ? '' : ` The wait ends ${durationText(limit)} after the start.`;
     raiseFinding(this.#deps.logger, {
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
-      advice: `Start them. If they are lost for good, set ${setting} until there is a master.`,
+      advice: `Start them.${end} If they are lost for good, set ${setting} until there is a master.`,
     });
   }
 

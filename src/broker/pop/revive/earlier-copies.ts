@@ -13,7 +13,7 @@ const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 /** Once this many copies are cached in total, no new queue is searched, so its messages may be revived twice. */
 const MAX_COPIES = 400_000;
-/** Earlier copies are looked for during this time after the start. */
+/** The cache is dropped when it has not been needed for this long. */
 const KEPT_MS = 600_000;
 
 export class EarlierCopies {
@@ -21,6 +21,7 @@ export class EarlierCopies {
   readonly #startMs: number;
   readonly #maxCopies: number;
   #kept = 0;
+  #usedMs = 0;
   /** Records, for each retry topic and queue, when the newest copy of a message was stored. */
   #queues = new Map<string, Promise<Map<string, number>>>();
 
@@ -36,13 +37,16 @@ export class EarlierCopies {
    * @throws GantryError IO.
    */
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {
-    if (reviveMs > this.#startMs) return false;
+    const nowMs = this.#deps.clock.now();
     const key = message.properties.get(PropertyName.UNIQ_KEY);
-    if (key === undefined || this.#deps.clock.now() > this.#startMs + KEPT_MS) {
-      this.#queues.clear();
-      this.#kept = 0;
+    if (reviveMs > this.#startMs || key === undefined) {
+      if (this.#kept > 0 && nowMs > this.#usedMs + KEPT_MS) {
+        this.#queues.clear();
+        this.#kept = 0;
+      }
       return false;
     }
+    this.#usedMs = nowMs;
     const queue = `${topic} ${queueId}`;
     let copies = this.#queues.get(queue);
     if (copies === undefined) {

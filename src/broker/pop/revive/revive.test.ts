@@ -249,7 +249,7 @@ test('an orderly stop at any moment repeats nothing, whatever the order of the t
   }
 });
 
-test('a power cut before the log is flushed: the saved position is behind what was revived, which comes again', async () => {
+test('a power cut before the log is flushed: the saved position is behind what was revived, which comes again', async (t) => {
   let lost = 0;
   for (let seed = 0; seed < 10; seed++) {
     const w = await tenMessages(new ReviveWorld({}, { flushCommitLogThoroughInterval: 600_000 }, seed));
@@ -257,6 +257,8 @@ test('a power cut before the log is flushed: the saved position is behind what w
     while (w.position()[1] === 0) await w.pass(50, 50);
     // Everything except the copies is on disk.
     w.fs.settle();
+    // The flush that the service asks for is still under way at the power cut.
+    t.mock.method(w.broker.context.store, 'flushLog', () => new Promise(() => {}));
     while ((await w.revivedBodies()).length === 0) await w.pass(50, 50);
     await w.pass(100, 50);
     assert.equal(w.position()[0], -1);

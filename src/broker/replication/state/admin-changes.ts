@@ -27,9 +27,10 @@ export interface AdminChangeDependencies {
 
 /**
  * A request that only `adds` succeeds while replicas are missing, so that a group can be set up before its slaves
- * run. One that changes `progress` also has the kinds watched that depend on the log.
+ * run. So does one that `drains`, since a group that has lost its replicas may be the one to retire. One that changes
+ * `progress` also has the kinds watched that depend on the log.
  */
-type Effect = 'adds' | 'definitions' | 'progress';
+type Effect = 'adds' | 'drains' | 'definitions' | 'progress';
 
 interface Rule {
   readonly effect: Effect;
@@ -43,11 +44,14 @@ const REQUESTS: Readonly<Record<Effect, ReadonlyArray<keyof typeof RequestCode>>
     'UPDATE_AND_CREATE_STATIC_TOPIC',
     'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP',
     'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST',
+    'RESUME_CHECK_HALF_MESSAGE',
   ],
+  drains: ['GANTRY_DRAIN'],
   definitions: [
     'UPDATE_AND_GET_GROUP_FORBIDDEN',
     'SET_MESSAGE_REQUEST_MODE',
     'UPDATE_BROKER_CONFIG',
+    'SWITCH_TIMER_ENGINE',
     'UPDATE_COLD_DATA_FLOW_CTR_CONFIG',
     'REMOVE_COLD_DATA_FLOW_CTR_CONFIG',
     'AUTH_CREATE_USER',
@@ -69,7 +73,7 @@ const REQUESTS: Readonly<Record<Effect, ReadonlyArray<keyof typeof RequestCode>>
 };
 
 /** `mqadmin` sends these to every member. All others are meant for the master. */
-const FOR_EVERY_MEMBER = /^(AUTH_|UPDATE_BROKER_CONFIG|CLEAN_UNUSED_TOPIC)|_COLD_DATA_/;
+const FOR_EVERY_MEMBER = /^(AUTH_|UPDATE_BROKER_CONFIG|SWITCH_TIMER_ENGINE|CLEAN_UNUSED_TOPIC)|_COLD_DATA_/;
 const ON_SLAVE = `this broker is a slave, so its master lacks the change, and ${NOT_REPLICATED}`;
 
 /** `deps` is called only once requests arrive. */
@@ -87,6 +91,11 @@ export function withAdminChanges(server: HandlerRegistry, deps: () => AdminChang
   };
 }
 
+/** Handles an operator's request whose code clients use too. Theirs are too frequent for `withAdminChanges`. */
+export function asAdminChange(deps: AdminChangeDependencies, handler: RequestHandler, request: Request): void {
+  handle(deps, { effect: 'definitions', isForMaster: true }, handler, request);
+}
+
 function handle(
   deps: AdminChangeDependencies,
   { effect, isForMaster }: Rule,
@@ -98,7 +107,9 @@ function handle(
   if (isForMaster && slaveRole === 'elected')
     return request.respond(ResponseCode.SYSTEM_ERROR, 'this broker is not the master of its group now; try again');
   const hadReplicas = deps.hasReplicas();
-  const kinds = registry.copied.filter(({ needsLog }) => !needsLog || effect === 'progress');
+  const kinds = registry.copied.filter(({ name, needsLog }) =>
+    effect === 'drains' ? name === 'drain' : !needsLog || effect === 'progress',
+  );
   const changes = registry.watch(kinds, 'changes');
   let deferred: Responder | undefined;
   const defer = (): Responder => {
@@ -162,6 +173,6 @@ async function commit(
   if (unconfirmed === undefined) return undefined;
   const text = `the change is in force on this broker, but no replica has confirmed it, so ${NOT_REPLICATED} until one has: ${unconfirmed.reason}`;
   logger.warn(text);
-  if (effect === 'adds' && unconfirmed.isShort) return text;
+  if ((effect === 'adds' || effect === 'drains') && unconfirmed.isShort) return text;
   throw new Error(text);
 }

@@ -110,7 +110,7 @@ export class ChangeFeed {
     let hasMore = false;
     for (const kind of registry.kinds.toReversed()) {
       const isWanted = kinds.includes(kind);
-      if (isWanted && kind.entries !== undefined) {
+      if (isWanted && kind.entries !== undefined && !kind.feedsOnlyFields) {
         yield `,"${kind.name}":`;
         if (yield* changes.take(kind, kindChars)) hasMore = true;
       }

@@ -46,6 +46,8 @@ export interface StateKind {
   /** Only super users get it, and the journal encrypts it. */
   readonly isSecret?: true;
   readonly entries?: Entries;
+  /** The change feed sends only its `fields`, and its entries are for the journal alone. */
+  readonly feedsOnlyFields?: true;
   /** Returns fields for every answer, each as JSON text. Statistics are wanted only now and then. */
   fields?(withStatistics: boolean): Record<string, string | undefined>;
   /** Without this, the kind is only in the backup. `peer` is undefined in a replay of the journal. */

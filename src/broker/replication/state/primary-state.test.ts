@@ -5,7 +5,7 @@ import { type TestContext, test } from 'node:test';
 import { readBrokerSettings } from '../../../common/config/index.ts';
 import { systemClock } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
-import { JOURNAL_TOPIC } from '../../../protocol/index.ts';
+import { JOURNAL_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import { type ExtFields, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
 import { putInternal } from '../../internal-put.ts';
@@ -202,6 +202,29 @@ test('what an operator was told is done reaches the next master by the log alone
     assert.ok(!Buffer.from(readWhole(fs, `/store/commitlog/${name}`)!).includes('shop-secret'));
 });
 
+test("a drain, its undoing and an operator's rollback reach the next master by the log alone", async (t) => {
+  for (const isUndone of [false, true]) {
+    const pair = new Pair(t);
+    const [master, slave] = await pair.start();
+    const commitLogOffset = master.internals.store.watermarks.wrote;
+    await pair.send(master, TOPIC, 1, { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'order' });
+    if (isUndone) await pair.must(master, 'GANTRY_DRAIN', { graceMs: HOUR_MS });
+    await pair.current(master, slave);
+    await pair.group.holdState(master, slave);
+
+    const end = { producerGroup: 'P', tranStateTableOffset: 0, commitLogOffset, fromTransactionCheck: true };
+    await pair.must(master, 'END_TRANSACTION', { ...end, commitOrRollback: 12, gantryOperator: true });
+    await pair.must(master, 'GANTRY_DRAIN', isUndone ? { undo: true } : { graceMs: HOUR_MS });
+    assert.equal(slave.internals.drain.isOn, isUndone);
+    await pair.group.until(() => stored(slave, TRANS_OP_HALF_TOPIC) === 1);
+
+    const next = await pair.promote(master, slave);
+    assert.equal(next.internals.drain.isOn, !isUndone);
+    const { remark } = await pair.group.ask(next, RequestCode.END_TRANSACTION, { ...end, commitOrRollback: 8 });
+    assert.equal(remark, 'the transaction is already rolled back by an operator');
+  }
+});
+
 test('a reset outlasts a restart, and a broker without replicas writes no journal', async (t) => {
   const pair = new Pair(t);
   const first = await pair.group.start();
@@ -223,6 +246,9 @@ test('without its replica a master refuses to call a deletion done, and warns of
   const { code, remark } = await pair.group.ask(master, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
   assert.equal(code, ResponseCode.SYSTEM_ERROR);
   assert.match(remark!, /in force on this broker, but no replica has confirmed it/);
+  const drained = await pair.group.ask(master, RequestCode.GANTRY_DRAIN, { graceMs: 0 });
+  assert.equal(drained.code, ResponseCode.SUCCESS);
+  assert.match(drained.remark!, /no replica has confirmed it/);
 });
 
 test("a live setting follows the master, and a machine's setting stays", async (t) => {

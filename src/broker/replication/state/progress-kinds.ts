@@ -31,7 +31,7 @@ export interface ProgressDependencies {
 }
 
 export function progressKinds(deps: ProgressDependencies): StateKind[] {
-  const { drain, offsets, orders, peerClock: clock, pop } = deps;
+  const { offsets, orders, peerClock: clock, pop } = deps;
   const progress = (...table: [string, string, Parameters<typeof tableKind>[3]]): StateKind => ({
     ...tableKind(clock, ...table),
     needsLog: true,
@@ -52,14 +52,25 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
       advance: ({ entries }) =>
         forEachInTurns(clock, Object.keys(entries), (key) => offsets.history.advance(key, readObject(entries, key))),
     },
-    {
-      name: 'drain',
-      title: 'drain',
-      needsLog: true,
-      fields: () => ({ drainClosesAt: drain.isOn ? String(drain.closesAtMs) : undefined }),
-      adopt: ({ fields }) => fields && drain.set(readInteger(fields, 'drainClosesAt')),
-    },
+    drainKind(deps),
   ];
+}
+
+/** The change feed has the mark in a field, which released versions read too. The journal takes only entries. */
+function drainKind({ drain }: ProgressDependencies): StateKind {
+  return {
+    name: 'drain',
+    title: 'drain',
+    needsLog: true,
+    feedsOnlyFields: true,
+    entries: {
+      keys: () => [],
+      entry: () => (drain.isOn ? { drainClosesAt: drain.closesAtMs } : undefined),
+      whenChanged: (listener) => drain.whenSet(() => listener('mark')),
+    },
+    fields: () => ({ drainClosesAt: drain.isOn ? String(drain.closesAtMs) : undefined }),
+    adopt: ({ entries, fields = readObject(entries, 'mark') ?? {} }) => drain.set(readInteger(fields, 'drainClosesAt')),
+  };
 }
 
 function offsetKind({ offsets, peerClock: clock, store }: ProgressDependencies): StateKind {

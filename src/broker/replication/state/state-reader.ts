@@ -120,7 +120,7 @@ export class StateReader {
       if (fields === undefined) break;
       isFirst ||= page === 0;
       for (const kind of this.#kinds.filter((one) => this.isFed(one))) {
-        const entries = kind.entries && required(fields, readObject, kind.name);
+        const entries = kind.feedsOnlyFields ? undefined : kind.entries && required(fields, readObject, kind.name);
         addPart(parts, kind, { ...wholePart(entries, fields), isWhole: page === 0 });
       }
       if (!required(fields, readBoolean, 'hasMore')) return { fields, isFirst };
