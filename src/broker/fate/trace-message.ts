@@ -36,6 +36,7 @@ const NOT_ALL_COPIES = unknown('Not all copies of the message could be looked up
 const READ = ['Sub', 'Get'] as const;
 /** A broker works on at most this many traces at a time. */
 const MAX_RUNNING = 8;
+const MAX_REPEATS = 3;
 
 export function registerTraceMessage(registry: HandlerRegistry, context: Context): void {
   const { access } = context;
@@ -78,13 +79,22 @@ export async function traceOnBroker(
     for (const copies of byMessage.values()) messages.push(await findingOf(context, search, copies, key, allows));
     return messages;
   };
-  const messages = await find();
-  // These states rest on the absence of a visible copy, which may have been stored during the search.
+  let [before, messages] = ['', await find()];
+  for (let left = MAX_REPEATS; left > 0 && mayBeStale(context, messages) && statesOf(messages) !== before; left--)
+    [before, messages] = [statesOf(messages), await find()];
+  return { brokerName, messages, notes: [...search.notes] };
+}
+
+/** Some states rest on the absence of a copy, which may have been stored during the search. Two searches must agree. */
+function mayBeStale({ pop }: Context, messages: readonly MessageFinding[]): boolean {
   const isAbsent = messages.some(({ state }) => state === 'rolled-back' || state === 'unknown');
-  // Likewise, kvStore may have replaced the row of a pop by its retry.
+  // kvStore replaces the row of a pop by its retry.
   const isPassed = messages.some(({ groups }) => groups.some(({ state }) => state === 'passed'));
-  const mayBeStale = isAbsent || (isPassed && context.pop.rows !== undefined);
-  return { brokerName, messages: mayBeStale ? await find() : messages, notes: [...search.notes] };
+  return isAbsent || (isPassed && pop.rows !== undefined);
+}
+
+function statesOf(messages: readonly MessageFinding[]): string {
+  return messages.flatMap(({ state, groups }) => [state, ...groups.map((group) => group.state)]).join();
 }
 
 /** `copies` are those of one message. */
