@@ -81,3 +81,10 @@ test('a master that was stopped in good order is named by doctor', async (t) => 
   await b.stop();
   assert.match(await gantry.run('doctor'), /broker-b was shut down gracefully/);
 });
+
+test('doctor names a setting in which a slave differs from its master', async (t) => {
+  const { group, b, gantry } = await twoMasters(t);
+  const slave = await group.startSlave({ brokerName: 'broker-b', enablePropertyFilter: true });
+  await group.copied(b, slave);
+  assert.match(await gantry.run('doctor', 1), /enablePropertyFilter is "false" on \S+, "true" on \S+\. A failover/);
+});

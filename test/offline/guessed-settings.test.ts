@@ -80,3 +80,18 @@ test("the timer's precision is recognised", async (t) => {
   await assertSound(store);
   assert.notDeepEqual((await checkStore(store.reread({ timerPrecisionMs: 1000 }))).faults, []);
 });
+
+test('a timer with another precision is sound although it has had no message', async (t) => {
+  const disk = new MemoryFileSystem();
+  const broker = await startBroker({
+    disk,
+    clock: new FakeClock(1_769_847_300_600),
+    config: { timerPrecisionMs: 200 },
+  });
+  t.after(() => broker.stop());
+  await broker.advance('2s');
+  await broker.stop();
+  const store = new StoreDirectory(disk, `${MEMORY_DIR}/store`);
+  assert.deepEqual((await checkStore(store)).faults, []);
+  assert.notDeepEqual((await checkStore(store.reread({ timerPrecisionMs: 1000 }))).faults, []);
+});

@@ -60,6 +60,16 @@ for (const [where, store] of Object.entries(STORES)) {
     }
   });
 
+  test(`an operator cannot roll back what was committed before a restart (${where})`, async () => {
+    const w = await new World({}, store).start();
+    const half = await w.half('u');
+    assert.equal((await w.settled(w.end(half, COMMIT, OPERATOR))).code, 0);
+    await restart(w);
+    const { remark } = await w.settled(w.end(half, ROLLBACK, OPERATOR));
+    assert.equal(remark, 'the transaction is already committed');
+    assert.deepEqual(await w.delivered(), ['u']);
+  });
+
   test(`an operator's rollback stands, also after a restart, and the producer is told (${where})`, async () => {
     const w = await new World({}, store).start();
     const half = await w.half('u');

@@ -65,7 +65,10 @@ export class SlowEnds {
         this.#refuse(responder, refusal.code, refusal.remark, end);
         return;
       }
-      const doubtful = end.commit && (this.#isDoubtful(half!) || (end.fromCheck && this.#rowsOf(half!) !== undefined));
+      // An operator must not be told that a rollback is done, if the message was committed before a failover.
+      const doubtful =
+        (end.commit || end.fromOperator) &&
+        (this.#isDoubtful(half!) || (end.fromCheck && this.#rowsOf(half!) !== undefined));
       const isInIndex = doubtful && (await this.#isInIndex(half!));
       await this.#settle(responder, half!, end, isInIndex);
     });

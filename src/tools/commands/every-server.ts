@@ -60,7 +60,7 @@ export async function brokersToChange(cluster: Cluster): Promise<string[]> {
   if (cluster.onlyAddress !== undefined) return addresses;
   const { lost, stopped } = await cluster.routes();
   for (const { address, brokerName } of [...lost, ...stopped]) {
-    const warning = `${address} (${brokerName}) is not running; repeat this with -b ${address} when it is back`;
+    const warning = `${address} (${brokerName}) is not running; repeat this with -b ${address} when it is back, unless it is a Gantry slave, which copies the change`;
     process.stderr.write(`gantry: ${safeText(warning)}\n`);
   }
   return addresses;
