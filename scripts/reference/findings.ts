@@ -42,7 +42,10 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
     'the backup is twice as far behind as `gantryBucketMaxLagMillis` allows, and at least 5 s more; or a request to the bucket has had no answer for longer than that setting, and at least 5 s',
   'election-waits': 'a new, restored or restarted store does not count in elections yet',
   'replica-stopped': 'a replica would have to truncate confirmed messages, and copies nothing',
-  'master-behind-slave': 'a master without elections has lost messages, and copies them back from its slave',
+  'master-behind-slave':
+    'a master without elections has a shorter log than its slave. It copies the rest back if that slave was running at its start',
+  'settings-differ':
+    "the members' files differ in a setting that turns access control or a kind of message on, such as `timerWheelEnable`, or in `messageDelayLevel` or `reviveQueueNum`",
   'disk-cannot-lead': "a replica's disk is full or has failed",
   'failover-may-lose': 'under a controller, `allAckInSyncStateSet` is off (a note)',
   'wrong-route': 'a name server does not list a broker, or lists it in another role',

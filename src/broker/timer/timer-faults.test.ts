@@ -162,18 +162,21 @@ test('deleting a topic forgets its figure; a message with a delay level has no t
   await w.stop();
 });
 
-test('retention keeps a timer message until its delivery is on disk', async () => {
+test('retention keeps a timer message until its delivery is on disk', async (t) => {
   const w = await new TimerWorld(
     {},
     { flushIntervalCommitLog: 100_000, flushCommitLogThoroughInterval: 100_000 },
   ).start();
+  const { timer, store } = w.broker.context;
+  // The flush that the timer asks for is slow.
+  const flush = t.mock.method(store, 'flushLog', () => new Promise(() => {}));
   await w.at(w.clock.now() + 2000, 'm');
   await w.pass(5000);
   assert.deepEqual(await w.bodies(), ['m']);
-  const { timer, store } = w.broker.context;
   const moves = [{ topic: TIMER_TOPIC, queueId: 0, from: 0, to: 1 }];
   const file = { start: 0, end: store.watermarks.wrote, forced: false };
   assert.equal(timer.needed({ ...file, moves }), 1);
+  flush.mock.restore();
   await w.stop();
 });
 

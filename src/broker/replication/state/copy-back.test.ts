@@ -73,8 +73,11 @@ for (const [gantryElectionWaitMillis, waits] of [
     assert.equal(await group.send(first), ResponseCode.SUCCESS);
     await Promise.all([first.stop(), slave.stop()]);
     writeWhole(first.internals.fs, '/store/abort', Buffer.alloc(0));
-    const master = await group.start({}, { ...SYNC, gantryElectionWaitMillis }, first);
-    assert.equal(master.internals.role.isOnline, !waits);
+    const crashed = await group.start({}, { ...SYNC, gantryElectionWaitMillis }, first);
+    assert.equal(crashed.internals.role.isOnline, !waits);
+    await crashed.stop();
+    const master = await group.start({}, { ...SYNC, gantryElectionWaitMillis }, crashed);
+    assert.equal(master.internals.role.isOnline, !waits, 'also after a graceful stop');
     await group.start({ brokerId: 1 }, SLAVE, slave);
     await group.until(() => master.internals.role.isActive);
   });

@@ -70,15 +70,22 @@ export class CopyBack {
     const { config, role, store } = this.#deps;
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
     if (slaves === undefined || (!this.#isBehind && this.#absent(slaves) === 0)) {
-      return this.#ha.beginToLead();
+      return this.#beginToLead();
     }
+    // A graceful stop during the wait must not make the next start forget the crash.
+    if (!store.recovery.clean) this.#deps.state.awaitsSlaves = true;
     this.#ha.beginToBorrow();
     role.awaitRoleFrom('copy-back');
     this.#lead = () =>
       role.become({ brokerRole: this.#brokerRole, brokerId: config.brokerId, by: 'copy-back' }, async () => {
         await this.#ha.endBorrowing();
-        this.#ha.beginToLead();
+        this.#beginToLead();
       });
+  }
+
+  #beginToLead(): void {
+    this.#deps.state.awaitsSlaves = false;
+    this.#ha.beginToLead();
   }
 
   /**
@@ -147,11 +154,12 @@ export class CopyBack {
    * them, until gantryElectionWaitMillis have passed.
    */
   #absent(slaves: readonly Slave[]): number {
-    const { config, store } = this.#deps;
+    const { config, state, store } = this.#deps;
     const { standing } = store.replication;
     const { enableAutoInSyncReplicas, inSyncReplicas } = store.config;
     if (standing.isCopy) return Math.max(0, Math.max(config.totalReplicas, inSyncReplicas) - 1 - slaves.length);
-    const hasCrashed = !store.recovery.clean && standing.origin !== undefined && !standing.isWaitOver;
+    const hasCrashed =
+      (!store.recovery.clean || state.awaitsSlaves) && standing.origin !== undefined && !standing.isWaitOver;
     const needsSlaves = this.#brokerRole === 'SYNC_MASTER' && !enableAutoInSyncReplicas;
     const canFindThem = this.#registration.states().length > 0;
     return hasCrashed && needsSlaves && canFindThem ? Math.max(0, inSyncReplicas - 1 - slaves.length) : 0;

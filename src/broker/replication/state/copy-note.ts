@@ -11,6 +11,8 @@ export interface Noted {
   readonly lacksSnapshot: boolean;
   /** Whether the compaction logs were ever compared with a master's. */
   readonly hasCompacted: boolean;
+  /** Set while a master with a fixed role has crashed, and has not compared its log with its slaves' since. */
+  readonly awaitsSlaves?: true | undefined;
   /** Members have the same id once they have compared their users. */
   readonly usersId: string | undefined;
   readonly disputedUsers: readonly string[];
@@ -48,6 +50,7 @@ export class CopyNote extends ConfigManager {
       journal: readInteger(json, 'journal') ?? 0,
       lacksSnapshot: readBoolean(json, 'lacksSnapshot') ?? false,
       hasCompacted: readBoolean(json, 'hasCompacted') ?? false,
+      awaitsSlaves: readBoolean(json, 'awaitsSlaves') || undefined,
       usersId: readText(json, 'usersId'),
       disputedUsers: (readList(json, 'disputedUsers') ?? []).map(String),
     };

@@ -51,6 +51,17 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     return this.#deps.note.noted.lacksSnapshot;
   }
 
+  /** See `Noted.awaitsSlaves`. A failure to save a change is logged. */
+  get awaitsSlaves(): boolean {
+    return this.#deps.note.noted.awaitsSlaves === true;
+  }
+
+  set awaitsSlaves(awaitsSlaves: boolean) {
+    if (awaitsSlaves === this.awaitsSlaves) return;
+    this.#deps.note.change({ awaitsSlaves: awaitsSlaves || undefined });
+    this.#deps.note.persistIfChanged();
+  }
+
   get kinds(): StateKind[] {
     return this.registry.copied;
   }
