@@ -9,7 +9,11 @@ export function replicationState({ config, role, store, watch }: ReplicationSour
   if (role.isSlave) {
     const address = role.masterAddr ?? info?.haClientRuntimeInfo.masterAddr;
     const master = { address, connected: address !== undefined && role.isFollowing(), error: info?.gantryProblem };
-    return { ...state, replicas: [], needed: 0, master, hasSnapshot: !store.replication.standing.lacksSnapshot };
+    const { lacksSnapshot, origin, trust } = store.replication.standing;
+    // A new DLedger member may be on probation for a moment longer. If the leader is lost then, nobody is elected.
+    const isOnProbation = store.config.enableDLegerCommitLog && origin === undefined && trust === 'waiting';
+    const hasSnapshot = !lacksSnapshot && !(isOnProbation && master.connected);
+    return { ...state, replicas: [], needed: 0, master, hasSnapshot };
   }
   const ledger = watch.server?.ledgerInfo();
   if (ledger !== undefined) return { ...state, ...ledger, master: undefined };

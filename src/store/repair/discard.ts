@@ -29,6 +29,7 @@ import type { Mender } from './mender.ts';
 
 /** Each place costs a search in every queue, so the operator is asked about this many at a time. */
 const MAX_PLACES = 20;
+const LOOK_BACK_BYTES = 65_536;
 /** Bytes that held no known message become a rolled-back record, which belongs to no queue. */
 const NO_MESSAGE = { topic: '-', queueId: 0, queueOffset: 0, sysFlag: SysFlag.TRANSACTION_ROLLBACK };
 
@@ -109,8 +110,8 @@ export class DamageDiscard {
     const units = await this.#unitsIn(start, Math.min(stop, end + headBytes), headBytes);
     const nextFrame = async (from: number): Promise<number> =>
       Math.min(await check.nextFrame(file, from, stop), ...[...units.keys()].filter((at) => at >= from));
-    let storeTimestamp = 0;
     let at = kind === 'records' || start === file.base ? start : Math.min(await nextFrame(start), ...units.keys());
+    let storeTimestamp = await this.#timeBefore(file, at);
     while (at < Math.min(end, stop) && log.files.includes(file) && !isFiller(file, at)) {
       const [unit, frame] = [units.get(at), frameAt(file, at, Verify.BODY_CRC)];
       if (frame !== undefined && (unit === undefined || isNamedBy(unit, frame))) {
@@ -138,6 +139,24 @@ export class DamageDiscard {
         lost: next === file.end ? undefined : (name ?? `whatever lay from ${at} to ${next}`),
       });
       at = next;
+    }
+  }
+
+  /**
+   * Returns the store time of the file's last intact record before `at`, or 0. Every member writes its own placeholder,
+   * and all must write the same bytes, whichever check has found the damage there.
+   */
+  async #timeBefore(file: SegmentFile, at: number): Promise<number> {
+    const { check } = this.#deps;
+    for (let back = LOOK_BACK_BYTES; ; back *= 4) {
+      const from = Math.max(file.base, at - back);
+      let time = 0;
+      for (let next = await check.nextFrame(file, from, at); next < at; ) {
+        const frame = frameAt(file, next, Verify.BODY_CRC);
+        time = frame?.record.storeTimestamp ?? time;
+        next = frame === undefined ? await check.nextFrame(file, next + 1, at) : next + frame.bytes.length;
+      }
+      if (time > 0 || from === file.base) return time;
     }
   }
 

@@ -247,6 +247,9 @@ export class Fates implements Feature {
     assert.ok(messages.length <= 1, `the trace of ${name} has ${messages.length} messages`);
     const [fate] = messages;
     world.trace?.(`trace ${name}: ${JSON.stringify([fate?.text, ...(fate?.groups.map(({ text }) => text) ?? [])])}`);
+    // The master may have changed since the last audit.
+    if (!parcel.mayBeFiltered && fate?.groups.some(({ state }) => state === 'filtered'))
+      this.state.hasUnknown ||= !(await this.#areAllKnown());
     this.#excuse(this.state.filters);
     checkFate(name, parcel, fate, world.time.now, mayHaveExpired(world, parcel.sentAt));
     for (const { state } of fate === undefined ? [] : [fate, ...fate.groups]) world.count(`traces: ${state}`);

@@ -10,6 +10,7 @@ import { decodeMessages } from '../../../message/index.ts';
 import { RemotingClient, RemotingServer, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { flip, flipMany, logBytes } from '../../../store/repair/rot.test.support.ts';
 import type { Broker } from '../../broker.ts';
+import { replicationState } from '../../snapshot/replication.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
 import { Group, stored } from '../role/group.test.support.ts';
 import { replicaSource } from './replica-source.ts';
@@ -255,7 +256,7 @@ for (const [name, setUp] of [
       logBytes(fs, store.figures.logFolder, store.watermarks.wrote);
     await group.until(() => all.every((broker) => logOf(broker).equals(logOf(master))));
     await inSync(master, 3);
-    await group.until(() => all.every(({ internals }) => !internals.store.replication.standing.lacksSnapshot));
+    await group.until(() => all.every(({ internals }) => replicationState(internals).hasSnapshot));
     await master.stop();
     const others = all.filter((broker) => broker !== master);
     await send(others);
