@@ -19,7 +19,7 @@ import {
 import { isLightQueue } from '../../protocol/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { CQ_UNIT_BYTES, FILLER_SIZE, type QueueKinds, unitOffset, unitSize } from '../consume-queue/index.ts';
-import { placeholderBytes } from '../scan/placeholder-bytes.ts';
+import { isPlaceholder, placeholderBytes } from '../scan/placeholder-bytes.ts';
 import { bytesAt, frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -116,6 +116,9 @@ export class DamageDiscard {
       const [unit, frame] = [units.get(at), frameAt(file, at, Verify.BODY_CRC)];
       if (frame !== undefined && (unit === undefined || isNamedBy(unit, frame))) {
         storeTimestamp = frame.record.storeTimestamp;
+        // A repair may have taken the placeholder from a member that discarded first. The number must stay the same.
+        if (isPlaceholder(frame.bytes, frame.record))
+          replacements.set(at, { bytes: frame.bytes.slice(), lost: lostName(unit, at, at + frame.bytes.length) });
         at += frame.bytes.length;
         continue;
       }
@@ -133,11 +136,7 @@ export class DamageDiscard {
         );
         if (headBytes > 0) this.#writeEntryHead(file, at, bytes);
       }
-      const name = unit && `${unit.topic} queue ${unit.queueId} offset ${unit.queueOffset}`;
-      replacements.set(at, {
-        bytes,
-        lost: next === file.end ? undefined : (name ?? `whatever lay from ${at} to ${next}`),
-      });
+      replacements.set(at, { bytes, lost: next === file.end ? undefined : lostName(unit, at, next) });
       at = next;
     }
   }
@@ -196,6 +195,11 @@ export class DamageDiscard {
     }
     return units;
   }
+}
+
+function lostName(unit: Unit | undefined, start: number, end: number): string {
+  if (unit === undefined) return `whatever lay from ${start} to ${end}`;
+  return `${unit.topic} queue ${unit.queueId} offset ${unit.queueOffset}`;
 }
 
 function isNamedBy(unit: Unit, { bytes, record }: NonNullable<ReturnType<typeof frameAt>>): boolean {

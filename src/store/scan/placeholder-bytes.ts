@@ -5,6 +5,7 @@ import {
   MAGIC_BLANK,
   propertiesBytes,
   RecordSource,
+  type RecordView,
   recordBytes,
   recordVersion,
   writeRecord,
@@ -38,6 +39,11 @@ export interface Lost {
   queueId: number;
   queueOffset: number;
   sysFlag: number;
+}
+
+/** Only a placeholder has no store host. A short one lacks the mark. */
+export function isPlaceholder(bytes: Uint8Array, { storeHostEnd, storeHostStart }: RecordView): boolean {
+  return Buffer.compare(bytes.subarray(storeHostStart, storeHostEnd), NO_HOST) === 0;
 }
 
 /** Returns the size of the smallest record that can replace a message, with or without the mark. */
