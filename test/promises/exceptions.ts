@@ -17,6 +17,12 @@ const WRONG_RESULTS: readonly Exception[] = [
     ids: ['exit code of "config set flushDiskType SYNC_FLUSH"'],
     reason: 'The value is only saved for the next start, so the exit code 0 was wrong. --next-start asks for it.',
   },
+  {
+    releases: ['2dfedd74'],
+    ids: ['store queue latest.first', 'store messages of latest'],
+    reason:
+      'The minimum offset of a compacted queue left out the messages that only its compaction log had, so a reset skipped them.',
+  },
 ];
 
 const OPEN_SETS: readonly Exception[] = [

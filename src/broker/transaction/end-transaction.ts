@@ -20,7 +20,6 @@ import { TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { isStored, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { asAdminChange } from '../replication/state/admin-changes.ts';
 import { ConnectionAnswersPool } from '../requests/connection-answers.ts';
 import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { TurnAnswers } from '../requests/turn-answers.ts';
@@ -118,7 +117,7 @@ export class EndTransactionProcessor {
       fromCheck,
       fromOperator: header.bool('gantryOperator', false),
     };
-    if (end.fromOperator) asAdminChange(this.#context.state, (held) => this.#slow.end(held, end), request);
+    if (end.fromOperator) this.#context.state.asAdminChange((held) => this.#slow.end(held, end), request);
     else this.#slow.end(request, end);
   }
 

@@ -4,11 +4,11 @@
 import type { TableSource } from '../../../bucket/index.ts';
 import { errorText, GantryError, toJsonBytes } from '../../../common/index.ts';
 import type { Invoke } from '../../../remoting/index.ts';
-import { MASTER_ID, type Request, RequestCode } from '../../../remoting/index.ts';
+import { MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../remoting/index.ts';
 import { isConfirmedByOthers } from '../../../store/index.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import type { AdminChangeDependencies } from './admin-changes.ts';
+import { type AdminChangeDependencies, asAdminChange } from './admin-changes.ts';
 import { ChangeFeed } from './change-feed.ts';
 import { Journal, type JournalDependencies } from './journal.ts';
 import type { StateKind } from './kind.ts';
@@ -92,6 +92,10 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     const { config, store } = this.#deps;
     // A slave with the master's id is a master that copies its log back.
     return isConfirmedByOthers(store.config) || config.brokerId === MASTER_ID ? 'elected' : 'fixed';
+  }
+
+  asAdminChange(handler: RequestHandler, request: Request): void {
+    asAdminChange(this, handler, request);
   }
 
   hasReplicas(): boolean {
