@@ -429,8 +429,9 @@ export class MessageStore {
 
   /** Returns the store time of the message at a queue offset, or -1 if there is none. */
   messageStoreTimestamp(topic: string, queueId: number, offset: number): Promise<number> {
-    const compacted = offset < this.minOffsetInLog(topic, queueId) ? this.#compactedPart(topic, queueId) : undefined;
-    if (compacted === undefined) return this.#readers.storeTimestamp(topic, queueId, offset);
+    const compacted = this.#compactedPart(topic, queueId);
+    if (compacted === undefined || offset >= this.minOffsetInLog(topic, queueId))
+      return this.#readers.storeTimestamp(topic, queueId, offset);
     return compacted.reads.firstWith('queueOffset', offset).then((unit) => unit?.storeTimestamp ?? -1);
   }
 

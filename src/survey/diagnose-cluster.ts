@@ -80,7 +80,7 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       figures: { address: slave, bytes: surplusBytes },
       text: `The slave ${slave} has ${bytesText(surplusBytes)} more log than this master, and may have the only copy of those messages.`,
       advice:
-        "Keep the slave's store. If this master was started on an empty or restored store, stop it, empty its store, and start it while that slave runs: it then copies the log back.",
+        "Keep the slave's store. If this master was started on an empty or restored store, stop it, export what it has stored since, and start it on an empty store while that slave runs: it then copies the log back.",
     };
   }
   if (member.missingOldBytes !== undefined) {
