@@ -237,7 +237,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       peerClock,
       consumers,
       locks,
-      noteFilters: (...names) => noteFilters({ consumers, offsets }, ...names),
+      noteFilters: (...names) => noteFilters({ config, consumers, offsets }, ...names),
     }),
     beginnings: new Beginnings({ config, clock, logger, store, reach, topics, mappings, consumers, offsets }),
     unordered: new UnorderedReaders({ clock: peerClock, logger, consumers, locks }),

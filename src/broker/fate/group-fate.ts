@@ -11,7 +11,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { memberFilter, passes } from '../filter/member-filters.ts';
 import { bindTopicOf } from '../lite/lite-metadata.ts';
 import { broadcastGroup } from '../offset/consumer-offset-manager.ts';
-import { type HistoryStep, MAX_STEPS, placeOf } from '../offset/group-history.ts';
+import { type HistoryStep, MAX_STEPS, placeOf, type Subscription } from '../offset/group-history.ts';
 import { lastPull } from '../offset/group-positions.ts';
 import type { Copy } from './copies.ts';
 import { findOpenPop, type PopContext } from './open-pop.ts';
@@ -112,14 +112,14 @@ function skipOf(
   const live = consumers.subscription(group, normalTopicOf(topic, group))?.data;
   const filters: HistoryStep['filters'] = step?.filters.length ? step.filters : live ? [live] : [];
   const bytes = Buffer.from(propertiesText(copy.properties));
-  const rejecting = filters.filter(
-    ({ subString, expressionType }) =>
-      !passes(memberFilter(buildSubscription(topic, subString, expressionType)), bytes, 0, bytes.length),
-  );
-  if (rejecting.length === 0) return undefined;
-  if (rejecting.length === filters.length)
-    return { state: 'filtered', filter: rejecting.map(({ subString }) => subString).join('; ') };
-  if (isUnread || !step?.isUnprotected) return undefined;
+  const rejects = ({ subString, expressionType }: Subscription): boolean =>
+    !passes(memberFilter(buildSubscription(topic, subString, expressionType)), bytes, 0, bytes.length);
+  if (filters.length > 0 && filters.every(rejects))
+    return { state: 'filtered', filter: filters.map(({ subString }) => subString).join('; ') };
+  if (isUnread || step === undefined) return undefined;
+  if (step.isApproximate && copy.storeTimestamp <= step.atMs && steps[steps.indexOf(step) - 1]?.filters.every(rejects))
+    return unknown('An earlier filter rejected the message, and a member may have read it from a slave then.');
+  if (!step.isUnprotected || !filters.some(rejects)) return undefined;
   return unknown(
     'Only some members wanted the message, and it did not wait for them (gantrySubscriptionGracePeriodMs).',
   );

@@ -26,6 +26,8 @@ export interface HistoryStep {
   readonly filters: readonly Subscription[];
   /** Whether a message that only some members want could be skipped, because their grace period was over. */
   readonly isUnprotected?: boolean | undefined;
+  /** Whether a member may have read beyond `offsets` with the earlier filters, from a slave. */
+  readonly isApproximate?: boolean | undefined;
 }
 
 export interface TopicHistory {
@@ -59,22 +61,27 @@ export class GroupHistory extends EntryTable {
     key: string,
     filters: Subscription[],
     isUnprotected: boolean,
-    offsets: () => QueueOffsets | undefined,
+    position: () => { offsets: QueueOffsets; isSeen: boolean } | undefined,
   ): void {
     const last = this.of(key).steps.at(-1);
     const textOf = (list: readonly Subscription[] = []): string => `${list.map(({ subString }) => subString).sort()}`;
     if (textOf(last?.filters) === textOf(filters) && (last?.isUnprotected ?? false) === isUnprotected) return;
     // The first filter that is known is assumed for all earlier messages too.
-    const step = {
+    const { offsets, isSeen } = (last && position()) ?? { offsets: last?.offsets ?? {}, isSeen: true };
+    // A member that has left has committed its position, so only one that stays can be further than this broker knows.
+    const stays = last?.filters.some((old) => filters.some(({ subString }) => subString === old.subString));
+    this.#add(key, {
       atMs: this.deps.clock.now(),
-      offsets: last === undefined ? {} : (offsets() ?? last.offsets),
+      offsets,
       filters,
-    };
-    this.#add(key, isUnprotected ? { ...step, isUnprotected } : step);
+      ...(isUnprotected && { isUnprotected }),
+      ...(stays && !isSeen && { isApproximate: true }),
+    });
   }
 
   reset(key: string, from: QueueOffsets, offsets: QueueOffsets): void {
-    this.#add(key, { filters: [], ...this.of(key).steps.at(-1), atMs: this.deps.clock.now(), from, offsets });
+    const { isApproximate: _, ...last } = this.of(key).steps.at(-1) ?? { filters: [], isApproximate: false };
+    this.#add(key, { ...last, atMs: this.deps.clock.now(), from, offsets });
   }
 
   began(key: string, queueId: number, offset: number): void {

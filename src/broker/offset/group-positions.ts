@@ -47,7 +47,7 @@ export function noteReset(
 }
 
 export function noteFilters(
-  deps: Dependencies,
+  deps: Dependencies & { readonly config: { readonly slaveReadEnable: boolean } },
   group: string,
   topic: string,
   { isLate, left }: FilterChange = {},
@@ -68,6 +68,7 @@ export function noteFilters(
       for (const id of [...(committed?.keys() ?? []), ...(pulled?.keys() ?? [])])
         positions[placeOf(group, name, id)[1]] = positionOf(deps, group, name, id);
     }
-    return positions;
+    const mayUseSlaves = deps.config.slaveReadEnable && offsets.find(group, topic)?.pullers !== undefined;
+    return { offsets: positions, isSeen: !mayUseSlaves };
   });
 }

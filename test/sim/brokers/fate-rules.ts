@@ -116,5 +116,7 @@ function courierStates(parcel: Parcel, now: number): Array<GroupFate['state']> {
 
 function sorterStates(parcel: Parcel): Array<GroupFate['state']> {
   const states: Array<GroupFate['state']> = ['waiting', 'in-flight', ...skipsOf(parcel)];
+  // The master does not see a pull from a slave, and so can't tell whether it came before a change of the filters.
+  if (parcel.mayBeFiltered) states.push('unknown');
   return parcel.isSorted ? [...states, parcel.isBroken ? 'dead-letter' : 'passed'] : states;
 }
