@@ -5,6 +5,7 @@
 // the broker's own check has saved. A broker writes end records in batches, so a transaction that ended a few seconds
 // ago may still be listed.
 
+import type { AdminRequests } from '../client/index.ts';
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../message/index.ts';
 import {
   ROCKSDB_TRANS_HALF_TOPIC,
@@ -64,18 +65,7 @@ async function act(
       topic: message.properties.get(PropertyName.REAL_TOPIC),
       msgId: message.offsetMessageId,
     });
-  } else {
-    await cluster.ask(broker, 'END_TRANSACTION', {
-      producerGroup: message.properties.get(PropertyName.PGROUP),
-      tranStateTableOffset: message.queueOffset,
-      commitLogOffset: message.physicalOffset,
-      commitOrRollback: action === 'commit' ? SysFlag.TRANSACTION_COMMIT : SysFlag.TRANSACTION_ROLLBACK,
-      fromTransactionCheck: true,
-      gantryOperator: true,
-      msgId: message.messageId,
-      transactionId: message.messageId,
-    });
-  }
+  } else await new BrokerTransactions(cluster, broker).end(message, action === 'commit');
   if (cluster.options.json) printJson({ action, id, broker, done: true });
   else print(safeText(`${action}: ${id} on ${broker}`));
 }
@@ -104,14 +94,27 @@ function printFound({ broker, message, parked }: Found, json: boolean): void {
   print([...cells, ...(parked ? ['parked'] : [])].map((cell) => safeText(String(cell))).join('\t'));
 }
 
-/** Reads the transactions of one broker. */
-class BrokerTransactions {
-  readonly #cluster: Cluster;
+/** Reads and ends the transactions of one broker. */
+export class BrokerTransactions {
+  readonly #cluster: Pick<AdminRequests, 'ask' | 'pull'>;
   readonly #broker: string;
 
-  constructor(cluster: Cluster, broker: string) {
+  constructor(cluster: Pick<AdminRequests, 'ask' | 'pull'>, broker: string) {
     this.#cluster = cluster;
     this.#broker = broker;
+  }
+
+  async end(half: StoredMessage, commit: boolean): Promise<void> {
+    await this.#cluster.ask(this.#broker, 'END_TRANSACTION', {
+      producerGroup: half.properties.get(PropertyName.PGROUP),
+      tranStateTableOffset: half.queueOffset,
+      commitLogOffset: half.physicalOffset,
+      commitOrRollback: commit ? SysFlag.TRANSACTION_COMMIT : SysFlag.TRANSACTION_ROLLBACK,
+      fromTransactionCheck: true,
+      gantryOperator: true,
+      msgId: half.messageId,
+      transactionId: half.messageId,
+    });
   }
 
   /**

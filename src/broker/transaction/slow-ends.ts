@@ -158,11 +158,16 @@ export class SlowEnds {
     const mayEndAgain = hasEnded || outcome.by !== 'producer' || this.#isDoubtful(half) || this.#isChecked(half);
     if (mayEndAgain) outcomes.set(half, outcome);
     if (end.commit) return this.#commit(responder, half, origin, end, hasEnded, first);
-    if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
+    this.#endNow(half, origin, end.fromOperator);
     this.#context.stats.events?.rolledBack(origin.topic);
-    // The record of the end then precedes that of the journal, so the next master does not list the transaction as open.
-    if (end.fromOperator) transactions.ops.flush();
     responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
+  }
+
+  #endNow(half: StoredMessage, origin: HalfOrigin, fromOperator: boolean): void {
+    const { transactions } = this.#context;
+    if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
+    // The record of the end then precedes that of the journal, so the next master does not list the transaction as open.
+    if (fromOperator) transactions.ops.flush();
   }
 
   #isChecked(half: StoredMessage): boolean {
@@ -199,9 +204,16 @@ export class SlowEnds {
     if (result.status !== PutMessageStatus.PUT_OK) return;
     stats.stored(traffic.puts.of(origin.topic), result);
     stats.events?.committed(origin.topic, half.bornTimestamp);
-    const end = result.wroteOffset + result.wroteBytes;
-    if (!hasEnded && !this.#endInRows(half, origin))
-      transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, end);
+    if (hasEnded) return;
+    // A truncation that removes the message removes the record of its end too, since that follows it in the log.
+    if (fromOperator) this.#endNow(half, origin, true);
+    else if (!this.#endInRows(half, origin))
+      transactions.pending.addAlone(
+        half.queueId,
+        half.queueOffset,
+        origin.topic,
+        result.wroteOffset + result.wroteBytes,
+      );
   }
 
   /** Returns false if the transaction is not kept in RocksDB. */

@@ -302,7 +302,7 @@ function isKnownUnstored(error: unknown): boolean {
 
 function whyNoQueue(route: TopicRoute | undefined): string {
   if (route === undefined) {
-    return 'no broker has the topic, and none creates topics on demand (autoCreateTopicEnable); create it first';
+    return 'no broker has the topic, and none creates topics on demand (autoCreateTopicEnable); create it first. If it exists, its brokers are not registered with the name server now';
   }
   const without = route.brokerDatas.filter(({ brokerAddrs }) => brokerAddrs[MASTER_ID] === undefined);
   if (without.length === 0) return 'the topic exists, but no broker of it is a writable master now';

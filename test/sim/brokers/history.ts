@@ -3,6 +3,7 @@
 // healthy again. Then the master is compared with the model, which is one broker that never fails.
 
 import assert from 'node:assert/strict';
+import type { DrainState } from '../../../src/broker/index.ts';
 import { restoreStore } from '../../../src/bucket/index.ts';
 import { errorText, type Random, SeededRandom } from '../../../src/common/index.ts';
 import { readWhole } from '../../../src/io/index.ts';
@@ -106,6 +107,7 @@ class History {
       ['a disk is lost', () => this.#faults.loseDisk()],
       ['all disks are replaced, one by one', () => this.#replaceDisks()],
       ['another member leads', () => this.#letAnotherLead()],
+      ['a drain begins and is undone', () => this.#drain()],
     ];
     if (hasBucket) chapters.push(['the group is restored from the bucket', () => this.#restoreGroup(), false]);
     if (mode === 'controller' && controllers === 1)
@@ -241,6 +243,23 @@ class History {
     master.start();
     await this.#healthy();
     await operator.insist(`a handover to ${heir.name}`, (address) => operator.leadAt(heir, address));
+  }
+
+  /** The master crashes in the instant in which each of the two commands is done. */
+  async #drain(): Promise<void> {
+    const operator = this.#operator;
+    for (const undo of [false, true]) {
+      await operator.ask('GANTRY_DRAIN', { undo, graceMs: HOUR_MS });
+      const master = await operator.master();
+      this.#faults.crash(master);
+      await this.#time.sleep(this.#random.int(4000));
+      master.start();
+      await this.#healthy();
+      const state = await operator.insist('a look at the drain', (at) =>
+        operator.requests.json<DrainState>(at, 'GANTRY_GET_DRAIN'),
+      );
+      assert.equal(state?.isDraining, !undo, `a failover has undone the ${undo ? 'end' : 'beginning'} of a drain`);
+    }
   }
 
   /** All machines of the group are lost. One store is restored, to the newest state or to an earlier time. */

@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict';
 import { type LocalTransactionState, PushConsumer, type ReceivedMessage } from '../../../../src/client/index.ts';
+import { BrokerTransactions } from '../../../../src/tools/transactions.ts';
 import { attempt } from '../operator.ts';
 import { HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
 import { createGroup, createTopic, type Feature, nameIn, pick, queueOf, type World } from './feature.ts';
@@ -28,6 +29,8 @@ interface Waiting {
   fate: 'wanted' | 'unwanted' | 'unsure';
   /** The outcome of a transaction. */
   outcome?: LocalTransactionState;
+  /** Whether an operator was told that the transaction has ended. */
+  isEnded?: boolean;
   recallHandle?: string | undefined;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
@@ -74,7 +77,7 @@ export class Deliveries implements Feature {
 
   step(): Promise<void> {
     const steps = [this.#sendTimed, this.#sendTimed, this.#sendDelayed, this.#transact, this.#transact, this.#recall];
-    return pick(this.#world.random, steps).call(this);
+    return pick(this.#world.random, [...steps, this.#endAsOperator]).call(this);
   }
 
   /** Answers the broker's question about an open transaction. */
@@ -84,7 +87,15 @@ export class Deliveries implements Feature {
     return this.#world.time.now < dueAt ? 'UNKNOW' : outcome;
   }
 
-  async audit(): Promise<void> {}
+  async audit(): Promise<void> {
+    const { operator } = this.#world;
+    if (![...this.state.waiting.values()].some(({ isEnded }) => isEnded)) return;
+    const open = await operator.insist('listing transactions', (at) =>
+      new BrokerTransactions(operator.requests, at).open(),
+    );
+    for (const name of open.map(({ message }) => nameIn(message.body)))
+      assert.ok(!this.state.waiting.get(name)?.isEnded, `${name} is listed as open, although an operator has ended it`);
+  }
 
   settled(): void {
     const { elapsed, now } = this.#world.time;
@@ -174,5 +185,28 @@ export class Deliveries implements Feature {
     };
     await attempt(application.producer.sendInTransaction({ topic: TOPIC, body }, execute, { queue: queueOf(TOPIC) }));
     if (waiting.outcome === 'UNKNOW') waiting.outcome = 'ROLLBACK_MESSAGE';
+  }
+
+  /** Once the operator is told that the end is done, the producer answers checks with the opposite, which must not count. */
+  async #endAsOperator(): Promise<void> {
+    const { application, operator, random, time, trace } = this.#world;
+    const [body, waiting] = this.#note('undecided', 0);
+    waiting.outcome = 'UNKNOW';
+    const [message, queue] = [{ topic: TOPIC, body }, queueOf(TOPIC)];
+    const sent = await attempt(application.producer.sendInTransaction(message, async () => 'UNKNOW', { queue }));
+    // A longer pause lets checks store further copies of the half message.
+    await time.sleep(this.#world.isCalm ? 20 : random.int(2500));
+    const commit = sent?.status === 'SEND_OK' && random.int(2) === 0;
+    const end = async (master: string): Promise<boolean> => {
+      const transactions = new BrokerTransactions(operator.requests, master);
+      const found = (await transactions.open()).findLast((one) => nameIn(one.message.body) === body);
+      if (found !== undefined) await transactions.end(found.message, commit);
+      return found !== undefined;
+    };
+    const isEnded = (await attempt(operator.atMaster(end))) === true;
+    trace?.(`the operator ${commit ? 'commits' : 'rolls back'} ${body}: ${isEnded}`);
+    if (isEnded) this.#world.count('transactions that an operator has ended');
+    const outcome = commit === isEnded ? 'ROLLBACK_MESSAGE' : 'COMMIT_MESSAGE';
+    Object.assign(waiting, { isEnded, fate: commit ? 'wanted' : 'unwanted', mayRepeat: !isEnded, outcome });
   }
 }

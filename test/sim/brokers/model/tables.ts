@@ -16,6 +16,7 @@ interface Entry {
 }
 
 const NONE = 'none';
+const READERS = { group: 'readers', topic: 'notes' };
 const SHOP = { accessKey: 'shop', secretKey: 'shop-password' };
 
 function entriesOf(world: World): Entry[] {
@@ -64,6 +65,13 @@ function entriesOf(world: World): Entry[] {
           ? change('REMOVE_COLD_DATA_FLOW_CTR_CONFIG', 'readers')
           : change('UPDATE_COLD_DATA_FLOW_CTR_CONFIG', `readers=${value}\n`),
       read: () => field('GET_COLD_DATA_FLOW_CTR_INFO', 'configTable', 'readers'),
+    },
+    {
+      name: 'the permission of a group to read a topic',
+      values: ['true', 'false'],
+      write: (readable) => operator.ask('UPDATE_AND_GET_GROUP_FORBIDDEN', { ...READERS, readable }),
+      read: async () =>
+        !(await field('GET_ALL_SUBSCRIPTIONGROUP_CONFIG', 'forbiddenTable', READERS.group, READERS.topic)),
     },
     ...(setUp.hasUsers ? [userOf(world)] : []),
   ];
