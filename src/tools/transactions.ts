@@ -129,7 +129,9 @@ export class BrokerTransactions {
       }
     }
     const halves = await this.#all(TRANS_HALF_TOPIC, await this.#position(TRANS_HALF_TOPIC));
-    return halves
+    // A failover may have lost the record which says that an earlier copy was replaced.
+    const newest = new Map(halves.map((half) => [`${half.messageId} ${half.bornTimestamp}`, half]));
+    return [...newest.values()]
       .filter(({ queueOffset }) => !ended.has(queueOffset))
       .filter(({ properties }) => !ended.has(Number(properties.get(PropertyName.TRAN_PREPARED_QUEUE_OFFSET) ?? -1)))
       .concat(await this.#openInRows())

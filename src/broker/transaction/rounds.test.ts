@@ -224,7 +224,7 @@ test('a check counts only when somebody was asked', async () => {
   await w.answer(0, ROLLBACK);
   await w.pass(120_000, 10_000);
   assert.deepEqual(await w.delivered(), []);
-  assert.deepEqual(w.positions, [2, 1]);
+  assert.deepEqual(w.positions, [2, 2], 'one record says that the first copy was replaced, and one ends the second');
   assert.equal(w.broker.context.transactions.open, false);
 });
 

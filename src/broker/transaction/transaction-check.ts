@@ -31,6 +31,7 @@ import { checkBody } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
 import type { HalfQueue } from './half-queue.ts';
 import { type OpBatches, type OpDependencies, offsetsIn, REMOVE_TAG } from './op-batches.ts';
+import type { Outcomes } from './outcomes.ts';
 import type { TransactionMetrics } from './transaction-metrics.ts';
 
 const RUN_MESSAGES = 32;
@@ -47,6 +48,7 @@ export interface CheckDependencies extends OpDependencies {
   readonly producers: ProducerManager;
   readonly metrics: TransactionMetrics;
   readonly ops: OpBatches;
+  readonly outcomes: Outcomes;
   /** Creates TRANS_CHECK_MAX_TIME_TOPIC. Returns false if it could not be saved. */
   readonly createParkTopic: () => boolean;
   readonly stopped: () => boolean;
@@ -214,6 +216,12 @@ export class TransactionCheck {
   #decide(queue: HalfQueue, half: StoredMessage, away: boolean): boolean {
     if (this.#endedBefore(queue, half)) return true;
     const offset = half.queueOffset;
+    // Another copy has ended. A failover has lost the record which says that this one was replaced.
+    if (this.#deps.outcomes.of(half) !== undefined) {
+      queue.forget(offset);
+      this.#deps.ops.add(queue.queueId, offset);
+      return true;
+    }
     const verdict = this.verdictOn(half, checkTimesOf(half));
     if (verdict.action === 'wait') return false;
     if (verdict.action === 'park') this.#giveUp(queue, half, verdict.why);

@@ -103,6 +103,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       producers,
       metrics: this.metrics,
       ops: this.ops,
+      outcomes: this.outcomes,
       createParkTopic: () => {
         topics.createInSendBack(TRANS_CHECK_MAX_TIME_TOPIC, 1, Perm.READ | Perm.WRITE, false, 0);
         // This happens only once for each store.
@@ -273,6 +274,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.ops.flush();
     await this.#dispatched();
     for (const queue of this.#queues.values()) await this.#check.round(queue);
+    // A master that got a new copy of a half message without this record would check the transaction twice.
+    this.ops.flush();
     this.#save();
     if (this.rows?.hasWork !== true) return;
     await this.rows.round(() => !this.#running);

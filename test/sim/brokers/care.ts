@@ -17,12 +17,21 @@ const GIVE_UP_MS = 75_000;
 
 interface Step {
   readonly name: string;
-  /** What the advice of a finding must say. */
+  /** What a finding must say. */
   readonly advice: RegExp;
   take(broker: Machine, operator: Operator, said: RegExpExecArray): Promise<unknown>;
 }
 
 const STEPS: readonly Step[] = [
+  {
+    name: 'empty the store of a slave',
+    advice: /the master has removed that part; stop this slave, empty its store/,
+    take: async (broker) => {
+      await broker.stop();
+      broker.replaceDisk();
+      broker.start();
+    },
+  },
   {
     name: 'start a broker again',
     advice: /[sS]tart (this|the) broker again|[rR]estart (this|the) broker/,
@@ -56,7 +65,8 @@ export async function untilHealthy(model: Care): Promise<void> {
     assert.ok(time.elapsed - startedAt < GIVE_UP_MS, `the group does not become healthy: ${texts}`);
     since = new Map(problems.map(keyOf).map((key) => [key, since.get(key) ?? time.elapsed]));
     for (const problem of problems) {
-      const { advice, broker, id, severity } = problem;
+      const { broker, id, severity } = problem;
+      const advice = `${problem.text} ${problem.advice}`;
       const isMisrouted = id === 'wrong-route' && severity === 'error';
       assert.ok(!isMisrouted || time.elapsed - since.get(keyOf(problem))! < MAX_WRONG_ROUTE_MS, problem.text);
       const step = STEPS.find((one) => one.advice.test(advice));

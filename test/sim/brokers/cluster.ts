@@ -2,7 +2,9 @@
 // broker is started from a configuration file, as `gantry broker -c FILE` does it.
 
 import { Broker, defaultBrokerConfig } from '../../../src/broker/index.ts';
+import { AdaptedBucket, type Bucket } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
+import { type DrawnProvider, drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import {
   editProperties,
   readBrokerSettings,
@@ -41,7 +43,9 @@ export class Cluster {
   bucketAwayUntil = 0;
   /** Until this time, the bucket fails some requests, loses answers, and takes changes after it has refused them. */
   bucketFlakyUntil = 0;
-  readonly #objects = new Map<string, Uint8Array>();
+  readonly objects: Map<string, Uint8Array> = new Map();
+  /** Without one, the bucket behaves as a directory does. */
+  readonly #provider: DrawnProvider | undefined;
   readonly #around: Surroundings;
 
   constructor(setUp: SetUp, around: Surroundings) {
@@ -58,6 +62,8 @@ export class Cluster {
       { length: setUp.brokers },
       (_, at) => new Machine(`b${at}`, `10.0.0.${at + 1}`, around, (...given) => this.#startBroker(at, ...given)),
     );
+    const hasProvider = setUp.hasBucket && around.random.int(2) === 0;
+    if (hasProvider) this.#provider = drawProvider(this.nameServer.process.clock, forkRandom(around.random));
     this.isSingle = setUp.grows;
     this.fixedMaster = this.brokers[0]!;
   }
@@ -89,10 +95,11 @@ export class Cluster {
   }
 
   /** Returns the bucket as the present process of a machine reaches it. */
-  bucketFor({ process }: Machine): MemoryBucket {
+  bucketFor({ process }: Machine): Bucket {
     const { time } = this.#around;
     const random = forkRandom(this.#around.random);
-    const bucket = new MemoryBucket(this.#objects);
+    const bucket = new MemoryBucket(this.objects);
+    bucket.provider = this.#provider;
     bucket.before = async () => {
       await new Promise<void>((resolve) => process.after(1 + random.int(10), resolve));
       bucket.outage = time.elapsed < this.bucketAwayUntil ? 'away' : undefined;
@@ -100,7 +107,9 @@ export class Cluster {
       bucket.faults = isFlaky ? { random, fails: 0.1, losesAnswer: 0.2, arrivesLate: 0.2 } : undefined;
       if (isFlaky) time.after(20 + random.int(1000), () => bucket.deliverLate());
     };
-    return bucket;
+    return this.#provider
+      ? new AdaptedBucket(bucket, { clock: process.clock, random }, this.#provider.listsLate)
+      : bucket;
   }
 
   /** Reads a broker's file. A new disk gets the file of the first day, without the changes that were made since. */

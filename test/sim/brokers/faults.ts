@@ -1,6 +1,9 @@
 // The faults of a history. Those of `strike` come at any time and in any combination, and none of them destroys what a
 // disk has made durable. A disk is lost only in a healthy group.
 
+import assert from 'node:assert/strict';
+import { endOfKey, verifyBucket } from '../../../src/bucket/index.ts';
+import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import type { Random } from '../../../src/common/index.ts';
 import { backupOf, restore } from '../cluster/backup.ts';
 import type { Cluster } from './cluster.ts';
@@ -11,6 +14,8 @@ import { MAX_SKEW_MS, STORE } from './set-up.ts';
 
 /** A fault resolves when it is over. `ms` is how long it should last. */
 type Fault = (victim: Machine, ms: number) => Promise<unknown> | undefined;
+
+const MAX_REPAIR_MS = 60_000;
 
 export class Faults {
   readonly #cluster: Cluster;
@@ -92,6 +97,23 @@ export class Faults {
     while (struck.length > 0) {
       await time.sleep(200 + random.int(3000));
       struck.splice(random.int(struck.length), 1)[0]!.start();
+    }
+  }
+
+  /** Removes objects that can be repaired, which are pieces that every disk still has and sections of the log's index. */
+  async loseObjects(): Promise<void> {
+    const [cluster, { time, trace }] = [this.#cluster, this.#around];
+    const minimum = Math.max(...cluster.members.map((one) => cluster.storeOf(one)!.watermarks.minimum));
+    for (const key of [...cluster.objects.keys()]) {
+      const canBeRepaired = key.startsWith('cold/log/') || (key.startsWith('log/') && endOfKey(key)! > minimum);
+      if (!canBeRepaired || this.#random.int(4) > 0) continue;
+      trace?.(`--- ${key} is lost`);
+      cluster.objects.delete(key);
+    }
+    for (const end = time.elapsed + MAX_REPAIR_MS; ; await time.sleep(500)) {
+      const [problem] = (await verifyBucket(new MemoryBucket(cluster.objects), { quick: true }))?.problems ?? [];
+      if (problem === undefined) break;
+      assert.ok(time.elapsed < end, `the scrub does not repair the backup: ${problem.text}`);
     }
   }
 

@@ -109,7 +109,10 @@ class History {
       ['another member leads', () => this.#letAnotherLead()],
       ['a drain begins and is undone', () => this.#drain()],
     ];
-    if (hasBucket) chapters.push(['the group is restored from the bucket', () => this.#restoreGroup(), false]);
+    if (hasBucket) {
+      chapters.push(['the group is restored from the bucket', () => this.#restoreGroup(), false]);
+      chapters.push(['the bucket loses objects', () => this.#faults.loseObjects()]);
+    }
     if (mode === 'controller' && controllers === 1)
       chapters.push(['the controller loses its disk', () => this.#faults.loseController()]);
     return chapters;
@@ -154,7 +157,8 @@ class History {
 
   /** Lets enough time pass for files to leave the disk. A day at most passes at once, so services can keep up. */
   async #passDays(): Promise<void> {
-    const days = this.#cluster.setUp.hasBucket ? 1 + this.#random.int(2) : 4;
+    const { bucketExpires, hasBucket } = this.#cluster.setUp;
+    const days = hasBucket && !bucketExpires ? 1 + this.#random.int(2) : 4;
     for (let day = 0; day < days; day++) {
       if (day < 2) await this.#model.fillFile();
       await this.#skip((19 + this.#random.int(5)) * HOUR_MS);
@@ -175,11 +179,9 @@ class History {
     this.#faults.crash(absent);
     this.#model.startLoad(STEADY_MS);
     await this.#time.sleep(3000);
-    // Without a bucket, a slave that lacks expired files stops, as the manual says. A DLedger member begins anew.
     const loadEnded = this.#model.stopLoad();
     if (setUp.mode !== 'pair') await loadEnded;
-    if (setUp.hasBucket || setUp.mode === 'dledger') await this.#passDays();
-    else await this.#skip(20 * HOUR_MS);
+    await this.#passDays();
     absent.start();
   }
 

@@ -29,6 +29,8 @@ const HARMLESS = new Set([
   'messages-skipped',
   // Its couriers leave half of the parcels unacknowledged.
   'messages-not-acknowledged',
+  // The producer of deliveries.ts contradicts the operator on purpose.
+  'transaction-contradicted',
   'sends-refused',
   'slow-sync',
   'cold-reads',

@@ -14,6 +14,8 @@ export const HOUR_MS = 3_600_000;
 export const ADMIN = { accessKey: 'admin', secretKey: 'admin-password' } as const;
 export const LOG_FILE_BYTES = 16_384;
 export const BUCKET_LAG_MS = 1000;
+/** No history lasts this long. */
+export const LONG_KEEP_HOURS = 720;
 /** Within this time, progress is saved and has reached every copy. */
 export const SETTLE_MS = 1300;
 /** A wall clock is at most this far from the true time. */
@@ -28,6 +30,8 @@ export interface SetUp {
   /** Whether that broker takes over a store from Java, with old messages in a tier. */
   readonly hasTier: boolean;
   readonly hasBucket: boolean;
+  /** Whether the log expires in the bucket during a history. A topic that is kept longer is then repacked. */
+  readonly bucketExpires: boolean;
   readonly hasUsers: boolean;
   /** Without SYNC_FLUSH a power cut may lose messages, so processes are only killed. */
   readonly syncs: boolean;
@@ -105,7 +109,8 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
   const { grows = mode !== 'dledger' && oneIn(3), hasBucket = oneIn(2), hasUsers = oneIn(3) } = fixed;
   const hasTier = grows && oneIn(2);
   const [syncs, waitsForEver] = [!oneIn(5), oneIn(4)];
-  const keepHours = hasBucket ? 720 : 72;
+  const bucketExpires = hasBucket && oneIn(2);
+  const keepHours = hasBucket && !bucketExpires ? LONG_KEEP_HOURS : 72;
   const settings = {
     ...SMALL_AND_QUICK,
     ...FEATURES,
@@ -115,6 +120,7 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
       gantryBucket: 's3://backups/broker-a',
       gantryBucketMaxLagMillis: BUCKET_LAG_MS,
       gantryBucketReservedHours: keepHours,
+      gantryBucketScrubRequestsPerHour: 18_000,
     }),
     fileReservedTime: hasBucket ? 2 : keepHours,
     flushDiskType: syncs ? 'SYNC_FLUSH' : 'ASYNC_FLUSH',
@@ -132,6 +138,7 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
     grows,
     hasTier,
     hasBucket,
+    bucketExpires,
     hasUsers,
     syncs,
     waitsForEver,

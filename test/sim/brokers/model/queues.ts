@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { lightQueueOf, retryTopic } from '../../../../src/protocol/index.ts';
 import { attempt } from '../operator.ts';
-import { HOUR_MS } from '../set-up.ts';
+import { HOUR_MS, LONG_KEEP_HOURS } from '../set-up.ts';
 import {
   createGroup,
   createTopic,
@@ -32,12 +32,14 @@ interface Kind {
   /** The topic holds the retries of this group, and is deleted with it. */
   readonly group?: string;
   readonly isDeleted?: boolean;
+  /** A bucket keeps it longer than the log. */
+  readonly isKept?: boolean;
 }
 
 const KINDS: readonly Kind[] = [
-  { topic: 'busy', queues: 2, weight: 6 },
+  { topic: 'busy', queues: 2, weight: 6, isKept: true },
   { topic: 'idle', queues: 1, weight: 2, isIdle: true },
-  { topic: 'purged', queues: 2, weight: 3, isDeleted: true },
+  { topic: 'purged', queues: 2, weight: 3, isDeleted: true, isKept: true },
   { topic: retryTopic('retired'), queues: 1, weight: 1, group: 'retired', isDeleted: true },
   { topic: 'chats', queues: 1, weight: 1, liteTopic: 'room', attributes: '+message.type=LITE', isDeleted: true },
 ];
@@ -104,7 +106,12 @@ export class Queues implements Feature {
   /** Returns the names of the messages that a topic must still have. */
   keptIn(topic: string): string[] {
     const messages = this.state.get(topic)!.queues.flatMap((queue) => [...queue.values()]);
-    return messages.filter(({ sentAt }) => !mayHaveExpired(this.#world, sentAt)).map(({ name }) => name);
+    return messages.filter(({ sentAt }) => !this.#mayHaveExpired(topic, sentAt)).map(({ name }) => name);
+  }
+
+  #mayHaveExpired(topic: string, sentAt: number): boolean {
+    const isKept = this.#world.setUp.hasBucket && KINDS.some((kind) => kind.topic === topic && kind.isKept);
+    return !isKept && mayHaveExpired(this.#world, sentAt);
   }
 
   async audit(): Promise<void> {
@@ -145,7 +152,7 @@ export class Queues implements Feature {
     const expected = queues[queueId]!;
     for (const [offset, { name, sentAt }] of expected) {
       const place = `${topic}:${queueId}@${offset}${slave === undefined ? '' : ` on the slave ${slave}`}`;
-      assert.ok(names.has(offset) || mayHaveExpired(this.#world, sentAt), `${name} at ${place} is lost`);
+      assert.ok(names.has(offset) || this.#mayHaveExpired(topic, sentAt), `${name} at ${place} is lost`);
       assert.ok(offset < end, `the queue of ${place} ends at ${end}, so its offsets are given out again`);
       if (!names.has(offset)) this.#world.count('expired messages');
     }
@@ -190,9 +197,9 @@ export class Queues implements Feature {
     return { status: 'SEND_OK', queueOffset: Number(ext['queueOffset']) };
   }
 
-  async #create({ topic, queues, attributes, group }: Kind): Promise<void> {
+  async #create({ topic, queues, attributes, group, isKept }: Kind): Promise<void> {
     if (group !== undefined) await createGroup(this.#world, group);
-    await createTopic(this.#world, topic, queues, attributes);
+    await createTopic(this.#world, topic, queues, isKept ? `+reserve.time=${LONG_KEEP_HOURS}` : attributes);
     this.#world.trace?.(`${topic} is created`);
     Object.assign(this.state.get(topic)!, { exists: true, queues: Array.from({ length: queues }, () => new Map()) });
   }
