@@ -2,12 +2,12 @@
 // slowly in the background. backup-repair.ts handles what they find.
 
 import { type BaseDependencies, errorText, type Random, Rounds, reportBroken, within } from '../common/index.ts';
+import type { Uploader } from '../replication/backup/index.ts';
 import type { MessageStore, Removal, RetentionFloor } from '../store/index.ts';
 import { type BackupRepair, checkPiece } from './backup-repair.ts';
 import { type Catalog, checkSection, sectionKeys } from './cold/index.ts';
 import { BucketDamage, type BucketLog, manifestKey } from './format/index.ts';
 import { RetryPause } from './retry-pause.ts';
-import type { Uploader } from './upload/index.ts';
 import { verifyBucket } from './verify/index.ts';
 
 const HOUR_MS = 3_600_000;

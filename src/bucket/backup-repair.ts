@@ -18,6 +18,7 @@ import {
   nextTurn,
   raiseFinding,
 } from '../common/index.ts';
+import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from '../replication/backup/index.ts';
 import { CATALOGS, checkSection } from './cold/index.ts';
 import {
   addSums,
@@ -34,7 +35,6 @@ import {
   pieceKey,
   withPauses,
 } from './format/index.ts';
-import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from './upload/index.ts';
 
 const FINDING = 'backup-damaged';
 /** Beyond this many objects, damage is left to the next scrub. */

@@ -18,6 +18,7 @@ import {
   spareTime,
   type Timer,
 } from '../common/index.ts';
+import type { Uploader } from '../replication/backup/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import type { BackupRepair } from './backup-repair.ts';
 import {
@@ -46,7 +47,6 @@ import {
 } from './repack/index.ts';
 import { RetryPause } from './retry-pause.ts';
 import type { Bucket } from './target/index.ts';
-import type { Uploader } from './upload/index.ts';
 
 const HOUR_MS = 3_600_000;
 /** A broker that does not write the catalog asks this often for a newer one. */

@@ -3,12 +3,12 @@
 
 import { clearFinding, GantryError, raiseFinding, SharedRun } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
+import { compareLogs, divergenceOf, type UploadDependencies, type Uploader } from '../replication/backup/index.ts';
 import { hasBytes } from '../replication/history/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { Catalog, forkIn } from './cold/index.ts';
 import { type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
 import type { Bucket } from './target/index.ts';
-import { compareLogs, divergenceOf, type UploadDependencies, type Uploader } from './upload/index.ts';
 
 /** Readers that fail or wait make the broker load the catalog again, but not more often than this. */
 export const MIN_REFRESH_MS = 1000;

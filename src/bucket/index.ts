@@ -4,5 +4,4 @@ export * from './format/index.ts';
 export * from './java-tier/index.ts';
 export * from './restore/index.ts';
 export * from './target/index.ts';
-export * from './upload/index.ts';
 export * from './verify/index.ts';

@@ -6,12 +6,12 @@ import {
   type Manifest,
   newestManifest,
   noBackupText,
-  type UploadStatus,
   verifyBucket,
   wholeFrom,
 } from '../bucket/index.ts';
 import { bytesText, countOf, durationText, errorText, timeText } from '../common/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import type { UploadStatus } from '../replication/backup/index.ts';
 import { PROMPT_MS, promptReport } from '../survey/index.ts';
 import { quietLogger } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';

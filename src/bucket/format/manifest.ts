@@ -121,7 +121,7 @@ export interface Manifest extends ManifestName {
   readonly completeMs: number;
   /**
    * The writer's gantryBucketMaxLagMillis. A running writer answers a restored store's question within this time
-   * (upload/claims.ts).
+   * (replication/backup/claims.ts).
    */
   readonly maxLagMs?: number | undefined;
   /** The latest store time of the messages that have expired, if any have. Older manifests are removed. */

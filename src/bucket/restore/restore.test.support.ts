@@ -5,10 +5,10 @@ import type { TestContext } from 'node:test';
 import { CollectingLogger, FakeClock, SeededRandom } from '../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../io/index.ts';
 import { hostField } from '../../message/index.ts';
+import { Uploader } from '../../replication/backup/index.ts';
 import { MessageStore, PutMessageStatus, PutRequest, PutResult } from '../../store/index.ts';
 import { QUEUE_ENDS } from '../format/index.ts';
 import { MemoryBucket } from '../target/memory-bucket.test.support.ts';
-import { Uploader } from '../upload/index.ts';
 import { type Restored, type RestoreOptions, restoreStore } from './restore.ts';
 
 export const ROOT = '/store';

@@ -3,6 +3,7 @@
 
 import { GantryError } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
+import { cutPiece } from '../../replication/backup/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -21,7 +22,6 @@ import {
   readTable,
 } from '../format/index.ts';
 import { type Bucket, folderOf, listAll } from '../target/index.ts';
-import { cutPiece } from '../upload/index.ts';
 import { ColdObjects } from './cold-objects.ts';
 
 export interface VerifyOptions {

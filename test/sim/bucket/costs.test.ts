@@ -10,13 +10,12 @@ import {
   manifestNames,
   readManifest,
   readTable,
-  Uploader,
-  type UploadSizes,
   verifyBucket,
 } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { CollectingLogger, FakeClock, GantryError, SeededRandom, withFindings } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
+import { Uploader, type UploadSizes } from '../../../src/replication/backup/index.ts';
 import { bytesOf, Replica } from './replica.ts';
 
 class Quiet {

@@ -16,8 +16,6 @@ import {
   type Manifest,
   manifestKey,
   newestManifest,
-  Uploader,
-  type UploadSizes,
   verifyBucket,
   wholeFrom,
 } from '../../../src/bucket/index.ts';
@@ -25,6 +23,7 @@ import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.supp
 import { type DrawnProvider, drawProvider } from '../../../src/bucket/target/provider.test.support.ts';
 import { FakeClock, SeededRandom, silentLogger, withFailStop } from '../../../src/common/index.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
+import { Uploader, type UploadSizes } from '../../../src/replication/backup/index.ts';
 import { checkBucket, checkRestore, checkSuccession, jsonOf, type Sent } from './checks.ts';
 import { FILE_BYTES, lastIdOf, QUEUES, Replica } from './replica.ts';
 

@@ -3,11 +3,11 @@
 
 import type { Mutation } from '../mutation-list.ts';
 
-const WRITER = 'bucket/upload/writer.js';
-const LOG = 'bucket/upload/log-draft.js';
-const TABLES = 'bucket/upload/table-draft.js';
-const TAKE_OVER = 'bucket/upload/take-over.js';
-const SWEEPER = 'bucket/upload/sweeper.js';
+const WRITER = 'replication/backup/writer.js';
+const LOG = 'replication/backup/log-draft.js';
+const TABLES = 'replication/backup/table-draft.js';
+const TAKE_OVER = 'replication/backup/take-over.js';
+const SWEEPER = 'replication/backup/sweeper.js';
 const TIER = 'bucket/cold-tier.js';
 const VIEW = 'bucket/cold-view.js';
 const CATALOG = 'bucket/cold/catalog.js';
@@ -61,7 +61,7 @@ export const BUCKET_MUTATIONS: readonly Mutation[] = [
   fault('an old copy forks the log', TAKE_OVER, 'sharedEnd < head.end && term <= head.term', 'false'),
   fault(
     'logs of equal length count as equal',
-    'bucket/upload/compare-logs.js',
+    'replication/backup/compare-logs.js',
     'crc32(bytes) !== piece.lastCrc',
     'false',
   ),

@@ -6,12 +6,12 @@ import {
   readStoreNote,
   type StoreNote,
   saveStoreNote,
-  Uploader,
 } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import { FakeClock, SeededRandom, silentLogger } from '../../../src/common/index.ts';
 import { until } from '../../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../../src/io/index.ts';
+import { Uploader } from '../../../src/replication/backup/index.ts';
 import { Replica } from './replica.ts';
 
 test('a store that an earlier version has restored asks again after the writer has changed, and only the new answer counts', async () => {

@@ -9,8 +9,6 @@ import {
   openBucket,
   readStoreNote,
   type StoreNote,
-  Uploader,
-  type UploadStatus,
 } from '../../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../../common/config/index.ts';
 import {
@@ -25,6 +23,7 @@ import {
 } from '../../../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../../../io/index.ts';
 import { keepOf } from '../../../protocol/index.ts';
+import { Uploader, type UploadStatus } from '../../../replication/backup/index.ts';
 import { EpochFile, type ReadOlder } from '../../../replication/ha/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';

@@ -1,8 +1,9 @@
 // Keeps the users' passwords out of the bucket if gantryBucketSecretsKeyFile is set, and says so if it is not.
 
-import { SEALED, SecretsKey, type TableSource, USERS } from '../../../bucket/index.ts';
+import { SEALED, SecretsKey, USERS } from '../../../bucket/index.ts';
 import type { Logger } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
+import type { TableSource } from '../../../replication/backup/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 
 /** Reads the key at once, so that a broker does not start with one that it can't use. @throws GantryError CONFIG_VALUE */

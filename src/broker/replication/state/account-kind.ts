@@ -3,9 +3,9 @@
 // operator decides (docs/design/primary-state.md).
 
 import type { AccountStore } from '../../../auth/index.ts';
-import type { TableSource } from '../../../bucket/index.ts';
 import { type Clock, clearFinding, type Logger, type Random, raiseFinding, toJson } from '../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../io/index.ts';
+import type { TableSource } from '../../../replication/backup/index.ts';
 import { readList, readObject, readText } from '../../json-fields.ts';
 import type { CopyNote } from './copy-note.ts';
 import { USERS_DIFFER } from './copy-status.ts';

@@ -4,8 +4,8 @@
 // A quiet master stores nothing, so its backup looks like that of a lost one. But it lists this folder in every round.
 // So the restored store leaves a question here and waits for longer than a round, and a running master answers it.
 
-import { EPOCHS, writerOfClaim } from '../format/index.ts';
-import { type Bucket, exists, listAll } from '../target/index.ts';
+import { EPOCHS, writerOfClaim } from '../../bucket/format/index.ts';
+import { type Bucket, exists, listAll } from '../../bucket/target/index.ts';
 
 /**
  * In a key, this prefix is followed by the question's name. These keys sort after all claims, so every listing of

@@ -1,8 +1,8 @@
 // Measures how long a bucket has been silent. A server that hangs gives no error until a request's last attempt has
 // timed out, which takes a minute. Until then, this time is the only sign of the cause.
 
+import { type Bucket, intercept } from '../../bucket/target/index.ts';
 import type { Clock } from '../../common/index.ts';
-import { type Bucket, intercept } from '../target/index.ts';
 
 export class AnswerWatch {
   /** The requests that are made through this view of the bucket are watched. */

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { Origin } from '../restore/restore.test.support.ts';
-import { BucketError } from '../target/index.ts';
+import { Origin } from '../../bucket/restore/restore.test.support.ts';
+import { BucketError } from '../../bucket/target/index.ts';
 
 const MAX_LAG_MS = 10_000;
 

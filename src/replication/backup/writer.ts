@@ -6,8 +6,8 @@
 // sure to see it. Full pieces are uploaded between the rounds too. A round in which nothing has changed only checks for
 // a successor.
 
+import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../../bucket/format/index.ts';
 import { GantryError, pause } from '../../common/index.ts';
-import { encodeDocument, LogIndex, type Manifest, manifestKey, saveStoreNote } from '../format/index.ts';
 import { answer, type Claims, readClaims } from './claims.ts';
 import { CompactedCopier } from './compacted-copier.ts';
 import { LogDraft } from './log-draft.ts';

@@ -1,8 +1,6 @@
 // Uploads the log in pieces, and keeps the list of them for the next manifest: the entries of the last manifest, and
 // the pieces that were uploaded since.
 
-import { crc32, crc32On, type GantryError, loopShare, nextTurn, raiseFinding } from '../../common/index.ts';
-import { Verify } from '../../message/index.ts';
 import {
   addSums,
   type Entry,
@@ -14,8 +12,10 @@ import {
   pageKey,
   pieceKey,
   withPauses,
-} from '../format/index.ts';
-import { alignedBytes } from '../target/index.ts';
+} from '../../bucket/format/index.ts';
+import { alignedBytes } from '../../bucket/target/index.ts';
+import { crc32, crc32On, type GantryError, loopShare, nextTurn, raiseFinding } from '../../common/index.ts';
+import { Verify } from '../../message/index.ts';
 import { cutInSteps } from './cut-piece.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
 

@@ -1,9 +1,9 @@
 // Finds how far the log in the bucket matches the local log, by the last records of its pieces.
 
+import type { BucketLog, Manifest, Piece } from '../../bucket/format/index.ts';
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, frameSizeAt, MIN_RECORD_BYTES } from '../../message/index.ts';
-import { type Comparison, commonEnd, findSharedEnd, hasBytes, withEnds } from '../../replication/history/index.ts';
-import type { BucketLog, Manifest, Piece } from '../format/index.ts';
+import { type Comparison, commonEnd, findSharedEnd, hasBytes, withEnds } from '../history/index.ts';
 import { readLocal, type UploadDependencies } from './source.ts';
 
 type Store = UploadDependencies['store'];

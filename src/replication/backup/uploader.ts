@@ -2,6 +2,8 @@
 // and uploads full pieces in between. The broker never waits for it: if the bucket fails, the uploader falls behind,
 // reports the cause, and tries again.
 
+import { BucketLog, epochOf, type Manifest } from '../../bucket/format/index.ts';
+import { type Bucket, directoryOfBucket, faultOf } from '../../bucket/target/index.ts';
 import {
   clearFinding,
   errorText,
@@ -11,8 +13,6 @@ import {
   SeldomWarning,
   type Timer,
 } from '../../common/index.ts';
-import { BucketLog, epochOf, type Manifest } from '../format/index.ts';
-import { type Bucket, directoryOfBucket, faultOf } from '../target/index.ts';
 import { AnswerWatch } from './answer-watch.ts';
 import type { UploadDependencies } from './source.ts';
 import type { UploadStatus } from './status.ts';

@@ -1,8 +1,16 @@
 // Removes objects that are no longer needed. It decides only by committed manifests (writer.ts), which every later
 // writer builds on. So it does no harm even if its own writer has been deposed meanwhile.
 
-import { COMPACTED, endOfKey, type Manifest, manifestKey, manifestNames, PAGES, PIECES } from '../format/index.ts';
-import { listAll } from '../target/index.ts';
+import {
+  COMPACTED,
+  endOfKey,
+  type Manifest,
+  manifestKey,
+  manifestNames,
+  PAGES,
+  PIECES,
+} from '../../bucket/format/index.ts';
+import { listAll } from '../../bucket/target/index.ts';
 import type { UploadDependencies } from './source.ts';
 
 /**

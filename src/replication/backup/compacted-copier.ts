@@ -2,14 +2,14 @@
 // the last copy. That happens about once per retention period. The copy is made in the background, and expiry waits for
 // it.
 
-import { crc32 } from '../../common/index.ts';
 import {
   COMPACTED_LIST,
   type CompactedCopy,
   type CompactedQueue,
   compactedFolder,
   encodeDocument,
-} from '../format/index.ts';
+} from '../../bucket/format/index.ts';
+import { crc32 } from '../../common/index.ts';
 import { DEFAULT_SIZES, type UploadDependencies } from './source.ts';
 
 export class CompactedCopier {

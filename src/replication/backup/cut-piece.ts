@@ -1,10 +1,10 @@
 // Decides where a piece ends: after the last whole record in the bytes that were read, or after the filler (the padding
 // that ends a file).
 
+import { atOnce, type Piece, type Steps } from '../../bucket/format/index.ts';
 import { crc32, viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, ENTRY_HEAD_BYTES, headBytesAt, RecordView, Verify } from '../../message/index.ts';
 import { Found, LogReader, recordStarts } from '../../store/index.ts';
-import { atOnce, type Piece, type Steps } from '../format/index.ts';
 
 export interface Cut {
   /** Physical offsets: the end of the piece, the end of the bytes in its object, and the start of its last record. */

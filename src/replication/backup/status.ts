@@ -1,6 +1,6 @@
 // The state of a broker's backup, as `gantry backup status`, `doctor` and the metrics get it.
 
-import type { BucketCounts, BucketFault } from '../target/index.ts';
+import type { BucketCounts, BucketFault } from '../../bucket/target/index.ts';
 
 /**
  * `standby`: this broker is not a master. `starting`: it has not stored its first manifest yet. `failing`: the last try

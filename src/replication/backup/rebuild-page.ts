@@ -1,7 +1,6 @@
 // Makes a lost page again from the objects that it listed. Their names give their ranges and writers, and their contents
 // give the rest. The page's checksum, which its parent has, shows whether the result is right.
 
-import { crc32 } from '../../common/index.ts';
 import {
   BucketDamage,
   type BucketLog,
@@ -17,8 +16,9 @@ import {
   pieceFolder,
   rangeOfKey,
   scanBlocks,
-} from '../format/index.ts';
-import { type Bucket, listAll } from '../target/index.ts';
+} from '../../bucket/format/index.ts';
+import { type Bucket, listAll } from '../../bucket/target/index.ts';
+import { crc32 } from '../../common/index.ts';
 import { pieceOf } from './cut-piece.ts';
 
 type Listed = NonNullable<ReturnType<typeof rangeOfKey>> & { readonly key: string; readonly size: number };

@@ -9,7 +9,7 @@ import {
   LogIndex,
   objectBytes,
   pieceKey,
-} from '../format/index.ts';
+} from '../../bucket/format/index.ts';
 import { pieceOf } from './cut-piece.ts';
 
 /**

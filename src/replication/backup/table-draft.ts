@@ -6,8 +6,8 @@
 
 import { promisify } from 'node:util';
 import { deflateRaw, deflateRawSync } from 'node:zlib';
+import { SMALL_TABLE_BYTES, type TableRef } from '../../bucket/format/index.ts';
 import { crc32 } from '../../common/index.ts';
-import { SMALL_TABLE_BYTES, type TableRef } from '../format/index.ts';
 import type { TableSource, UploadDependencies } from './source.ts';
 
 export interface PackedTable extends Pick<TableRef, 'name' | 'isProgress' | 'size' | 'crc'> {

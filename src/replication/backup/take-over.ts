@@ -5,8 +5,6 @@
 // The first comparison keeps an unrelated store from deposing the rightful writer with its claim. The second one
 // decides, because the previous writer may have added a manifest before the claim was stored.
 
-import { bytesText, durationText, GantryError, timeText, viewOf, waitFor } from '../../common/index.ts';
-import { BLANK_BYTES, frameSizeAt, isFillerAt } from '../../message/index.ts';
 import {
   BucketDamage,
   BucketLog,
@@ -19,7 +17,9 @@ import {
   readTable,
   type StoreNote,
   writerId,
-} from '../format/index.ts';
+} from '../../bucket/format/index.ts';
+import { bytesText, durationText, GantryError, timeText, viewOf, waitFor } from '../../common/index.ts';
+import { BLANK_BYTES, frameSizeAt, isFillerAt } from '../../message/index.ts';
 import { ask, isAnswered, readClaims } from './claims.ts';
 import { compareLogs, divergenceOf } from './compare-logs.ts';
 import { piecesBelow } from './kept-pieces.ts';

@@ -1,10 +1,10 @@
 // What the uploader needs of a broker.
 
+import type { Bucket } from '../../bucket/target/index.ts';
 import { GantryError, type Random } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
-import { type Epoch, readLog } from '../../replication/history/index.ts';
 import type { MessageStore } from '../../store/index.ts';
-import type { Bucket } from '../target/index.ts';
+import { type Epoch, readLog } from '../history/index.ts';
 
 export interface TableSource {
   /** This is the table's name in the bucket, mostly its path in the store. */
