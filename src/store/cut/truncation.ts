@@ -71,6 +71,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     options.beforeCut(offset);
     if (base === undefined) log.truncateTo(offset);
     else moveEmptyLog(options, base);
+    // Watchers lower their positions to the ends of queues, so no end may still count a truncated record.
+    for (const queue of kinds.all()) queue.nextOffset = queue.maxOffset;
     onCut(offset);
     dispatcher.startAt(base ?? Math.min(dispatcher.dispatched, offset));
     // Lowers the offsets up to which answers are released. Otherwise new messages would count as synced already.

@@ -72,7 +72,7 @@ export function checkFate(
   const [couriers, sorters] = fate.groups;
   assert.deepEqual([couriers?.group, sorters?.group], ['couriers', 'sorters'], `the trace of ${name} lacks a group`);
   // A broker that does not know all filters can't tell a skipped parcel from a delivered one.
-  const further = parcel.hadUnknownMembers ? ['filtered', 'passed'] : [];
+  const further = parcel.hadUnknownMembers ? ['filtered', 'passed', 'unknown'] : [];
   // A group may have begun after the parcel had expired on an earlier master. And a file may expire during the trace,
   // after the parcel was found in it and before its dead letter is looked up.
   if (mayHaveExpired) further.push('before-start', 'passed');

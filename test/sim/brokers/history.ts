@@ -103,6 +103,8 @@ class History {
       faults,
       faults,
       ['days pass', () => this.#passDays(), false],
+      ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashMaster(300)), false],
+      ['faults strike while a new disk is filled', () => this.#replaceUnderFaults()],
       ['days pass while a member is away', () => this.#passDaysWithout(), false],
       ['a disk is lost', () => this.#faults.loseDisk()],
       ['all disks are replaced, one by one', () => this.#replaceDisks()],
@@ -156,13 +158,23 @@ class History {
   }
 
   /** Lets enough time pass for files to leave the disk. A day at most passes at once, so services can keep up. */
-  async #passDays(): Promise<void> {
+  async #passDays(meanwhile?: () => Promise<void>): Promise<void> {
     const { bucketExpires, hasBucket } = this.#cluster.setUp;
     const days = hasBucket && !bucketExpires ? 1 + this.#random.int(2) : 4;
     for (let day = 0; day < days; day++) {
       if (day < 2) await this.#model.fillFile();
-      await this.#skip((19 + this.#random.int(5)) * HOUR_MS);
+      await Promise.all([this.#skip((19 + this.#random.int(5)) * HOUR_MS), meanwhile?.()]);
     }
+  }
+
+  /** The master crashes within `withinMs`, and comes back. */
+  async #crashMaster(withinMs: number): Promise<void> {
+    const master = await this.#operator.master();
+    await this.#time.sleep(this.#random.int(withinMs + 1));
+    this.#faults.crash(master);
+    await this.#time.sleep(this.#random.int(3000));
+    master.start();
+    await this.#healthy();
   }
 
   async #skip(ms: number): Promise<void> {
@@ -204,6 +216,11 @@ class History {
       await this.#replaceDisk(left.splice(this.#random.int(left.length), 1)[0]!);
       await this.#healthy();
     }
+  }
+
+  async #replaceUnderFaults(): Promise<void> {
+    await this.#replaceDisk(pick(this.#random, this.#cluster.members));
+    await this.#faults.strike(1 + this.#random.int(3));
   }
 
   async #replaceDisk(broker: Machine): Promise<void> {
@@ -252,11 +269,7 @@ class History {
     const operator = this.#operator;
     for (const undo of [false, true]) {
       await operator.ask('GANTRY_DRAIN', { undo, graceMs: HOUR_MS });
-      const master = await operator.master();
-      this.#faults.crash(master);
-      await this.#time.sleep(this.#random.int(4000));
-      master.start();
-      await this.#healthy();
+      await this.#crashMaster(0);
       const state = await operator.insist('a look at the drain', (at) =>
         operator.requests.json<DrainState>(at, 'GANTRY_GET_DRAIN'),
       );

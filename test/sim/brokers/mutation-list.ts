@@ -48,4 +48,6 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   erasedByCopyBack('request modes', 'requestModes'),
   erasedByCopyBack('ordered pops', 'orderedPops'),
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),
+  notCopied('drains', 'drain'),
+  notCopied("operators' rollbacks", 'rollbacks'),
 ];

@@ -41,7 +41,10 @@ describe('records above the confirm offset', () => {
 
   it('give back the queue offsets of those that are cut', async () => {
     const { small, results } = await halfConfirmed();
+    const ends: number[] = [];
+    small.store.watchLog({ cut: () => void ends.push(small.store.maxOffsetInQueue('T', 0, false)) });
     await small.world.settle(small.store.truncateTo(results[8]!.wroteOffset), 'the log is truncated');
+    assert.ok(ends.length === 1 && ends[0]! <= 8, `a watcher sees the queue end at ${ends}`);
     assert.equal(small.put().queueOffset, 8);
     await small.expectQueue(0, 5);
   });
