@@ -70,6 +70,21 @@ for (const [where, store] of Object.entries(STORES)) {
     assert.deepEqual(await w.delivered(), ['u']);
   });
 
+  test(`an operator is not told of success if the producer has ended the transaction first (${where})`, async () => {
+    const w = await new World({}, store).start();
+    for (const [key, first, second] of [
+      ['committed', COMMIT, ROLLBACK],
+      ['rolled back', ROLLBACK, COMMIT],
+    ] as const) {
+      const half = await w.half(key);
+      await w.settled(w.end(half, first));
+      const { code, remark } = await w.settled(w.end(half, second, OPERATOR));
+      assert.equal(code, ResponseCode.ILLEGAL_OPERATION, key);
+      assert.match(remark!, /already/);
+    }
+    assert.deepEqual(await w.delivered(), ['committed']);
+  });
+
   test(`an operator's rollback stands, also after a restart, and the producer is told (${where})`, async () => {
     const w = await new World({}, store).start();
     const half = await w.half('u');

@@ -142,9 +142,14 @@ export class SlowEnds {
       if (!hasEnded && rows !== undefined) rows.end(half);
       else if (!hasEnded) transactions.passOver(half.queueId, half.queueOffset);
       const refusal = refusalAfter(first, outcome);
-      if (refusal !== undefined) responder.respond(ResponseCode.ILLEGAL_OPERATION, refusal);
-      else responder.respond(ResponseCode.SUCCESS, end.commit ? null : NO_REMARK_SET);
-      return;
+      if (refusal !== undefined) return responder.respond(ResponseCode.ILLEGAL_OPERATION, refusal);
+      // The first end may be in memory alone, and what an operator is told must outlast a failover.
+      if (end.fromOperator) {
+        outcomes.set(half, outcome);
+        transactions.pending.note();
+        transactions.ops.flush();
+      }
+      return responder.respond(ResponseCode.SUCCESS, end.commit ? null : NO_REMARK_SET);
     }
     const origin = originOf(half);
     if (origin === undefined) {
@@ -243,7 +248,9 @@ function deciderOf(half: StoredMessage, { fromCheck, fromOperator }: End): Decid
 
 /** Returns why an end fails that contradicts an operator, or that an operator has sent too late. */
 function refusalAfter(first: Outcome | undefined, second: Outcome): string | undefined {
-  if (first === undefined || first.commit === second.commit) return undefined;
+  // The outcome of a transaction that its producer has ended in time is not remembered.
+  if (first === undefined) return second.by === 'operator' ? 'the transaction has already ended' : undefined;
+  if (first.commit === second.commit) return undefined;
   if (first.by !== 'operator' && second.by !== 'operator') return undefined;
   return `the transaction is already ${first.commit ? 'committed' : 'rolled back'}${first.by === 'operator' ? ' by an operator' : ''}`;
 }

@@ -24,7 +24,8 @@ import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
 import type { Process } from './timeline.ts';
 
 const CONFIG_FILE = '/etc/broker.conf';
-const [NAMESRV_PORT, CONTROLLER_PORT, BROKER_PORT, DLEDGER_PORT] = [9876, 9878, 10_911, 40_911];
+const [NAMESRV_PORT, CONTROLLER_PORT, DLEDGER_PORT] = [9876, 9878, 40_911];
+export const BROKER_PORT = 10_911;
 
 export function addressOf(broker: Machine): string {
   return `${broker.ip}:${BROKER_PORT}`;

@@ -6,7 +6,7 @@ import { endOfKey, verifyBucket } from '../../../src/bucket/index.ts';
 import { MemoryBucket } from '../../../src/bucket/target/memory-bucket.test.support.ts';
 import type { Random } from '../../../src/common/index.ts';
 import { backupOf, restore } from '../cluster/backup.ts';
-import type { Cluster } from './cluster.ts';
+import { BROKER_PORT, type Cluster } from './cluster.ts';
 import { forkRandom, type Machine, type Surroundings } from './machine.ts';
 import { pick } from './model/feature.ts';
 import { attempt, type Operator } from './operator.ts';
@@ -114,6 +114,24 @@ export class Faults {
       const [problem] = (await verifyBucket(new MemoryBucket(cluster.objects), { quick: true }))?.problems ?? [];
       if (problem === undefined) break;
       assert.ok(time.elapsed < end, `the scrub does not repair the backup: ${problem.text}`);
+    }
+  }
+
+  /**
+   * The replicas get the log but not the change feed, while masters come and go. So only the journal can bring the next
+   * master what an operator was told is done.
+   */
+  async withoutFeed(): Promise<void> {
+    const [{ network, time }, { members }] = [this.#around, this.#cluster];
+    const ms = 2000 + this.#random.int(6000);
+    for (const from of members) for (const to of members) network.block(from.ip, to.ip, ms, BROKER_PORT);
+    for (const end = time.elapsed + ms; time.elapsed < end; ) {
+      await time.sleep(300 + this.#random.int(1500));
+      const master = this.#cluster.brokerAt((await attempt(this.#operator.findMaster())) ?? '');
+      if (master === undefined) continue;
+      const [name, fault] = pick(this.#random, this.#faults);
+      this.#around.trace?.(`--- ${name} (${master.name})`);
+      await fault(master, 1500 + this.#random.int(1500));
     }
   }
 

@@ -102,6 +102,7 @@ class History {
       faults,
       faults,
       faults,
+      ['masters fail while the change feed is blocked', () => this.#faults.withoutFeed()],
       ['days pass', () => this.#passDays(), false],
       ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashMaster(300)), false],
       ['faults strike while a new disk is filled', () => this.#replaceUnderFaults()],

@@ -50,9 +50,9 @@ export class SimulatedNetwork {
     };
   }
 
-  /** Holds back what `from` sends to `to` for `ms`. */
-  block(from: string, to: string, ms: number): void {
-    const link = `${from}>${to}`;
+  /** Holds back what `from` sends to `to` for `ms`, or only what it sends to one port. */
+  block(from: string, to: string, ms: number, port?: number): void {
+    const link = `${from}>${to}${port === undefined ? '' : `:${port}`}`;
     this.#blockedUntil.set(link, Math.max(this.#blockedUntil.get(link) ?? 0, this.time.elapsed + ms));
   }
 
@@ -85,10 +85,11 @@ export class SimulatedNetwork {
   }
 
   /** Calls `arrive` when a packet has reached `to`, and not before `earliest`. Returns when that will be. */
-  carry(from: string, to: string, earliest: number, arrive: () => void): number {
+  carry(from: string, to: string, earliest: number, arrive: () => void, port = 0): number {
     const { elapsed } = this.time;
     const delay = this.isRough && this.#random.int(40) === 0 ? this.#random.int(120) : 0.2 + this.#random.fraction();
-    const blocked = this.#blockedUntil.size === 0 ? 0 : (this.#blockedUntil.get(`${from}>${to}`) ?? 0);
+    const link = `${from}>${to}`;
+    const blocked = Math.max(this.#blockedUntil.get(link) ?? 0, this.#blockedUntil.get(`${link}:${port}`) ?? 0);
     const at = Math.max(earliest + 0.001, Math.max(elapsed, blocked) + delay);
     this.time.after(at - elapsed, () => {
       const waiting = this.#silent.get(to);
@@ -280,7 +281,13 @@ class SimulatedSocket extends EventEmitter {
     const { peer } = this;
     if (peer === undefined) return void this.#unsent.push(segment);
     const arrive = (): void => peer.#receive(segment);
-    this.lastArrival = this.#network.carry(this.localAddress, this.remoteAddress, this.lastArrival, arrive);
+    this.lastArrival = this.#network.carry(
+      this.localAddress,
+      this.remoteAddress,
+      this.lastArrival,
+      arrive,
+      this.remotePort,
+    );
   }
 
   #receive(segment: Segment): void {

@@ -15,10 +15,14 @@ const READ_BYTES = 1024 * 1024;
 const MAX_COPIES = 400_000;
 /** The cache is dropped when it has not been needed for this long. */
 const KEPT_MS = 600_000;
+/** By its own clock, an earlier master may have revived what is due this long after the start. */
+const MAX_SKEW_MS = 5000;
 
 export class EarlierCopies {
   readonly #deps: ReviveDependencies;
   readonly #startMs: number;
+  /** Where the log ended at the start. Store times can't tell, since an earlier master's clock may be ahead. */
+  readonly #startEnd: number;
   readonly #maxCopies: number;
   #kept = 0;
   #usedMs = 0;
@@ -29,6 +33,7 @@ export class EarlierCopies {
     this.#deps = deps;
     this.#maxCopies = maxCopies;
     this.#startMs = deps.clock.now();
+    this.#startEnd = deps.store.watermarks.wrote;
   }
 
   /**
@@ -39,7 +44,7 @@ export class EarlierCopies {
   async has(topic: string, queueId: number, message: StoredMessage, tries: number, reviveMs: number): Promise<boolean> {
     const nowMs = this.#deps.clock.now();
     const key = message.properties.get(PropertyName.UNIQ_KEY);
-    if (reviveMs > this.#startMs || key === undefined) {
+    if (reviveMs > this.#startMs + MAX_SKEW_MS || key === undefined) {
       if (this.#kept > 0 && nowMs > this.#usedMs + KEPT_MS) {
         this.#queues.clear();
         this.#kept = 0;
@@ -66,9 +71,10 @@ export class EarlierCopies {
     let at = Math.max(store.minOffsetInQueue(topic, queueId), end - MAX_MESSAGES);
     while (at < end) {
       const result = await selectLater(store, topic, queueId, at, READ_MESSAGES, READ_BYTES);
-      for (const { bodyCrc, properties, reconsumeTimes, storeTimestamp } of await messagesOf(store, result)) {
+      for (const copy of await messagesOf(store, result)) {
+        const { bodyCrc, physicalOffset, properties, reconsumeTimes, storeTimestamp } = copy;
         const key = properties.get(PropertyName.UNIQ_KEY);
-        if (key !== undefined && storeTimestamp <= this.#startMs)
+        if (key !== undefined && physicalOffset < this.#startEnd)
           copies.set(nameOf(key, reconsumeTimes, bodyCrc), storeTimestamp);
       }
       if (result.nextBeginOffset <= at) break;
