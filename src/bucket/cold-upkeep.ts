@@ -84,8 +84,8 @@ export class ColdUpkeep {
   #token: string;
   /** How many bytes had been read from the bucket when the last step began. */
   #bytesReadBefore = Infinity;
-  /** Whether the last look has failed. */
-  #hasFailed = false;
+  /** Where the backup's log ended when the last look failed. It is 0 after a success. */
+  #failedAtEnd = 0;
   readonly #looking = new SharedRun();
   #timers: Timer[] = [];
   #isStopped = false;
@@ -119,7 +119,7 @@ export class ColdUpkeep {
   }
 
   async #work(): Promise<void> {
-    const { logger, repair, uploader, view } = this.#deps;
+    const { repair, uploader, view } = this.#deps;
     if (!uploader.isWriter) repair.forget();
     const isDue = uploader.isWriter ? this.#seenBy !== uploader.manifest?.writer : view.ageMs >= REFRESH_MS;
     if (isDue || typeof view.catalog === 'string') {
@@ -131,9 +131,13 @@ export class ColdUpkeep {
       this.#token = this.#newToken();
     }
     while (this.#seenBy !== undefined && this.#seenBy === uploader.manifest?.writer && (await this.#step()));
-    this.#hasFailed = false;
+    this.#succeeded();
+  }
+
+  #succeeded(): void {
+    this.#failedAtEnd = 0;
     this.#retry.succeeded();
-    clearFinding(logger, 'cold-tier-failing');
+    clearFinding(this.#deps.logger, 'cold-tier-failing');
   }
 
   /** Does one thing that is due. Returns false if there was none. */
@@ -156,8 +160,9 @@ export class ColdUpkeep {
     if (await repair.repairDue({ isNeeded, saveCatalog, rebuild: (key) => this.#rebuild(catalog, key) })) return true;
     const hasNewFile = manifest.end >= catalog.log.to + manifest.fileSize;
     const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
-    // After a failure, indexing goes first. A sweep or an expiry that keeps failing must not keep the disk full.
-    if (isUrgent !== undefined && (isUrgent() || this.#hasFailed)) return await this.#indexNext(catalog, isUrgent);
+    // The files from before a failure go first. A sweep or an expiry that keeps failing must not keep the disk full.
+    const isOverdue = catalog.log.to + manifest.fileSize <= this.#failedAtEnd;
+    if (isUrgent !== undefined && (isUrgent() || isOverdue)) return await this.#indexNext(catalog, isUrgent);
     if (catalog.sweeps.length > 0) {
       if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
       await sweep(bucket, catalog, this.#pause);
@@ -173,7 +178,11 @@ export class ColdUpkeep {
     if (await this.#followRetention(catalog)) return true;
     // Expiry goes before indexing that is not urgent, because a busy broker always has another file to index.
     if (await this.#expireNext(catalog, manifest)) return true;
-    return isUrgent !== undefined && (await this.#indexNext(catalog, isUrgent));
+    if (isUrgent === undefined) return false;
+    await this.#indexNext(catalog, isUrgent);
+    // On such a broker the look never ends, but every kind of step has now succeeded.
+    this.#succeeded();
+    return true;
   }
 
   /** Truncates the draft at the start of a file. Its sections' numbers are used again, so they get a new token. */
@@ -351,7 +360,7 @@ export class ColdUpkeep {
   }
 
   #failed(error: unknown): void {
-    const { bucket, logger, repair } = this.#deps;
+    const { bucket, logger, repair, uploader } = this.#deps;
     // A PUT that was reported as failed may still take effect. So the catalog is loaded again before the next change,
     // and new sections get other names.
     this.#seenBy = undefined;
@@ -359,7 +368,7 @@ export class ColdUpkeep {
     // The view or the uploader reports a missing backup.
     if (this.#isStopped || error instanceof Ended || error instanceof MissingBackup || reportBroken(logger, error))
       return;
-    this.#hasFailed = true;
+    this.#failedAtEnd = uploader.manifest?.end ?? 0;
     if (error instanceof BucketDamage) repair.note(error);
     if (bucket.counts.bytesRead - this.#bytesReadBefore >= MIN_COSTLY_BYTES) this.#retry.failed();
     this.#bytesReadBefore = Infinity;
