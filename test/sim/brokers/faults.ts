@@ -38,16 +38,7 @@ export class Faults {
       ...(syncs && this.#ofDisks()),
       ...(mode !== 'pair' && this.#ofElections()),
       ...(mode === 'controller' && this.#ofControllers()),
-      ...(hasBucket && {
-        'the bucket is away': (_: Machine, ms: number) => {
-          cluster.bucketAwayUntil = Math.max(cluster.bucketAwayUntil, around.time.elapsed + ms);
-          return around.time.sleep(ms);
-        },
-        'the bucket is flaky': (_: Machine, ms: number) => {
-          cluster.bucketFlakyUntil = Math.max(cluster.bucketFlakyUntil, around.time.elapsed + ms);
-          return around.time.sleep(ms);
-        },
-      }),
+      ...(hasBucket && this.#ofBucket()),
     });
   }
 
@@ -133,6 +124,12 @@ export class Faults {
       this.#around.trace?.(`--- ${name} (${master.name})`);
       await fault(master, 1500 + this.#random.int(1500));
     }
+  }
+
+  async failBucket(): Promise<void> {
+    const [name, fault] = pick(this.#random, Object.entries(this.#ofBucket()));
+    this.#around.trace?.(`--- ${name}`);
+    await fault(this.#anyBroker(), this.#random.int(1100));
   }
 
   async loseController(): Promise<void> {
@@ -231,9 +228,25 @@ export class Faults {
         for (const machine of slow) machine.diskMs = 1;
         await Promise.all(this.#cluster.servers.map((machine) => powerCut(machine, random.int(ms))));
       },
+      'the disk is full': async (victim, ms) => {
+        const { disk } = victim;
+        victim.hasFaultyDisk = true;
+        disk.fillAfter(random.int(8192));
+        await time.sleep(ms);
+        disk.freeSpace();
+      },
       'a write fails': failing('write'),
       'a sync fails': failing('sync'),
     };
+  }
+
+  #ofBucket(): Record<string, Fault> {
+    const [cluster, { time }] = [this.#cluster, this.#around];
+    const failing = (until: 'bucketAwayUntil' | 'bucketFlakyUntil') => (_: Machine, ms: number) => {
+      cluster[until] = Math.max(cluster[until], time.elapsed + ms);
+      return time.sleep(ms);
+    };
+    return { 'the bucket is away': failing('bucketAwayUntil'), 'the bucket is flaky': failing('bucketFlakyUntil') };
   }
 
   #ofElections(): Record<string, Fault> {

@@ -104,7 +104,7 @@ class History {
       faults,
       ['masters fail while the change feed is blocked', () => this.#faults.withoutFeed()],
       ['days pass', () => this.#passDays(), false],
-      ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashMaster(300)), false],
+      ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashAmidExpiry()), false],
       ['faults strike while a new disk is filled', () => this.#replaceUnderFaults()],
       ['days pass while a member is away', () => this.#passDaysWithout(), false],
       ['a disk is lost', () => this.#faults.loseDisk()],
@@ -114,6 +114,7 @@ class History {
     ];
     if (hasBucket) {
       chapters.push(['the group is restored from the bucket', () => this.#restoreGroup(), false]);
+      chapters.push(['days pass while the bucket fails', () => this.#passDays(() => this.#faults.failBucket()), false]);
       chapters.push(['the bucket loses objects', () => this.#faults.loseObjects()]);
     }
     if (mode === 'controller' && controllers === 1)
@@ -168,6 +169,13 @@ class History {
     }
   }
 
+  /** In a real day, producers would send the next master a heartbeat, and be asked about their open transactions. */
+  async #crashAmidExpiry(): Promise<void> {
+    await this.#crashMaster(300);
+    await this.#model.application.client.heartbeatAll();
+    await this.#time.sleep(Number(this.#cluster.setUp.settings['transactionCheckInterval']) + 200);
+  }
+
   /** The master crashes within `withinMs`, and comes back. */
   async #crashMaster(withinMs: number): Promise<void> {
     const master = await this.#operator.master();
@@ -208,6 +216,7 @@ class History {
     first.start();
     await this.#operator.master();
     for (const broker of cluster.brokers) broker.start();
+    await this.#faults.strike(this.#random.int(3));
   }
 
   /** The operator goes on to the next disk as soon as `doctor` says that the group is healthy. */
