@@ -122,6 +122,8 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
       gantryBucketReservedHours: keepHours,
       gantryBucketScrubRequestsPerHour: 18_000,
     }),
+    // Otherwise a full disk removes files that have not expired.
+    cleanFileForciblyEnable: false,
     fileReservedTime: hasBucket ? 2 : keepHours,
     flushDiskType: syncs ? 'SYNC_FLUSH' : 'ASYNC_FLUSH',
     // A short wait makes elections without a member likely. A pair has none, so it keeps the default.
