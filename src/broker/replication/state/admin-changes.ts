@@ -117,9 +117,10 @@ function handle(
     return deferred;
   };
   const respond: Responder['respond'] = (code, remark, ext, body) => {
-    // A request that has failed may have changed something all the same. The change feed brings that to the slaves.
-    // One that is repeated after an error may change nothing, but must still wait for the first one's records.
+    // A request that has failed may have changed something all the same. One that repeats it may then change nothing,
+    // but must still write that change, and wait for it.
     const isReplicated = hadReplicas || deps.hasReplicas();
+    if (code !== ResponseCode.SUCCESS && isReplicated) deps.journal.postpone(changes);
     const note = isForMaster && slaveRole === 'fixed' ? ON_SLAVE : undefined;
     if (code !== ResponseCode.SUCCESS || !(isReplicated || note !== undefined || hasUnsaved(changes))) {
       registry.unwatch(changes);
@@ -166,7 +167,11 @@ async function commit(
   isReplicated: boolean,
 ): Promise<string | undefined> {
   const { journal, logger, registry } = deps;
-  await registry.saved(changes.kinds.filter((kind) => changes.has(kind)));
+  if (isReplicated) journal.resume(changes);
+  await registry.saved(changes.kinds.filter((kind) => changes.has(kind))).catch((error: unknown) => {
+    if (isReplicated) journal.postpone(changes);
+    throw error;
+  });
   if (!isReplicated) return undefined;
   const lost = { reason: 'it is no longer the master', isShort: false };
   const unconfirmed = deps.slaveRole === undefined ? await journal.write(changes) : lost;

@@ -53,7 +53,7 @@ export class Journal {
   applied = 0;
   readonly #deps: JournalDependencies;
   #derivedKey: Buffer | undefined;
-  /** The changes whose records the log has not taken. A request that is repeated changes nothing, but needs them. */
+  /** The changes of failed requests, which the log lacks. A request that is repeated changes nothing, but needs them. */
   #unwritten = new Changes([], 'changes');
 
   constructor(deps: JournalDependencies) {
@@ -98,6 +98,17 @@ export class Journal {
     await note.saved();
   }
 
+  /** Keeps the changes of a request that has failed for the next one. */
+  postpone(changes: Changes): void {
+    this.#unwritten.add(changes);
+  }
+
+  /** Adds what was postponed to the changes of a request, which must then be written or postponed again. */
+  resume(changes: Changes): void {
+    changes.add(this.#unwritten);
+    this.#unwritten = new Changes([], 'changes');
+  }
+
   /** Appends changes that are saved already, and waits for the disk and the replicas as a send does. */
   async write(changes: Changes): Promise<Unconfirmed | undefined> {
     const { note, store } = this.#deps;
@@ -105,8 +116,7 @@ export class Journal {
     // A character takes up to three bytes, and an entry is never split.
     const maxChars = Math.min(MAX_RECORD_CHARS, Math.min(mappedFileSizeCommitLog, maxMessageSize) / 8);
     let failure: string | undefined;
-    const all = new Changes([], 'changes').add(changes.add(this.#unwritten));
-    this.#unwritten = new Changes([], 'changes');
+    const all = new Changes([], 'changes').add(changes);
     // Without a secret the log would hold passwords for anyone to read. The change feed alone copies them then.
     for (const kind of changes.kinds.filter(({ isSecret }) => !isSecret || this.#deps.secret !== undefined)) {
       while (failure === undefined && changes.has(kind)) {
@@ -139,7 +149,7 @@ export class Journal {
       waitStoreMsgOK: false,
     };
     const { status, reason } = putInternal(store, message, storeHost, (outcome) => {
-      if (!isStored(outcome)) this.#unwritten.add(changes);
+      if (!isStored(outcome)) this.postpone(changes);
     });
     return status === PutMessageStatus.PUT_OK ? undefined : reason;
   }

@@ -163,6 +163,17 @@ test('a deletion that is repeated after its record could not be written survives
   assert.deepEqual([stored(next, retries), next.internals.topics.has(retries)], [0, false]);
 });
 
+test('a change that is repeated after its table could not be saved survives a failover', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  await pair.current(master, slave);
+  await pair.group.holdState(master, slave);
+  (master.internals.fs as MemoryFileSystem).fail({ operation: 'write', path: 'topics.json' });
+  await assert.rejects(pair.createTopic(master, 'late'));
+  await pair.createTopic(master, 'late');
+  assert.ok((await pair.promote(master, slave)).internals.topics.has('late'));
+});
+
 test('a copy builds the queues again of a topic that it has deleted alone', async (t) => {
   const pair = new Pair(t);
   const [master, slave] = await pair.start();
