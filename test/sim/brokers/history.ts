@@ -104,7 +104,7 @@ class History {
       faults,
       ['masters fail while the change feed is blocked', () => this.#faults.withoutFeed()],
       ['days pass', () => this.#passDays(), false],
-      ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashAmidExpiry()), false],
+      ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashMaster(300)), false],
       ['faults strike while a new disk is filled', () => this.#replaceUnderFaults()],
       ['days pass while a member is away', () => this.#passDaysWithout(), false],
       ['a disk is lost', () => this.#faults.loseDisk()],
@@ -166,14 +166,11 @@ class History {
     for (let day = 0; day < days; day++) {
       if (day < 2) await this.#model.fillFile();
       await Promise.all([this.#skip((19 + this.#random.int(5)) * HOUR_MS), meanwhile?.()]);
+      if (meanwhile === undefined) continue;
+      // A fault lasts for seconds of a day. In the rest of it, producers connect and are asked about transactions.
+      await this.#model.application.client.heartbeatAll();
+      await this.#time.sleep(Number(this.#cluster.setUp.settings['transactionCheckInterval']) + 200);
     }
-  }
-
-  /** In a real day, producers would send the next master a heartbeat, and be asked about their open transactions. */
-  async #crashAmidExpiry(): Promise<void> {
-    await this.#crashMaster(300);
-    await this.#model.application.client.heartbeatAll();
-    await this.#time.sleep(Number(this.#cluster.setUp.settings['transactionCheckInterval']) + 200);
   }
 
   /** The master crashes within `withinMs`, and comes back. */
