@@ -56,7 +56,9 @@ export class Candidates {
     }
     const hasWaited = this.#inSync.some(({ gantryTrust }) => gantryTrust === 'waited');
     if (!hasWaited && this.absent.length > 0) return undefined;
-    return (this.#asksAll ? this.#alive : this.#inSync)[0];
+    if (!this.#asksAll) return this.#inSync[0];
+    // A replica without its snapshot has acknowledged nothing. Once the wait is over, it counts no more than an absent one.
+    return this.#alive.find((one) => !(hasWaited && isIncomplete(one) && !this.#inSync.includes(one)));
   }
 
   /** Returns the living replica with the newest log. */

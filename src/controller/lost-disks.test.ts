@@ -130,6 +130,16 @@ test('a replica without its snapshot is elected only by an operator', () => {
   assert.equal(alone.elect(2, true), ResponseCode.SUCCESS);
 });
 
+test('a new replica that is ahead of the only member in sync holds up the election only until the wait is over', () => {
+  const scene = new Scene([1]).killAll();
+  scene.restart(2, { gantryTrust: 'waiting', gantryIncomplete: true, maxOffset: 200 });
+  scene.restart(3, { gantryTrust: 'waiting', maxOffset: 0 });
+  scene.restart(1, { gantryTrust: 'waiting' });
+  assert.equal(scene.master, undefined);
+  scene.beat(1, { gantryTrust: 'waited' });
+  assert.equal(scene.master, 1);
+});
+
 test('a master with a full disk is relieved by a replica with room and its whole log, and by no other', () => {
   const scene = new Scene([1, 2, 3]);
   scene.beat(1, { gantryUnfit: true });

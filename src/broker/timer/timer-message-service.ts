@@ -114,8 +114,8 @@ export class TimerMessageService implements RetentionFloor {
   get position(): TimerPosition | undefined {
     if (this.#work === undefined) return undefined;
     const { state } = this.#work;
-    state.advance();
-    const { queueOffset, readMs, slotMs } = state;
+    const readMs = state.appendedMs();
+    const { queueOffset, slotMs } = state;
     return { queueOffset, readMs, slotMs, precisionMs: this.precisionMs };
   }
 

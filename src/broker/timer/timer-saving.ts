@@ -48,7 +48,7 @@ export class TimerSaving implements TimerProgress {
 
   /** All slots before this time are done, with their deliveries on disk. */
   get doneMs(): number {
-    return Math.min(this.#safe.readMs, this.#state.readMs);
+    return this.#state.beforeMoves(Math.min(this.#safe.readMs, this.#state.readMs));
   }
 
   get log(): TimerLog {

@@ -135,16 +135,16 @@ export class TimerState {
 
   /** Notes that a message of the slot in progress is delivered with the slot `toMs` instead. */
   noteMove(toMs: number, isFirstMove: boolean): void {
-    const fromMs = isFirstMove ? this.slotMs : this.#beforeMoves(this.slotMs);
+    const fromMs = isFirstMove ? this.slotMs : this.beforeMoves(this.slotMs);
     this.#moves.set(toMs, Math.min(fromMs, this.#moves.get(toMs) ?? fromMs));
     for (const slotMs of this.#moves.keys()) if (slotMs < this.checkpoint.lastReadTimeMs) this.#moves.delete(slotMs);
   }
 
   /**
-   * Lowers a time that is reported to slaves as delivered. A slave doesn't know that a message was moved to a later
-   * slot. So while such a message waits, the reported time must not pass its original slot.
+   * Lowers a time that is reported as delivered. Slaves, retention and pops don't know that a message was moved to a
+   * later slot. So while such a message waits, the reported time must not pass its original slot.
    */
-  #beforeMoves(readMs: number): number {
+  beforeMoves(readMs: number): number {
     let timeMs = readMs;
     for (const [toMs, fromMs] of this.#moves) if (toMs >= readMs) timeMs = Math.min(timeMs, fromMs);
     return timeMs;
@@ -156,13 +156,13 @@ export class TimerState {
     // through every tick since then.
     this.advance();
     const next = this.next(this.checkpoint.lastReadTimeMs || this.#startMs, this.readMs);
-    return this.#beforeMoves(next < 0 ? this.readMs : next);
+    return this.beforeMoves(next < 0 ? this.readMs : next);
   }
 
   /** Works like `deliveredMs`, but also counts deliveries that are not synced yet. */
   appendedMs(): number {
     this.advance();
-    return this.#beforeMoves(this.readMs);
+    return this.beforeMoves(this.readMs);
   }
 
   /** Moves past empty slots. */

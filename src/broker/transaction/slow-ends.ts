@@ -144,12 +144,8 @@ export class SlowEnds {
       const refusal = refusalAfter(first, outcome);
       if (refusal !== undefined) return responder.respond(ResponseCode.ILLEGAL_OPERATION, refusal);
       // The first end may be in memory alone, and what an operator is told must outlast a failover.
-      if (end.fromOperator) {
-        outcomes.set(half, outcome);
-        transactions.pending.note();
-        transactions.ops.flush();
-      }
-      return responder.respond(ResponseCode.SUCCESS, end.commit ? null : NO_REMARK_SET);
+      if (end.fromOperator) outcomes.set(half, outcome);
+      return this.#succeed(responder, end);
     }
     const origin = originOf(half);
     if (origin === undefined) {
@@ -163,16 +159,22 @@ export class SlowEnds {
     const mayEndAgain = hasEnded || outcome.by !== 'producer' || this.#isDoubtful(half) || this.#isChecked(half);
     if (mayEndAgain) outcomes.set(half, outcome);
     if (end.commit) return this.#commit(responder, half, origin, end, hasEnded, first);
-    this.#endNow(half, origin, end.fromOperator);
+    if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
     this.#context.stats.events?.rolledBack(origin.topic);
-    responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET);
+    this.#succeed(responder, end);
   }
 
-  #endNow(half: StoredMessage, origin: HalfOrigin, fromOperator: boolean): void {
-    const { transactions } = this.#context;
-    if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
-    // The record of the end then precedes that of the journal, so the next master does not list the transaction as open.
-    if (fromOperator) transactions.ops.flush();
+  /** For an operator, the record of the end is written before that of the journal. So the next master has it. */
+  #succeed(responder: Responder, { commit, fromOperator }: End): void {
+    const { clock, transactions } = this.#context;
+    const respond = (): void => responder.respond(ResponseCode.SUCCESS, commit ? null : NO_REMARK_SET);
+    if (!fromOperator) return respond();
+    // The store may be finishing its turn, in which nothing can be stored.
+    clock.soon(() => {
+      transactions.pending.note();
+      transactions.ops.flush();
+      respond();
+    });
   }
 
   #isChecked(half: StoredMessage): boolean {
@@ -187,17 +189,17 @@ export class SlowEnds {
     responder: Responder,
     half: StoredMessage,
     origin: HalfOrigin,
-    { fromOperator }: End,
+    end: End,
     hasEnded: boolean,
     first?: Outcome,
   ): void {
     const { transactions, store, storeHost, schedule, stats, traffic, logger } = this.#context;
     const message = committed(half, origin, schedule.maxDelayLevel);
     // A producer's commit that is lost is asked for again. An operator's is not, so it waits for the disk as a send does.
-    message.waitStoreMsgOK = fromOperator && !this.#context.state.hasReplicas();
+    message.waitStoreMsgOK = end.fromOperator && !this.#context.state.hasReplicas();
     const result = putInternal(store, message, storeHost, (status, _result, reason) => {
       if (isStored(status)) {
-        if (status === PutMessageStatus.PUT_OK || !fromOperator) responder.respond(ResponseCode.SUCCESS);
+        if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, end);
         else responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is stored, but not durable: ${reason}`);
         return;
       }
@@ -209,16 +211,9 @@ export class SlowEnds {
     if (result.status !== PutMessageStatus.PUT_OK) return;
     stats.stored(traffic.puts.of(origin.topic), result);
     stats.events?.committed(origin.topic, half.bornTimestamp);
-    if (hasEnded) return;
-    // A truncation that removes the message removes the record of its end too, since that follows it in the log.
-    if (fromOperator) this.#endNow(half, origin, true);
-    else if (!this.#endInRows(half, origin))
-      transactions.pending.addAlone(
-        half.queueId,
-        half.queueOffset,
-        origin.topic,
-        result.wroteOffset + result.wroteBytes,
-      );
+    const logEnd = result.wroteOffset + result.wroteBytes;
+    if (!hasEnded && !this.#endInRows(half, origin))
+      transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, logEnd);
   }
 
   /** Returns false if the transaction is not kept in RocksDB. */

@@ -234,6 +234,8 @@ export class Faults {
         disk.fillAfter(random.int(8192));
         await time.sleep(ms);
         disk.freeSpace();
+        // Services repeat a failed write after a second.
+        await time.sleep(1100);
       },
       'a write fails': failing('write'),
       'a sync fails': failing('sync'),

@@ -27,6 +27,7 @@ import { watchRoute } from './route-watch.ts';
 export type ReplicationDependencies = ControllerRoleDependencies &
   MemberGroupDependencies & {
     readonly settings: { onChange(keys: ['lockInStrictMode'], listener: () => void): void };
+    readonly state: { readonly lacksSnapshot: boolean };
     readonly topics: { readonly size: number };
   };
 
@@ -203,7 +204,9 @@ export class Replication {
   #offerLog({ header }: Request): ExtFields | null {
     if (!(this.ha instanceof DefaultHAService) || this.haAddress === undefined) return null;
     if (header.bool('gantryLend', false)) this.ha.lend();
-    return { gantryLogEnd: this.#deps.store.watermarks.committed, gantryHaAddress: this.haAddress };
+    const { state, store } = this.#deps;
+    const gantryIncomplete = state.lacksSnapshot || undefined;
+    return { gantryLogEnd: store.watermarks.committed, gantryHaAddress: this.haAddress, gantryIncomplete };
   }
 
   async #masterForks(): Promise<number[]> {

@@ -31,6 +31,8 @@ export interface CopyBackDependencies extends PeerDependencies {
 interface Slave {
   readonly address: string;
   readonly logEnd: number;
+  /** Whether it lacks its snapshot. */
+  readonly isIncomplete: boolean;
 }
 
 /** The start waits no longer than this for each answer. */
@@ -178,14 +180,18 @@ export class CopyBack {
       .filter((address) => address !== brokerAddress)
       .map(async (address) => {
         const { ext } = await new PeerBroker(this.#invoke, address).ask(RequestCode.EXCHANGE_BROKER_HA_INFO);
-        return { address, logEnd: readInteger(ext, 'gantryLogEnd') ?? 0 };
+        return {
+          address,
+          logEnd: readInteger(ext, 'gantryLogEnd') ?? 0,
+          isIncomplete: ext['gantryIncomplete'] === 'true',
+        };
       });
     const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     this.#goal = Math.max(this.#goal, ...slaves.map(({ logEnd }) => logEnd));
-    return slaves.sort((a, b) => b.logEnd - a.logEnd);
+    return slaves.sort((a, b) => b.logEnd - a.logEnd || Number(a.isIncomplete) - Number(b.isIncomplete));
   }
 
-  async #copyFrom({ address, logEnd }: Slave): Promise<void> {
+  async #copyFrom({ address, isIncomplete, logEnd }: Slave): Promise<void> {
     const { logger, state, store } = this.#deps;
     const { wrote } = store.watermarks;
     const slave = state.peer(address);
@@ -206,6 +212,8 @@ export class CopyBack {
       }
       await this.#copyLog(slave, logEnd);
     }
+    // What a slave on a new disk has not copied yet would be erased here. The journal has what it could add.
+    if (isIncomplete && wrote > 0 && !state.lacksSnapshot) return await store.flushLog();
     const pass = await state.readFrom(slave);
     if (this.#hasOlderDefinitions(pass)) await adopt('adoptDefinitions', pass);
     await store.flushLog();

@@ -2,7 +2,7 @@
 // once, and saves it in its own file like any other. So an operator who edits that file later is not overruled.
 
 import { editProperties } from '../../../common/config/index.ts';
-import { type BaseDependencies, clearFinding, errorText, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, GantryError, raiseFinding } from '../../../common/index.ts';
 import type { EntryTable } from '../../entry-table.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
 import type { RuntimeConfig } from '../../runtime-config.ts';
@@ -56,6 +56,8 @@ export class SettingKind implements StateKind {
   readonly #deps: SettingDependencies;
   /** The values that this broker has started with. */
   readonly #atStart = new Map<string, string>();
+  /** These are in force, but the disk was too full for the file. */
+  readonly #unsaved = new Set<string>();
   #onlyHere: readonly string[] = [];
 
   constructor(deps: SettingDependencies) {
@@ -106,7 +108,7 @@ export class SettingKind implements StateKind {
       const own = this.#deps.table.entry(key);
       const isKnown = own !== undefined && own['atMs'] === atMs && own['value'] === value;
       if (value === undefined || isKnown || MACHINE_SETTINGS.includes(key)) continue;
-      if (this.#change(key, value)) this.#note(key, value, atMs ?? 0, readText(entry!, 'original'));
+      if (this.#change(key, value, true)) this.#note(key, value, atMs ?? 0, readText(entry!, 'original'));
     }
     const suspects = isWhole ? [...this.entries.keys()] : this.#onlyHere;
     this.#report(suspects.filter((key) => this.entries.entry(key) !== undefined && !(key in entries)));
@@ -138,15 +140,20 @@ export class SettingKind implements StateKind {
     table.adoptEntry(key, { value, atMs, atStart, original, inGroup: !isMaster() || hasReplicas() });
   }
 
-  /** A setting that this member refuses holds up nothing else. */
-  #change(key: string, value: string): boolean {
+  /** A setting that this member refuses holds up nothing else. @throws GantryError DISK_FULL if `isRetried` */
+  #change(key: string, value: string, isRetried = false): boolean {
     const { clock, logger, settings } = this.#deps;
     try {
-      if (value !== this.#valueOf(key))
+      if (value !== this.#valueOf(key) || this.#unsaved.has(key))
         settings.change(Buffer.from(editProperties('', key, value)), 'the master', clock.now());
+      this.#unsaved.delete(key);
       clearFinding(logger, FINDING, key);
       return true;
     } catch (error) {
+      if (isRetried && error instanceof GantryError && error.code === 'DISK_FULL') {
+        this.#unsaved.add(key);
+        throw error;
+      }
       raiseFinding(logger, {
         id: FINDING,
         subject: key,
