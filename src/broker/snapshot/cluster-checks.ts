@@ -54,7 +54,8 @@ export function* replicas({ log, replication: { needed, replicas } }: BrokerSnap
       severity: 'error',
       figures: { inSync, needed },
       text: `Sends fail: each needs ${countOf(needed, 'slave')} in sync, and the broker has ${inSync}.`,
-      advice: 'Start the slaves, and check that they reach haListenPort. A lower inSyncReplicas accepts fewer copies.',
+      advice:
+        'Start the slaves, and check that they reach haListenPort. A lower inSyncReplicas or minInSyncReplicas accepts fewer copies.',
     };
   }
   const isHeldBack = log.waitMs.confirmed >= STALL_MS;

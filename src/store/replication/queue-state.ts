@@ -71,7 +71,8 @@ export class QueueState {
     await derived.changeQueues(() => {
       for (const { topic, queueId, maxOffset } of ends) {
         const queue = canBeFolder(topic) ? kinds.findOrCreate(topic, queueId) : undefined;
-        if (queue?.maxOffset !== 0) continue;
+        if (queue === undefined || queue.maxOffset >= maxOffset) continue;
+        if (queue.maxOffset > 0 && (queue.isBatch || queue.maxPhysicalEnd >= 0)) continue;
         if (queue.isBatch) kinds.batch.beginAt(queue, maxOffset, log.minimum);
         else {
           kinds.queues.clear(queue);

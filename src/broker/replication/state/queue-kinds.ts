@@ -108,6 +108,8 @@ function endKind({ logger, peerClock: clock, store, topics }: QueueKindDependenc
         if (deletedAt >= at && deletedAt > (readInteger(entry, 'deletedAt') ?? 0)) return;
         const theirs = readIntegerMap(entry, 'ends');
         for (const { queueId, maxOffset, maxPhysicalEnd } of queues.endsOf(topic)) {
+          // A power failure has interrupted an earlier adoption, and left only some of the queue's filler units.
+          if (maxPhysicalEnd < 0 && maxOffset < (theirs.get(queueId) ?? 0)) continue;
           // A master may have removed the expired queues that nobody sends to.
           const isUsed =
             topics.systemTopics.isSystem(topic) ||

@@ -3,6 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { type LocalTransactionState, PushConsumer, type ReceivedMessage } from '../../../../src/client/index.ts';
+import { SysFlag } from '../../../../src/message/index.ts';
+import type { ExtFields } from '../../../../src/remoting/index.ts';
 import { BrokerTransactions } from '../../../../src/tools/transactions.ts';
 import { attempt } from '../operator.ts';
 import { HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
@@ -31,6 +33,8 @@ interface Waiting {
   outcome?: LocalTransactionState;
   /** Whether an operator was told that the transaction has ended. */
   isEnded?: boolean;
+  /** The request with which its producer commits it after an operator's rollback. */
+  lateCommit?: ExtFields | undefined;
   recallHandle?: string | undefined;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
@@ -95,6 +99,10 @@ export class Deliveries implements Feature {
     );
     for (const name of open.map(({ message }) => nameIn(message.body)))
       assert.ok(!this.state.waiting.get(name)?.isEnded, `${name} is listed as open, although an operator has ended it`);
+    for (const { lateCommit } of this.state.waiting.values()) {
+      if (lateCommit === undefined || this.#world.random.int(2) === 0) continue;
+      await attempt(operator.atMaster((master) => operator.requests.ask(master, 'END_TRANSACTION', lateCommit)));
+    }
   }
 
   settled(): void {
@@ -200,8 +208,13 @@ export class Deliveries implements Feature {
     const end = async (master: string): Promise<boolean> => {
       const transactions = new BrokerTransactions(operator.requests, master);
       const found = (await transactions.open()).findLast((one) => nameIn(one.message.body) === body);
-      if (found !== undefined) await transactions.end(found.message, commit);
-      return found !== undefined;
+      if (found === undefined) return false;
+      await transactions.end(found.message, commit);
+      const { physicalOffset: commitLogOffset, queueOffset: tranStateTableOffset } = found.message;
+      const commitOrRollback = SysFlag.TRANSACTION_COMMIT;
+      if (!commit)
+        waiting.lateCommit = { producerGroup: 'shop', commitLogOffset, tranStateTableOffset, commitOrRollback };
+      return true;
     };
     const isEnded = (await attempt(operator.atMaster(end))) === true;
     trace?.(`the operator ${commit ? 'commits' : 'rolls back'} ${body}: ${isEnded}`);
