@@ -146,7 +146,8 @@ export class EndTransactionProcessor {
     if (queueId < 0 || origin.name === TRANS_HALF_TOPIC) return false;
     const halfQueueId = record.queueId;
     const queue = transactions.queue(halfQueueId);
-    if (queue.hasEnded(queueOffset) || queue.isRenewed(queueOffset)) return false;
+    // A round of checks forgets the ends that it has passed. Only the slow way knows whether an operator made one.
+    if (queueOffset < queue.scanned || queue.hasEnded(queueOffset) || queue.isRenewed(queueOffset)) return false;
     if (!transactions.ops.hasRoom(halfQueueId)) return false;
     if (commit) return this.#commit(request, bytes, origin, queueId);
     transactions.ended(halfQueueId, queueOffset, origin.name);

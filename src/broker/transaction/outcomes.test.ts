@@ -85,6 +85,15 @@ for (const [where, store] of Object.entries(STORES)) {
     assert.deepEqual(await w.delivered(), ['committed']);
   });
 
+  test(`an operator's rollback stands after a round of checks has passed it (${where})`, async () => {
+    const w = await new World({}, store).start();
+    const half = await w.half('u');
+    assert.equal((await w.settled(w.end(half, ROLLBACK, OPERATOR))).code, 0);
+    await w.round();
+    assert.equal((await w.settled(w.end(half, COMMIT))).code, ResponseCode.ILLEGAL_OPERATION);
+    assert.deepEqual(await w.delivered(), []);
+  });
+
   test(`an operator's rollback stands, also after a restart, and the producer is told (${where})`, async () => {
     const w = await new World({}, store).start();
     const half = await w.half('u');
