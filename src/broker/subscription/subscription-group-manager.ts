@@ -199,8 +199,8 @@ export class SubscriptionGroupManager extends KeyedManager {
     const topics = this.#forbidden.get(group) ?? new Map<string, number>();
     const old = topics.get(topic) ?? 0;
     const bits = set ? old | (1 << bit) : old & ~(1 << bit);
-    if (bits === old) return;
     this.entryNamed(group);
+    if (bits === old) return;
     // Unlike Gantry, RocketMQ clears all other topics of the group too when the last bit of one topic is cleared.
     if (bits > 0) topics.set(topic, bits);
     else topics.delete(topic);
