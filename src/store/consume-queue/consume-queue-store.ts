@@ -100,6 +100,8 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
       ...options,
       folders: this.#folders,
       onSynced: (queue, file, written) => {
+        // The queue may have begun again at 0 during the sync. `written` then counts the units of its predecessor.
+        if (!queue.files.includes(file)) return;
         queue.synced = Math.max(queue.synced, Math.min(written, file.end / CQ_UNIT_BYTES));
         this.trimSynced(queue);
       },

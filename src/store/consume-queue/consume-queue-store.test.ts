@@ -1,0 +1,25 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { FakeClock, promised, silentLogger } from '../../common/index.ts';
+import { MemoryFileSystem } from '../../io/index.ts';
+import { ReadCache, ReadLane } from '../segment/index.ts';
+import { ConsumeQueueStore } from './consume-queue-store.ts';
+
+test('a sync does not count for a queue that has begun again meanwhile', async () => {
+  const [fs, clock] = [new MemoryFileSystem({ directories: ['/s'] }), new FakeClock(0)];
+  const cache = new ReadCache(new ReadLane({ clock, maxBytes: 1, bytesPerSecond: 1 }), 20, 20);
+  const store = new ConsumeQueueStore({ fs, clock, logger: silentLogger, cache, root: '/s/queues', fileSize: 200 });
+  const queue = store.findOrCreate('T', 0);
+  for (let n = 0; n < 3; n++) store.put(queue, 100 * n, 100, 0, n);
+  const syncs = fs.hold('sync');
+  const flushed = promised((done) => store.flush(done));
+  while (syncs.waiting === 0) await setImmediate();
+  store.clear(queue);
+  store.put(queue, 300, 100, 0, 0);
+  syncs.end();
+  await flushed;
+  assert.equal(queue.synced, 0);
+  await promised((done) => store.flush(done));
+  assert.equal(queue.synced, 1);
+});
