@@ -6,6 +6,7 @@ import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
 import { GROUP, Group, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
+import { PrimaryState } from './primary-state.ts';
 
 const SYNC = { brokerRole: 'SYNC_MASTER', inSyncReplicas: 2, mappedFileSizeCommitLog: 4096 } as const;
 const SLAVE = { brokerRole: 'SLAVE', mappedFileSizeCommitLog: 4096 } as const;
@@ -59,6 +60,19 @@ test('a master on an empty disk waits for a registered slave whose answer times 
   assert.equal(master.internals.role.isOnline, false);
   t.mock.restoreAll();
   await expectWhole(group, master, slave);
+});
+
+test('a master whose copy back was interrupted waits for its slave, even if no name server lists it', async (t) => {
+  const group = new Group(t);
+  const { slave } = await afterBackup(group);
+  t.mock.method(PrimaryState.prototype, 'adoptProgress', () => Promise.reject(new Error('interrupted')));
+  const first = await group.start({}, SYNC, onDisk(new MemoryFileSystem({ clock: systemClock })));
+  await group.until(() => stored(first) === 40);
+  await Promise.all([first.stop(), slave.stop()]);
+  t.mock.restoreAll();
+  const master = await group.start({}, { ...SYNC, gantryElectionWaitMillis: 0 }, first);
+  assert.equal(master.internals.role.isOnline, false);
+  await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
 });
 
 test('a master on a backup that starts before its slave takes no message until it has the rest', async (t) => {

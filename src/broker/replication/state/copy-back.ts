@@ -151,8 +151,9 @@ export class CopyBack {
   }
 
   /**
-   * Returns how many slaves this master is still waiting for. A copy of a store waits without limit. An empty store
-   * waits only for slaves that are registered, because the group may be new and its slaves may never have run.
+   * Returns how many slaves this master is still waiting for. A copy of a store waits without limit, and so does a new
+   * disk whose copy back was interrupted. An empty store waits only for slaves that are registered, because the group
+   * may be new and its slaves may never have run.
    *
    * After a crash, a slave may have records that this log had not synced, and may have shown them to consumers. These
    * would skip the next messages at the same offsets. So a master that can acknowledge nothing without slaves waits for
@@ -163,7 +164,9 @@ export class CopyBack {
     const { standing } = store.replication;
     const { enableAutoInSyncReplicas, inSyncReplicas } = store.config;
     if (standing.isCopy) return Math.max(0, Math.max(config.totalReplicas, inSyncReplicas) - 1 - slaves.length);
-    if (standing.isWaitOver || this.#registration.states().length === 0) return 0;
+    if (this.#registration.states().length === 0) return 0;
+    if (standing.origin === undefined && state.lacksSnapshot && this.#ownEnd > 0) return slaves.length === 0 ? 1 : 0;
+    if (standing.isWaitOver) return 0;
     const needsSlaves = this.#brokerRole === 'SYNC_MASTER' && !enableAutoInSyncReplicas;
     const missing = needsSlaves ? Math.max(0, inSyncReplicas - 1 - slaves.length) : 0;
     if (standing.origin === undefined) return this.#silent ?? missing;
@@ -198,7 +201,7 @@ export class CopyBack {
         };
       });
     const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-    this.#silent = members && silent;
+    this.#silent = members === undefined ? undefined : silent;
     this.#goal = Math.max(this.#goal, ...slaves.map(({ logEnd }) => logEnd));
     return slaves.sort((a, b) => b.logEnd - a.logEnd || Number(a.isIncomplete) - Number(b.isIncomplete));
   }
