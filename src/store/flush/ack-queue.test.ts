@@ -113,6 +113,13 @@ test('a message that is not stored here is refused at once, wherever else it wai
   assert.equal(acks.size, 0);
 });
 
+test('a failed write is not answered with SLAVE_NOT_AVAILABLE, which means that the message is stored', () => {
+  const { acks, told, park } = queue();
+  park('lost', 100, true, 1);
+  acks.abandon(50, 'no space');
+  assert.deepEqual(told, ['lost: SERVICE_NOT_AVAILABLE']);
+});
+
 test('after a cut of the log, what replicas have behind it acknowledges nothing new', () => {
   const { acks, told, park } = queue();
   acks.progress(300, 300);

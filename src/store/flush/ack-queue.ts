@@ -34,7 +34,7 @@ interface Waiter {
 
 /**
  * Lets an answer wait for this broker's disk and for replicas. If both are late, the replicas' status wins, as in
- * RocketMQ.
+ * RocketMQ. A failed write wins over both, because every other status says that the message is stored.
  */
 class TwoWaits {
   readonly #target: AckTarget;
@@ -56,12 +56,13 @@ class TwoWaits {
 
   #end(status: PutMessageStatus, reason: string, wins: boolean): void {
     if (this.#left === 0) return;
-    if (status !== PutMessageStatus.PUT_OK && (wins || this.#status === PutMessageStatus.PUT_OK)) {
+    const isLost = status === PutMessageStatus.SERVICE_NOT_AVAILABLE;
+    if (status !== PutMessageStatus.PUT_OK && (wins || isLost || this.#status === PutMessageStatus.PUT_OK)) {
       this.#status = status;
       this.#reason = reason;
     }
     // If the local write has failed, the answer does not wait for the replicas.
-    this.#left = status === PutMessageStatus.SERVICE_NOT_AVAILABLE ? 0 : this.#left - 1;
+    this.#left = isLost ? 0 : this.#left - 1;
     if (this.#left === 0) this.#target.settle(this.#status, this.#reason);
   }
 }
