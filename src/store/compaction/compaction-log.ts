@@ -102,6 +102,8 @@ export class CompactionLog {
   #behind: Promise<void> | undefined;
   /** Copying has failed and will be tried again later. */
   #stalled = false;
+  /** Records are taken, but writing them has failed, so pulls don't see them yet. */
+  #hasUnwritten = false;
   #closed = false;
   #flushing: Promise<boolean> = Promise.resolve(true);
   readonly #waiters: Ready[] = [];
@@ -160,7 +162,8 @@ export class CompactionLog {
   takeFromMemory(): boolean {
     const { source } = this.host;
     const bounds = source.bounds(this.topic, this.queueId);
-    if (this.#closed || bounds === undefined || bounds.maxOffset <= this.taken) return true;
+    if (this.#closed || bounds === undefined) return true;
+    if (bounds.maxOffset <= this.taken && !this.#hasUnwritten) return true;
     if (this.pendingCut !== undefined) {
       this.#stalled = true;
       return false;
@@ -186,7 +189,7 @@ export class CompactionLog {
     } catch (error) {
       this.#failed(error);
     }
-    return this.taken >= bounds.maxOffset;
+    return this.taken >= bounds.maxOffset && !this.#hasUnwritten;
   }
 
   /** Copies the remaining records in the background. Resolves when none are left or an error stops it for now. */
@@ -300,7 +303,9 @@ export class CompactionLog {
   }
 
   #writeOut(): void {
+    this.#hasUnwritten = true;
     this.list.writeOut();
+    this.#hasUnwritten = false;
     this.reads.maxOffset = Math.min(this.list.maxOffset, this.pendingCut ?? Number.POSITIVE_INFINITY);
   }
 

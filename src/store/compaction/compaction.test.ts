@@ -489,6 +489,18 @@ test('a full disk only prevents saving the compacted positions, not the start of
   await b.store.close();
 });
 
+test('a pull gets the last message once the disk that refused its copy takes writes again', async () => {
+  const b = await filled(1);
+  await b.drain();
+  const fault = b.fs.fail({ operation: 'write', path: 'compactionLog', times: Infinity, code: 'DISK_FULL' });
+  await b.put('last', 'body');
+  assert.equal((await b.pull(1)).next, 1);
+  assert.ok(fault.hits > 0);
+  fault.clear();
+  assert.equal((await b.pull(1)).records.length, 1);
+  await b.store.close();
+});
+
 test('units that point outside their file are reported, and neither prevent a start nor hide other messages', async () => {
   for (const lost of [false, true]) {
     const b = await filled(3 * FILE_RECORDS);
