@@ -306,10 +306,11 @@ export class TimerMessageService implements RetentionFloor {
    * further, which a master does before its timer starts.
    * @throws GantryError RESPONSE.
    */
-  adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption): void {
+  adopt(checkpoint: Uint8Array, metrics: JsonObject | undefined, what: Adoption, isForeign = false): void {
     if (this.#work === undefined || !(this.#work.state.running || what === 'further')) return;
     const { state, queue } = this.#work;
     const progress = decodeProgress(checkpoint);
+    state.hasForeignMaster = isForeign;
     const readMs = state.tick(Math.min(progress.readMs, state.clock.now()));
     if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
     // The other broker has never seen some messages of this wheel, so its time says nothing about them.

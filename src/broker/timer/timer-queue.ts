@@ -260,7 +260,7 @@ export class TimerQueue {
       state.noteMove(slotMs + state.precisionMs, true);
       return true;
     }
-    if (this.#slots.isOccupied(slotMs)) {
+    if (this.#slots.isOccupied(message, slotMs)) {
       state.catchUpTo = 0;
       return false;
     }
@@ -315,8 +315,8 @@ export class TimerQueue {
     if (message.properties.find(TIMER_ROLL_TIMES) >= 0) held.delete(identity);
     if (message.queueOffset >= catchUpTo || dueMs - message.storeTimestamp < this.#slots.windowMs - precisionMs)
       return true;
-    const { isOrder, physicalOffset, realTopic, storeSize } = message;
-    held.set(identity, { isOrder, physicalOffset, realTopic, storeSize, dueMs });
+    const { isOrder, physicalOffset, realTopic, storeSize, storeTimestamp } = message;
+    held.set(identity, { isOrder, physicalOffset, realTopic, storeSize, storeTimestamp, dueMs });
     return false;
   }
 }

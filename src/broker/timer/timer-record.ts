@@ -41,6 +41,7 @@ export interface SlotMessage {
   readonly isOrder: boolean;
   readonly physicalOffset: number;
   readonly storeSize: number;
+  readonly storeTimestamp: number;
 }
 
 /** Stands for a missing topic. */

@@ -8,6 +8,8 @@ import type { TimerState } from './timer-state.ts';
 
 /** Messages that are overdue by more than this (seven days) all go into one slot. */
 const MAX_LATE_MS = 604_800_000;
+/** A store time counts up to this far in the future. The clock of the master that set it may be ahead. */
+const MAX_SKEW_MS = 60_000;
 /** An unreadable message is tried again after this many ticks. */
 const POSTPONE_TICKS = 10;
 
@@ -40,29 +42,40 @@ export class TimerSlots {
     return rollWindow(this.#state.config.timerRollWindowSlot, this.#state.precisionMs);
   }
 
-  /** Returns the slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true. */
-  #slotOf(dueMs: number): number {
-    const { writeMs, precisionMs } = this.#state;
-    const onTheWay = rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
-    this.#rolls = onTheWay >= 0;
-    // A slave skips each slot that its master has passed, but doesn't know which intermediate slot the master has
-    // chosen. So it takes the last slot of the window, which is never earlier than the master's.
-    if (this.#rolls && this.#state.follows) return writeMs + this.windowMs;
+  /**
+   * Returns the slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true.
+   *
+   * A slave skips each slot that its master has passed. If its intermediate slot were earlier than the master's, it
+   * would drop the message before the copy for the next round exists. Any member may become the master, so all compute
+   * that slot from the store time, whenever they read the message.
+   */
+  #slotOf(dueMs: number, storeMs: number): number {
+    const state = this.#state;
+    const { writeMs, precisionMs } = state;
     // The limit matters after a long downtime, since a unit stores its delay in 32 bits.
-    return this.#rolls ? onTheWay : Math.max(dueMs, writeMs - MAX_LATE_MS);
+    const firstMs = writeMs - MAX_LATE_MS;
+    const fromMs = Math.min(state.tick(storeMs), writeMs + MAX_SKEW_MS);
+    const shared = rollSlot(dueMs, fromMs, this.windowMs, precisionMs);
+    this.#rolls = shared >= Math.max(state.openFrom, firstMs) && !(state.follows && state.hasForeignMaster);
+    if (this.#rolls) return shared;
+    const onTheWay = shared < 0 ? -1 : rollSlot(dueMs, writeMs, this.windowMs, precisionMs);
+    this.#rolls = onTheWay >= 0;
+    if (!this.#rolls) return Math.max(dueMs, firstMs);
+    // The master's slot is not known here, but it is never later than the last slot of the window.
+    return state.follows ? writeMs + this.windowMs : onTheWay;
   }
 
   /** Returns whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
-  isOccupied(dueMs: number): boolean {
+  isOccupied({ storeTimestamp }: SlotMessage, dueMs: number): boolean {
     const { wheel, readMs, writeMs } = this.#state;
-    const slotMs = this.#slotOf(dueMs);
+    const slotMs = this.#slotOf(dueMs, storeTimestamp);
     const occupant = wheel.occupant(slotMs);
     return occupant >= readMs && occupant < writeMs && occupant !== slotMs;
   }
 
   /** Puts a message into its slot. */
-  link({ isOrder, physicalOffset, realTopic, storeSize }: SlotMessage, dueMs: number): void {
-    const slotMs = this.#slotOf(dueMs);
+  link({ isOrder, physicalOffset, realTopic, storeSize, storeTimestamp }: SlotMessage, dueMs: number): void {
+    const slotMs = this.#slotOf(dueMs, storeTimestamp);
     const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
     const count = isOrder ? -1 : 1;
     this.#append(slotMs, magic, physicalOffset, storeSize, realTopic.hash, count);

@@ -40,6 +40,8 @@ export class TimerState {
   readonly timeline: Timeline | undefined;
   /** True on a slave: it fills the wheel as far as its master has, and delivers nothing. */
   follows = false;
+  /** Whether the master is Java or an older Gantry, which chooses an intermediate slot when it reads the message. */
+  hasForeignMaster = false;
   /**
    * A message is moved to a later slot if it can't be read now, or if it arrives while its own slot is being delivered.
    * The keys are the slots that have received such messages. Each value is the earliest slot that one of them came

@@ -140,7 +140,7 @@ function timerKind({ store, timer }: ProgressDependencies): StateKind {
   const take = ({ fields = {} }: Part, what: Adoption): void => {
     const checkpoint = readText(fields, 'timer');
     if (checkpoint !== undefined)
-      timer.adopt(Buffer.from(checkpoint, 'base64'), readObject(fields, 'timerMetrics'), what);
+      timer.adopt(Buffer.from(checkpoint, 'base64'), readObject(fields, 'timerMetrics'), what, 'isForeign' in fields);
   };
   let lastEnd = -1;
   return {
@@ -161,7 +161,7 @@ function timerKind({ store, timer }: ProgressDependencies): StateKind {
       const checkpoint = await peer.optional(RequestCode.GET_TIMER_CHECK_POINT);
       const metrics = checkpoint && (await peer.optional(RequestCode.GET_TIMER_METRICS));
       const fields: JsonObject = { timerMetrics: metrics === undefined ? null : parseJson(metrics) };
-      return checkpoint && wholePart({}, { ...fields, timer: base64(checkpoint) });
+      return checkpoint && wholePart({}, { ...fields, timer: base64(checkpoint), isForeign: true });
     },
     *files() {
       // The checkpoint changes with every tick, which alone should not cause an upload. So it is read only if the log
