@@ -85,7 +85,8 @@ export function* noSnapshot({ replication }: BrokerSnapshot): Iterable<Finding> 
   };
 }
 
-export function* noMaster({ replication: { brokerId, master }, standing }: BrokerSnapshot): Iterable<Finding> {
+export function* noMaster({ replication, standing, unwritableReason }: BrokerSnapshot): Iterable<Finding> {
+  const { brokerId, master } = replication;
   if (master === undefined || master.connected) return;
   // The finding `replica-stopped` already says why this slave copies nothing, and its master may well be running.
   if (standing.some(({ id }) => id === 'replica-stopped')) return;
@@ -102,7 +103,9 @@ export function* noMaster({ replication: { brokerId, master }, standing }: Broke
     text: `"wrote" stands still on this slave: ${reason}.`,
     // The protocol has no frame for a refusal, so a slave can't tell a master that waits from one that is gone.
     advice:
-      'If the master runs, read its log, since it may be waiting for its bucket, and check brokerName, brokerIP2 and ' +
-      'haListenPort. Otherwise start it, or a quorum of a DLedger group.',
+      unwritableReason === undefined
+        ? 'If the master runs, read its log, since it may be waiting for its bucket, and check brokerName, brokerIP2 and ' +
+          'haListenPort. Otherwise start it, or a quorum of a DLedger group.'
+        : `Its own log takes no messages: ${unwritableReason}. After a failed sync, check the disk and restart the broker.`,
   };
 }

@@ -327,7 +327,7 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
   'replica-behind': ['从节点 {address} 落后 {bytes}。', '请对该节点运行 gantry doctor，并检查网络。'],
   'no-master': [
     '此从节点未连接到主节点：{reason}。',
-    '若主节点正在运行，请查看其日志（它可能在等待存储桶），并检查 brokerIP2、haListenPort 和 brokerName；否则请启动主节点。',
+    '若主节点正在运行，请查看其日志（它可能在等待存储桶），并检查 brokerIP2、haListenPort 和 brokerName；否则请启动主节点。若本节点刷盘失败，请检查磁盘并重启 Broker。',
   ],
   'open-to-all': [
     'Broker 对外监听，且没有访问控制。',
