@@ -183,6 +183,21 @@ test("a new copy saves the timer's progress before it is in sync, and a master t
   }
 });
 
+test('members that read a long timer at different times put it into the same intermediate slot', async (t) => {
+  const group = new Group(t);
+  const config = { timerRollWindowSlot: 7200 };
+  const master = await group.start(config);
+  await group.send(master, { TIMER_DELAY_SEC: '9000' }, 'Later');
+  const { clock, timer } = master.internals;
+  await group.until(() => timer.position!.queueOffset === 1);
+  const hours = [0.9, 1.1, 3].map((count) => clock.now() + count * HOUR_MS);
+  group.aheadMs += 0.75 * HOUR_MS;
+  const late = (await group.startSlave(config)).internals.timer;
+  await group.until(() => late.position!.queueOffset === 1);
+  assert.deepEqual(timer.dueBefore(hours), [0, 1, 0]);
+  assert.deepEqual(late.dueBefore(hours), [0, 1, 0]);
+});
+
 test('a table that a Java master refuses holds up no other, and is named', async (t) => {
   const { group, master, slave } = await pair(t);
   const { groups, offsets } = master.internals;
