@@ -57,8 +57,16 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       held === undefined
         ? 'Start the master, or promote a slave as the runbook says.'
         : `Start the missing slaves. The master ${advertised(held)} serves once it knows that they have no messages that it lacks.`;
+    const waitsForEver = ({ report, settings }: MemberState): boolean =>
+      settings.get('enableControllerMode') === 'true' &&
+      Number(settings.get('gantryElectionWaitMillis')) < 0 &&
+      report?.broker.replication.hasSnapshot !== false;
+    const lacksSnapshot = present.some(({ report }) => report?.broker.replication.hasSnapshot === false);
+    const waiting = lacksSnapshot && present.length === members.length ? present.find(waitsForEver) : undefined;
     const elected =
-      'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.';
+      waiting !== undefined
+        ? `A new replica without all state may have the longest log, and ${advertised(waiting)} waits without limit (gantryElectionWaitMillis). Unless its disk was rolled back, elect the member in sync with "gantry replicas elect".`
+        : 'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.';
     yield {
       id: 'group-without-master',
       severity: 'error',

@@ -19,7 +19,9 @@ interface Step {
   readonly name: string;
   /** What a finding must say. */
   readonly advice: RegExp;
-  take(broker: Machine, operator: Operator, said: RegExpExecArray): Promise<unknown>;
+  /** Set for a finding about the whole group, which names no broker. */
+  takeForGroup?(operator: Operator): Promise<unknown>;
+  take?(broker: Machine, operator: Operator, said: RegExpExecArray): Promise<unknown>;
 }
 
 const STEPS: readonly Step[] = [
@@ -39,6 +41,11 @@ const STEPS: readonly Step[] = [
       await broker.stop();
       broker.start();
     },
+  },
+  {
+    name: 'end an unlimited wait for an election',
+    advice: /elect the member in sync with "gantry replicas elect"/,
+    takeForGroup: (operator) => operator.electAnyInSync(),
   },
   {
     name: 'take the backup over',
@@ -64,17 +71,19 @@ export async function untilHealthy(model: Care): Promise<void> {
     const texts = problems.map((problem) => `${keyOf(problem)}: ${problem.text}`).join(' ');
     assert.ok(time.elapsed - startedAt < GIVE_UP_MS, `the group does not become healthy: ${texts}`);
     since = new Map(problems.map(keyOf).map((key) => [key, since.get(key) ?? time.elapsed]));
+    // A name server lists a master that has lost its power until the entry times out, or a successor registers.
+    if (problems.some(({ id }) => id === 'group-without-master')) since.set('wrong-route', time.elapsed);
     for (const problem of problems) {
       const { broker, id, severity } = problem;
       const advice = `${problem.text} ${problem.advice}`;
       const isMisrouted = id === 'wrong-route' && severity === 'error';
       assert.ok(!isMisrouted || time.elapsed - since.get(keyOf(problem))! < MAX_WRONG_ROUTE_MS, problem.text);
       const step = STEPS.find((one) => one.advice.test(advice));
-      if (step === undefined || broker === undefined || time.elapsed - since.get(keyOf(problem))! < STEP_IN_MS)
-        continue;
+      if (step === undefined || time.elapsed - since.get(keyOf(problem))! < STEP_IN_MS) continue;
+      if (broker === undefined && step.takeForGroup === undefined) continue;
       trace?.(`--- the operator steps in: ${step.name}, for ${keyOf(problem)}: ${problem.text}`);
       model.count(`operator steps: ${step.name}`);
-      await attempt(step.take(broker, operator, step.advice.exec(advice)!));
+      await attempt(step.takeForGroup?.(operator) ?? step.take!(broker!, operator, step.advice.exec(advice)!));
       since.clear();
       break;
     }

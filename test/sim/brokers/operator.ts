@@ -226,6 +226,11 @@ export class Operator {
     await this.requests.ask(leader.address, 'CONTROLLER_ELECT_MASTER', fields);
   }
 
+  /** Tries every broker, since the controller refuses those that are not in sync. */
+  async electAnyInSync(): Promise<void> {
+    for (const broker of this.#cluster.brokers) if (await attempt(this.elect(broker, true).then(() => true))) return;
+  }
+
   /** Sets enableElectUncleanMaster on all controllers. @throws GantryError */
   async allowUnclean(isAllowed: boolean): Promise<void> {
     const body = `enableElectUncleanMaster=${isAllowed}\n`;
