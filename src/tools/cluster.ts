@@ -23,9 +23,11 @@ import {
   routesAt,
   type Survey,
   surveyCluster,
+  withoutMaster,
 } from '../survey/index.ts';
 import { clientAddress, quietLogger, withHints } from './client-side.ts';
 import { CommandFailure, failureLine } from './exit.ts';
+import { safeText } from './output/index.ts';
 
 export type { QueueRange, Reported };
 
@@ -44,6 +46,8 @@ export class Cluster extends AdminRequests {
   readonly admin: AdminClient;
   readonly options: ClusterOptions;
   readonly #client: ClientInstance;
+  /** The groups without a master that were reported already. */
+  readonly #leftOut = new Set<string>();
 
   static async use<T>(options: ClusterOptions, act: (cluster: Cluster) => Promise<T>): Promise<T> {
     const cluster = new Cluster(options);
@@ -99,13 +103,20 @@ export class Cluster extends AdminRequests {
     return { brokers: brokers.filter(isChosen), lost: lost.filter(isChosen), stopped: stopped.filter(isChosen) };
   }
 
-  /** Returns the addresses of the chosen brokers. @throws CommandFailure if there is none. */
+  /**
+   * Returns the addresses of the chosen brokers. If only masters are wanted, it warns of groups that have none.
+   * @throws CommandFailure if there is no such broker.
+   */
   async addresses(kind: 'master' | 'broker' = 'master', timeoutMs?: number): Promise<string[]> {
     if (this.onlyAddress !== undefined) return [this.onlyAddress];
-    const chosen = (await this.routes(timeoutMs)).brokers.filter(
-      ({ brokerId }) => kind === 'broker' || brokerId === MASTER_ID,
-    );
+    const routes = await this.routes(timeoutMs);
+    const chosen = routes.brokers.filter(({ brokerId }) => kind === 'broker' || brokerId === MASTER_ID);
     if (chosen.length === 0) throw this.noneKnown(kind);
+    for (const name of kind === 'master' ? withoutMaster(routes) : []) {
+      if (this.#leftOut.has(name)) continue;
+      this.#leftOut.add(name);
+      quietLogger.warn(safeText(`${name} has no master and is left out; repeat this command when it is back`));
+    }
     return chosen.map(({ address }) => address);
   }
 

@@ -7,6 +7,8 @@ import { fileURLToPath } from 'node:url';
 export const PROGRAM: string = fileURLToPath(new URL('../../lib/gantry.js', import.meta.url));
 
 export class Gantry {
+  /** What the last command wrote to stderr. */
+  stderr = '';
   readonly #environment: Record<string, string>;
 
   constructor(namesrv: string, environment: Record<string, string> = {}) {
@@ -21,6 +23,7 @@ export class Gantry {
         resolve([error === null ? 0 : error.code, ...output]),
       );
     });
+    this.stderr = stderr;
     assert.equal(code, exitCode, `gantry ${words}\n${stdout}${stderr}`);
     assert.doesNotMatch(stderr, /\n +at /);
     assert.match(stdout || stderr, /\n$/);

@@ -82,6 +82,15 @@ test('a master that was stopped in good order is named by doctor', async (t) => 
   assert.match(await gantry.run('doctor'), /broker-b was shut down gracefully/);
 });
 
+test('a command for all masters names a group that it leaves out', async (t) => {
+  const { b, gantry } = await twoMasters(t);
+  await b.stop();
+  for (const words of ['dead-letters', 'reset G T --to end --yes', 'groups set G --retries 1', 'topics delete T']) {
+    await gantry.run(words);
+    assert.match(gantry.stderr, /^gantry: broker-b has no master and is left out; repeat[^\n]*\n$/, words);
+  }
+});
+
 test('doctor names a setting in which a slave differs from its master', async (t) => {
   const { group, b, gantry } = await twoMasters(t);
   const slave = await group.startSlave({ brokerName: 'broker-b', enablePropertyFilter: true });

@@ -80,16 +80,9 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
 
 /** Plans the moves on each master that has the topic. */
 async function plan(cluster: Cluster, wish: ResetWish): Promise<Move[][]> {
-  const { expectMasters, planReset, withoutMaster } = await import('../../survey/index.ts');
+  const { expectMasters, planReset } = await import('../../survey/index.ts');
   const { group, topic } = wish;
-  if (cluster.onlyAddress === undefined) {
-    const routes = await cluster.routes();
-    await expectMasters(cluster, routes, topic);
-    for (const name of withoutMaster(routes)) {
-      if (routes.brokers.some(({ brokerName }) => brokerName === name)) continue;
-      quietLogger.warn(safeText(`${name} is down; if it has ${topic}, repeat the reset with --broker when it is back`));
-    }
-  }
+  if (cluster.onlyAddress === undefined) await expectMasters(cluster, await cluster.routes(), topic);
   const addresses = new Set((await cluster.queues(topic)).map(({ address }) => address));
   const plans = await Promise.all([...addresses].map((address) => planReset(cluster, address, wish)));
   if (plans.flat().length === 0) throw new CommandFailure(`${group} reads no such queue of ${topic}`);
