@@ -117,15 +117,13 @@ export class DelayOffsets extends ConfigManager {
     const { watermarks } = this.#store;
     this.#settlePending();
     if (this.#pending === undefined) {
-      if (watermarks.flushed >= watermarks.wrote) this.#safe = new Map(this.#offsets);
+      if (watermarks.flushed >= watermarks.wrote) this.#setSafe(new Map(this.#offsets));
       else this.#pending = { offsets: new Map(this.#offsets), end: watermarks.wrote };
     }
     this.persistInSlices();
     if (sameOffsets(this.#safe, this.#offsets)) return;
-    this.markChanged();
     const synced = (): void => {
       this.#settlePending();
-      this.markChanged();
       this.persistInSlices();
     };
     // The store reports a sync that fails.
@@ -145,8 +143,13 @@ export class DelayOffsets extends ConfigManager {
 
   #settlePending(): void {
     if (this.#pending === undefined || this.#store.watermarks.flushed < this.#pending.end) return;
-    this.#safe = this.#pending.offsets;
+    this.#setSafe(this.#pending.offsets);
     this.#pending = undefined;
+  }
+
+  #setSafe(offsets: Map<number, number>): void {
+    if (!sameOffsets(this.#safe, offsets)) this.markChanged();
+    this.#safe = offsets;
   }
 }
 
