@@ -165,7 +165,7 @@ export class CopyBack {
     const { enableAutoInSyncReplicas, inSyncReplicas } = store.config;
     if (standing.isCopy) return Math.max(0, Math.max(config.totalReplicas, inSyncReplicas) - 1 - slaves.length);
     if (this.#registration.states().length === 0) return 0;
-    if (standing.origin === undefined && state.lacksSnapshot && this.#ownEnd > 0) return slaves.length === 0 ? 1 : 0;
+    if (standing.origin === undefined && state.lacksSnapshot && state.awaitsSlaves) return slaves.length === 0 ? 1 : 0;
     if (standing.isWaitOver) return 0;
     const needsSlaves = this.#brokerRole === 'SYNC_MASTER' && !enableAutoInSyncReplicas;
     const missing = needsSlaves ? Math.max(0, inSyncReplicas - 1 - slaves.length) : 0;
@@ -222,6 +222,7 @@ export class CopyBack {
       });
       // Topics come first, since their settings decide which kind of queue is built from the log.
       if (wrote === 0) {
+        state.awaitsSlaves = true;
         state.beginSnapshot();
         await adopt('adoptDefinitions', await state.readFrom(slave));
       }

@@ -11,7 +11,10 @@ export interface Noted {
   readonly lacksSnapshot: boolean;
   /** Whether the compaction logs were ever compared with a master's. */
   readonly hasCompacted: boolean;
-  /** Set while a master with a fixed role has crashed, and has not compared its log with its slaves' since. */
+  /**
+   * Set while a master with a fixed role has crashed, and has not compared its log with its slaves' since. It is also
+   * set while such a master fills a new disk from a slave.
+   */
   readonly awaitsSlaves?: true | undefined;
   /** Members have the same id once they have compared their users. */
   readonly usersId: string | undefined;
