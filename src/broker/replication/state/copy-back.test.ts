@@ -58,8 +58,12 @@ test('a master on an empty disk waits for a registered slave whose answer times 
   t.mock.method(PeerBroker.prototype, 'ask', timeOut);
   const master = await group.start({}, SYNC, onDisk(new MemoryFileSystem({ clock: systemClock })));
   assert.equal(master.internals.role.isOnline, false);
+  await slave.stop();
   t.mock.restoreAll();
-  await expectWhole(group, master, slave);
+  const asked = t.mock.method(master.internals.store.replication.standing, 'sayWaiting');
+  await group.until(() => asked.mock.callCount() >= 2 || master.internals.role.isOnline);
+  assert.equal(master.internals.role.isOnline, false, 'also after that slave has unregistered');
+  await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
 });
 
 test('a master whose copy back was interrupted waits for its slave, even if no name server lists it', async (t) => {

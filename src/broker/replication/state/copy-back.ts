@@ -58,7 +58,9 @@ export class CopyBack {
   readonly #ownEnd: number;
   /** The highest log end that any slave has reported. */
   #goal = 0;
-  /** How many registered slaves did not answer the last question, or undefined if no name server did. */
+  /** The highest number of slaves that were registered at one time since the start. */
+  #mostSlaves = 0;
+  /** How many of those did not answer the last question. It is undefined while no name server says which there are. */
   #silent: number | undefined = 0;
 
   constructor(deps: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
@@ -201,7 +203,8 @@ export class CopyBack {
         };
       });
     const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
-    this.#silent = members === undefined ? undefined : silent;
+    this.#mostSlaves = Math.max(this.#mostSlaves, slaves.length + silent);
+    this.#silent = members === undefined && this.#mostSlaves === 0 ? undefined : this.#mostSlaves - slaves.length;
     this.#goal = Math.max(this.#goal, ...slaves.map(({ logEnd }) => logEnd));
     return slaves.sort((a, b) => b.logEnd - a.logEnd || Number(a.isIncomplete) - Number(b.isIncomplete));
   }
