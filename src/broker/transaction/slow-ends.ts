@@ -172,8 +172,9 @@ export class SlowEnds {
     // The store may be finishing its turn, in which nothing can be stored.
     clock.soon(() => {
       transactions.pending.note();
-      transactions.ops.flush();
-      respond();
+      if (transactions.ops.flush()) return respond();
+      const remark = 'the transaction has ended here, but the log refuses that record, so a failover may reopen it';
+      responder.respond(ResponseCode.SYSTEM_ERROR, remark);
     });
   }
 

@@ -236,6 +236,20 @@ test("a drain, its undoing and an operator's rollback reach the next master by t
   }
 });
 
+test("an operator's rollback fails while the record of its end cannot be written", async (t) => {
+  const pair = new Pair(t);
+  const [master] = await pair.start();
+  const commitLogOffset = master.internals.store.watermarks.wrote;
+  await pair.send(master, TOPIC, 1, { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'order' });
+  const end = { producerGroup: 'P', tranStateTableOffset: 0, commitLogOffset, fromTransactionCheck: true };
+  const rollback = { ...end, commitOrRollback: 12, gantryOperator: true };
+  const flush = t.mock.method(master.internals.transactions.ops, 'flush', () => false);
+  const { remark } = await pair.group.ask(master, RequestCode.END_TRANSACTION, rollback);
+  assert.match(remark ?? '', /a failover may reopen it/);
+  flush.mock.restore();
+  await pair.must(master, 'END_TRANSACTION', rollback);
+});
+
 test('a reset outlasts a restart, and a broker without replicas writes no journal', async (t) => {
   const pair = new Pair(t);
   const first = await pair.group.start();
