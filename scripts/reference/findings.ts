@@ -15,7 +15,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'controller-forgot': 'a broker finds that the controller has lost its group, or knows an older epoch',
   'not-in-sync': 'a running replica is outside the sync state set',
   'replicas-missing': 'a master has too few slaves to take sends',
-  'no-master': 'a slave copies from no master, because that is down or cannot feed it',
+  'no-master':
+    'a slave copies from no master, because that is down or cannot feed it, or because its own log takes no writes',
   'replica-behind': 'a slave does not get within 2 s what its master had, or holds back sends',
   'replica-incomplete': 'a slave lacks old files that its master has',
   'group-stopped': 'a whole broker group was shut down gracefully in the last day (a note)',
