@@ -117,6 +117,12 @@ export class RowTransactions {
     else this.#unnoted.add(half.physicalOffset);
   }
 
+  /** Stores the record of an end again if the store has refused it. Returns whether the log has it now. */
+  noteEnd(half: StoredMessage): boolean {
+    if (this.#unnoted.has(half.physicalOffset)) this.end(half);
+    return !this.#unnoted.has(half.physicalOffset);
+  }
+
   /** Starts the count of checks again. */
   resume(offset: number): Promise<void> {
     return this.#rows.setChecks(offset, 0);
@@ -156,10 +162,7 @@ export class RowTransactions {
     const { physicalOffset, queueOffset, storeTimestamp } = half;
     const row = this.#rows.open.get(physicalOffset);
     if (row === undefined) return;
-    if (this.#ended.has(physicalOffset)) {
-      if (this.#unnoted.has(physicalOffset)) this.end(half);
-      return;
-    }
+    if (this.#ended.has(physicalOffset)) return void this.noteEnd(half);
     const verdict = this.#check.verdictOn(half, row.checks);
     if (verdict.action !== 'wait') this.#seenUpTo = Math.max(this.#seenUpTo, physicalOffset);
     if (verdict.action === 'park') {

@@ -145,7 +145,7 @@ export class SlowEnds {
       if (refusal !== undefined) return responder.respond(ResponseCode.ILLEGAL_OPERATION, refusal);
       // The first end may be in memory alone, and what an operator is told must outlast a failover.
       if (end.fromOperator) outcomes.set(half, outcome);
-      return this.#succeed(responder, end);
+      return this.#succeed(responder, half, end);
     }
     const origin = originOf(half);
     if (origin === undefined) {
@@ -161,18 +161,18 @@ export class SlowEnds {
     if (end.commit) return this.#commit(responder, half, origin, end, hasEnded, first);
     if (!this.#endInRows(half, origin)) transactions.ended(half.queueId, half.queueOffset, origin.topic);
     this.#context.stats.events?.rolledBack(origin.topic);
-    this.#succeed(responder, end);
+    this.#succeed(responder, half, end);
   }
 
   /** For an operator, the record of the end is written before that of the journal. So the next master has it. */
-  #succeed(responder: Responder, { commit, fromOperator }: End): void {
+  #succeed(responder: Responder, half: StoredMessage, { commit, fromOperator }: End): void {
     const { clock, transactions } = this.#context;
     const respond = (): void => responder.respond(ResponseCode.SUCCESS, commit ? null : NO_REMARK_SET);
     if (!fromOperator) return respond();
     // The store may be finishing its turn, in which nothing can be stored.
     clock.soon(() => {
       transactions.pending.note();
-      if (transactions.ops.flush()) return respond();
+      if (this.#rowsOf(half)?.noteEnd(half) ?? transactions.ops.flush()) return respond();
       const remark = 'the transaction has ended here, but the log refuses that record, so a failover may reopen it';
       responder.respond(ResponseCode.SYSTEM_ERROR, remark);
     });
@@ -200,7 +200,7 @@ export class SlowEnds {
     message.waitStoreMsgOK = end.fromOperator && !this.#context.state.hasReplicas();
     const result = putInternal(store, message, storeHost, (status, _result, reason) => {
       if (isStored(status)) {
-        if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, end);
+        if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, half, end);
         else responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is stored, but not durable: ${reason}`);
         return;
       }
