@@ -44,7 +44,7 @@ export interface StateFollower {
   /** Is awaited on every promotion: after the log is final and dispatched, and before sends are taken. */
   prepareToLead(): Promise<void>;
   /** Takes the progress of a slave that has stood in for this master, where it is further. */
-  takeProgress(slaveAddr: string): Promise<void>;
+  takeProgress(slaveAddr: string): Promise<unknown>;
 }
 
 /** Copies from one master, until it is stopped. */

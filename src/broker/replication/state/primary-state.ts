@@ -149,18 +149,20 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   }
 
   /**
-   * Takes the progress of a slave where it is further. This log must have all of the slave's.
+   * Takes the progress of a slave where it is further. This log must have all of the slave's. Returns false if the
+   * slave lacks a change by an operator, and nothing was taken.
    * @throws GantryError REMOTING_..., RESPONSE
    */
-  async takeProgress(slave: string | PeerBroker): Promise<void> {
+  async takeProgress(slave: string | PeerBroker): Promise<boolean> {
     const peer = typeof slave === 'string' ? this.peer(slave) : slave;
     const kinds = this.kinds.filter(({ advance }) => advance !== undefined);
     const { journal, parts } = await this.readFrom(peer, kinds);
     // Its offsets could undo a reset, or belong to a topic that was deleted since.
-    if (journal !== undefined && journal < this.journal.applied) return;
+    if (journal !== undefined && journal < this.journal.applied) return false;
     await this.registry.inTurn(async () => {
       for (const kind of kinds) if (parts.has(kind)) await kind.advance!(parts.get(kind)!);
     });
+    return true;
   }
 
   replay(): Promise<boolean> {

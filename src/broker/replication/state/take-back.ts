@@ -55,5 +55,5 @@ async function takeFrom({ state, store }: Dependencies, slave: PeerBroker): Prom
   if (logEnd > store.watermarks.wrote || !(await hasBytes(store, logEnd - bytes.length, bytes))) {
     throw new GantryError('RESPONSE', 'its log has messages that this one lacks');
   }
-  await state.takeProgress(slave);
+  if (!(await state.takeProgress(slave))) throw new GantryError('RESPONSE', 'it lacks a change by an operator');
 }
