@@ -181,9 +181,17 @@ export class Operator {
     }
     return diagnoseCluster(survey).flatMap(({ subject, findings }) => {
       const broker = cluster.brokers.find((one) => subject.endsWith(addressOf(one)));
-      const problems = findings.filter(({ id, severity }) => severity !== 'note' && !HARMLESS.has(id));
+      const problems = findings.filter(
+        ({ id, severity, text }) => severity !== 'note' && !HARMLESS.has(id) && !this.#isOpenForLong(id, text),
+      );
       return problems.map((finding) => ({ ...finding, broker }));
     });
+  }
+
+  /** A half message in RocksDB is never stored again, so a transaction that stays open for days keeps its file. */
+  #isOpenForLong(id: string, text: string): boolean {
+    const isInRows = this.#cluster.setUp.settings['transRocksDBEnable'] === 'true';
+    return isInRows && id === 'files-not-deleted' && text.endsWith('needed by open transactions.');
   }
 
   /** Does one try of `gantry cluster handover`, and returns whether the master has moved. @throws GantryError */

@@ -148,3 +148,18 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
     settings: Object.fromEntries(Object.entries(settings).map(([key, value]) => [key, String(value)])),
   };
 }
+
+/** Each of these keeps a kind of state in RocksDB instead of files. Those of one list exclude each other. */
+const IN_ROCKSDB: ReadonlyArray<readonly SettingTexts[]> = [
+  [{ timerRocksDBEnable: 'true' }],
+  [{ transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' }],
+  [{ indexRocksDBEnable: 'true', indexFileReadEnable: 'false', indexFileWriteEnable: 'false' }],
+  [{ storeType: 'defaultRocksDB' }, { configManagerVersion: 'v2' }, { rocksdbCQDoubleWriteEnable: 'true' }],
+];
+
+/** Leaves half of the set-ups unchanged, since files are the default. */
+export function drawRocksDb(setUp: SetUp, random: Random): SetUp {
+  if (random.int(2) === 0) return setUp;
+  const drawn = IN_ROCKSDB.filter(() => random.int(2) === 0).map((list) => list[random.int(list.length)]);
+  return { ...setUp, settings: Object.assign({}, setUp.settings, ...drawn) };
+}
