@@ -1,21 +1,24 @@
 // Finds messages by key, by unique id, by tag, and by physical offset. RocketMQ calls this QueryMessageProcessor.
 
+import { SeldomWarning } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
+import { messageAt } from '../store-reads.ts';
 
-type Context = Pick<BrokerContext, 'clock' | 'store'>;
+type Context = Pick<BrokerContext, 'clock' | 'logger' | 'store'>;
 
 const DAY_MS = 86_400_000;
 /** Our tools assume this limit if an answer names none. */
 const DEFAULT_LIMIT = 64;
 
 export function registerQueryMessage(registry: HandlerRegistry, context: Context): void {
-  registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request));
+  const seldom = new SeldomWarning(context.clock, context.logger);
+  registry.register(RequestCode.QUERY_MESSAGE, (request) => queryMessage(context, request, seldom));
   registry.register(RequestCode.VIEW_MESSAGE_BY_ID, (request) => viewMessage(context, request));
 }
 
-function queryMessage(context: Context, request: Request): void {
+function queryMessage(context: Context, request: Request, seldom: SeldomWarning): void {
   const { header } = request;
   // As in RocketMQ, a query without a topic or a key finds nothing.
   const topic = header.get('topic') ?? '';
@@ -33,6 +36,13 @@ function queryMessage(context: Context, request: Request): void {
   const indexType = unique ? 'U' : header.get('indexType') || 'K';
   answerLater(request, async (responder) => {
     const found = await context.store.queryMessage(topic, key, maxMessages, begin, end, indexType, lastKey);
+    if (begin > asked && (await mayHaveOlder(context, begin))) {
+      const days = `maxRocksDBIndexQueryDays=${config.maxRocksDBIndexQueryDays}`;
+      seldom.warn(
+        'range',
+        `a look-up by key in ${topic} leaves out older messages (${days}); name an earlier end time`,
+      );
+    }
     if (found.records.length === 0) {
       // As in RocketMQ, the answer has these fields, and they are 0 whatever the index holds.
       const ext = { indexLastUpdateTimestamp: 0, indexLastUpdatePhyoffset: 0 };
@@ -48,6 +58,12 @@ function queryMessage(context: Context, request: Request): void {
     };
     responder.respond(ResponseCode.SUCCESS, null, ext, Buffer.concat(found.records));
   });
+}
+
+async function mayHaveOlder({ store }: Context, timeMs: number): Promise<boolean> {
+  if (store.older.isUsed) return true;
+  const first = await messageAt(store, store.ledger?.firstRecord ?? store.watermarks.minimum).catch(() => undefined);
+  return first !== undefined && first.storeTimestamp < timeMs;
 }
 
 function viewMessage(context: Context, request: Request): void {

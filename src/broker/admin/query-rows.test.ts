@@ -77,8 +77,10 @@ test('messages are found by key, tag, id and time, also those from before the se
     [{ maxNum: -1 }, ''],
   ];
   for (const [fields, ids] of cases) assert.equal(await w.ids(fields), ids, JSON.stringify(fields));
+  const isWarned = (): boolean => w.broker.logger.texts('warn').join().includes('leaves out older messages');
+  assert.equal(isWarned(), false);
   w.broker.context.store.config.maxRocksDBIndexQueryDays = 1;
-  assert.equal(await w.ids(), 'b');
+  assert.deepEqual([await w.ids(), isWarned()], ['b', true]);
   assert.match((await w.ask({ lastKey: '5@T@K@k@a@0' })).remark!, /^lastKey must have the form/);
 });
 
