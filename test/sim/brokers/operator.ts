@@ -182,16 +182,21 @@ export class Operator {
     return diagnoseCluster(survey).flatMap(({ subject, findings }) => {
       const broker = cluster.brokers.find((one) => subject.endsWith(addressOf(one)));
       const problems = findings.filter(
-        ({ id, severity, text }) => severity !== 'note' && !HARMLESS.has(id) && !this.#isOpenForLong(id, text),
+        ({ id, severity, text }) => severity !== 'note' && !HARMLESS.has(id) && !this.#isKeptForRow(id, text),
       );
       return problems.map((finding) => ({ ...finding, broker }));
     });
   }
 
-  /** A half message in RocksDB is never stored again, so a transaction that stays open for days keeps its file. */
-  #isOpenForLong(id: string, text: string): boolean {
-    const isInRows = this.#cluster.setUp.settings['transRocksDBEnable'] === 'true';
-    return isInRows && id === 'files-not-deleted' && text.endsWith('needed by open transactions.');
+  /**
+   * A row in RocksDB may keep an expired file for longer than a history waits: a half message is never stored again, and
+   * a timer only an hour after a start, and not in the last two hours before it is due.
+   */
+  #isKeptForRow(id: string, text: string): boolean {
+    if (id !== 'files-not-deleted') return false;
+    const { timerRocksDBEnable, transRocksDBEnable } = this.#cluster.setUp.settings;
+    if (text.endsWith('needed by timer messages.')) return timerRocksDBEnable === 'true';
+    return text.endsWith('needed by open transactions.') && transRocksDBEnable === 'true';
   }
 
   /** Does one try of `gantry cluster handover`, and returns whether the master has moved. @throws GantryError */

@@ -153,7 +153,7 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
 const IN_ROCKSDB: ReadonlyArray<readonly SettingTexts[]> = [
   [{ timerRocksDBEnable: 'true' }],
   [{ transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' }],
-  [{ indexRocksDBEnable: 'true', indexFileReadEnable: 'false', indexFileWriteEnable: 'false' }],
+  [{ indexRocksDBEnable: 'true', indexFileWriteEnable: 'false', maxRocksDBIndexQueryDays: '60' }],
   [{ storeType: 'defaultRocksDB' }, { configManagerVersion: 'v2' }, { rocksdbCQDoubleWriteEnable: 'true' }],
 ];
 
