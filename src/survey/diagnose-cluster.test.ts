@@ -7,7 +7,8 @@ import { AdminRequests } from '../client/index.ts';
 import { FakeClock, GantryError } from '../common/index.ts';
 import { type Invoke, RequestCode } from '../remoting/index.ts';
 import { diagnoseCluster } from './diagnose-cluster.ts';
-import { surveyCluster } from './survey.ts';
+import { groupFindings } from './group-checks.ts';
+import { type MemberState, type Survey, surveyCluster } from './survey.ts';
 
 const [A, B, C] = ['a:10911', 'b:10911', 'c:10911'];
 const CONTROLLERS = ['x:9878', 'y:9878', 'z:9878'];
@@ -42,13 +43,17 @@ class Scripted {
     this.routed = Object.fromEntries(Object.entries(this.routed).filter(([, one]) => one !== address));
   }
 
-  /** Subject and id of each finding, but for the one that every Java broker gets. */
-  async findings(): Promise<string[]> {
+  async survey(): Promise<Survey> {
     const clock = new FakeClock();
     const requests = new AdminRequests(this.#invoke);
     const survey = surveyCluster({ requests, clock, start: { nameServers: ['n:9876', 'm:9876'] } });
     while ((await Promise.race([survey, setImmediate()])) === undefined) clock.advance(250);
-    return diagnoseCluster(await survey).flatMap(({ subject, findings }) =>
+    return await survey;
+  }
+
+  /** Subject and id of each finding, but for the one that every Java broker gets. */
+  async findings(): Promise<string[]> {
+    return diagnoseCluster(await this.survey()).flatMap(({ subject, findings }) =>
       findings.filter(({ text }) => !text.includes('it is RocketMQ')).map(({ id }) => `${subject}: ${id}`),
     );
   }
@@ -206,4 +211,20 @@ test('the diagnosis of two masters', async () => {
   const cluster = new Scripted(LEDGER);
   cluster.masters.push(B);
   assert.ok((await cluster.findings()).includes(`${GROUP}: two-masters`));
+});
+
+test('an election by hand is advised only if an unlimited wait has a member without its snapshot', async () => {
+  const advises = async (gantryElectionWaitMillis: string, hasSnapshot: boolean): Promise<boolean> => {
+    const cluster = new Scripted({ ...CONTROLLED, gantryElectionWaitMillis });
+    cluster.masters = [];
+    const survey = await cluster.survey();
+    const report = { broker: { replication: { hasSnapshot } } };
+    const members = survey.members.map((one, n) => (n === 1 ? ({ ...one, report } as MemberState) : one));
+    const { advice } = groupFindings(survey, members).find(({ id }) => id === 'group-without-master')!;
+    return advice.includes('gantry replicas elect');
+  };
+  assert.deepEqual(
+    [await advises('-1', false), await advises('-1', true), await advises('20000', false)],
+    [true, false, false],
+  );
 });
