@@ -186,6 +186,19 @@ for (const enablePopBufferMerge of [false, true]) {
   });
 }
 
+test("a batch of acknowledgements from the buffer does not end the pop of its queue's first message", async (t) => {
+  const { of, popper, send, server } = await start(t, {
+    config: { enablePopBufferMerge: true, enablePopBatchAck: true },
+  });
+  for (const key of ['held', 'done']) await send(key);
+  const consumer = await popper('G');
+  const [, done] = await consumer.receive(2, HOUR_MS);
+  await consumer.ack(done!);
+  await server.advance('1m');
+  await server.restart();
+  assert.deepEqual([(await of('held', 'G'))?.state, (await of('done', 'G'))?.state], ['in-flight', 'passed']);
+});
+
 test('a gRPC client is named while it holds a message, and its failures and its filter are seen', async (t) => {
   const { of, reaches, send, server } = await start(t);
   const client = new TestCaller(t, Number(server.grpcAddress.split(':')[1]), 'checkout-7');

@@ -4,6 +4,7 @@
 import { nextTurn } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import {
+  type BatchAckMsg,
   CK_TAG,
   decodeBatchAckMsg,
   decodeCheckPoint,
@@ -69,8 +70,7 @@ export async function findOpenPop(context: PopContext, copy: StoredMessage, grou
           const json = Buffer.from(record.body).toString();
           const ack = record.properties.get(PropertyName.TAGS) === CK_TAG ? undefined : decodeBatchAckMsg(json);
           if (ack === undefined) addPop(decodeCheckPoint(json));
-          else if (isOwn(ack) && [ack.ackOffset, ...ack.ackOffsets].includes(queueOffset))
-            acknowledged.add(ack.popTime);
+          else if (isOwn(ack) && offsetsOf(ack).includes(queueOffset)) acknowledged.add(ack.popTime);
         }
         if (result.nextBeginOffset <= at) break;
         at = result.nextBeginOffset;
@@ -89,6 +89,11 @@ export async function findOpenPop(context: PopContext, copy: StoredMessage, grou
     open: isOver || isAcknowledged ? undefined : open,
     isCertain: isWhole || isOver || isAcknowledged || isHeld,
   };
+}
+
+/** In a batch, `ackOffset` means nothing. The merge buffer leaves it at 0, which is a valid offset. */
+function offsetsOf({ ackOffset, ackOffsets }: BatchAckMsg): readonly number[] {
+  return ackOffsets.length > 0 ? ackOffsets : [ackOffset];
 }
 
 /** The ids of check points and acknowledgements begin with topic and queue. */
