@@ -243,7 +243,7 @@ export class MemoryFileSystem implements FileSystem {
       this.#mappings.add(mapping);
       const end = (): void => {
         if (!this.#mappings.has(mapping)) return;
-        mapping.absorb();
+        mapping.absorb(this.#clock.now());
         mapping.end();
         this.#mappings.delete(mapping);
       };
@@ -570,7 +570,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Picks up changes that programs made in mapped pages. */
   #absorb(): void {
-    if (!this.#down) for (const mapping of this.#mappings) mapping.absorb();
+    if (!this.#down) for (const mapping of this.#mappings) mapping.absorb(this.#clock.now());
   }
 
   /** Drops all mappings, because the process and its memory are gone. */

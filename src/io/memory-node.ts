@@ -202,8 +202,8 @@ export class MemoryMapping {
     node.mappings.add(this);
   }
 
-  /** Copies the program's changes from the mapping into the file. */
-  absorb(): void {
+  /** Copies the program's changes from the mapping into the file, which then counts as modified at `nowMs`. */
+  absorb(nowMs: number): void {
     const { bytes, position } = this;
     const last = this.#last;
     for (let page = 0; page < bytes.length; page += PAGE) {
@@ -218,6 +218,7 @@ export class MemoryMapping {
       // A real system ends the process here (SIGBUS), whether or not the disk has a block left.
       assert(this.node.seen.hasPage(position + from), 'a mapped page was changed that has no block');
       this.node.writeInPage(changed, position + from);
+      this.node.modifiedMs = nowMs;
     }
   }
 
