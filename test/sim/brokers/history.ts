@@ -17,7 +17,7 @@ import { pick } from './model/feature.ts';
 import { Model } from './model/model.ts';
 import { SimulatedNetwork } from './network.ts';
 import { attempt, Operator } from './operator.ts';
-import { BUCKET_LAG_MS, drawRocksDb, drawSetUp, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
+import { BUCKET_LAG_MS, drawSetUp, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
 import { Timeline } from './timeline.ts';
 
 const CHAPTERS = 3;
@@ -57,7 +57,7 @@ class History {
   constructor(seed: number, mode: Mode, time: Timeline, trace: Trace) {
     const random = new SeededRandom(seed * MODES.length + MODES.indexOf(mode));
     const choices = forkRandom(random);
-    const setUp = drawRocksDb(drawSetUp(mode, choices), choices);
+    const setUp = drawVariants(drawSetUp(mode, choices), choices);
     trace?.(JSON.stringify(setUp));
     this.#time = time;
     this.#random = forkRandom(random);

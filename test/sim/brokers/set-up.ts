@@ -149,17 +149,28 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
   };
 }
 
-/** Each of these keeps a kind of state in RocksDB instead of files. Those of one list exclude each other. */
-const IN_ROCKSDB: ReadonlyArray<readonly SettingTexts[]> = [
+/**
+ * Other ways to store or do the same, which clients must not be able to tell apart. Those of one list exclude each
+ * other.
+ */
+const VARIANTS: ReadonlyArray<readonly SettingTexts[]> = [
   [{ timerRocksDBEnable: 'true' }],
   [{ transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' }],
   [{ indexRocksDBEnable: 'true', indexFileWriteEnable: 'false', maxRocksDBIndexQueryDays: '60' }],
   [{ storeType: 'defaultRocksDB' }, { configManagerVersion: 'v2' }, { rocksdbCQDoubleWriteEnable: 'true' }],
+  [{ gantrySegments: 'mapped' }],
+  [{ enableAcceleratedRecovery: 'true' }],
+  [{ timerWheelSnapshotFlush: 'true' }],
+  [{ appendTopicForTimerDeleteKey: 'true' }],
+  [{ enableScheduleAsyncDeliver: 'true' }],
+  [{ enableRetryTopicV2: 'true' }],
+  [{ gantrySendDeduplicationEnable: 'true' }],
+  [{ forceRegister: 'false', enableSingleTopicRegister: 'true' }],
 ];
 
-/** Leaves half of the set-ups unchanged, since files are the default. */
-export function drawRocksDb(setUp: SetUp, random: Random): SetUp {
+/** Leaves half of the set-ups with the defaults. */
+export function drawVariants(setUp: SetUp, random: Random): SetUp {
   if (random.int(2) === 0) return setUp;
-  const drawn = IN_ROCKSDB.filter(() => random.int(2) === 0).map((list) => list[random.int(list.length)]);
+  const drawn = VARIANTS.filter(() => random.int(2) === 0).map((list) => list[random.int(list.length)]);
   return { ...setUp, settings: Object.assign({}, setUp.settings, ...drawn) };
 }
