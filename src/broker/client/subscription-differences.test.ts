@@ -144,6 +144,17 @@ test('the list of connections gives the subscriptions of each member, if that is
   assert.deepEqual(await listed({}), [undefined, undefined]);
 });
 
+test('a member that lags is sent to a slave only while the members agree', async () => {
+  const options = { broker: { slaveReadEnable: true }, store: { accessMessageInMemoryMaxRatio: 0 } };
+  const w = serve(await PopWorld.open(options));
+  await send(w, 'a1 a2 b1');
+  const member = await Member.join(w, 'a');
+  const suggested = async () => (await member.pull(0, { maxMsgNums: 1 })).ext['suggestWhichBrokerId'];
+  assert.equal(await suggested(), '1');
+  await Member.join(w, 'a || b');
+  assert.equal(await suggested(), '0');
+});
+
 test('members that list the same tags in another order agree', async () => {
   const w = await open();
   for (const expression of ['a || b', 'b||a']) await Member.join(w, expression);

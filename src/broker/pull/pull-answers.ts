@@ -6,7 +6,7 @@ import { FrameWriter, MASTER_ID, ResponseCode } from '../../remoting/index.ts';
 import { GetResult, getStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
-import type { Pull, PullWants } from './pull.ts';
+import type { Pull } from './pull.ts';
 import { pullCode } from './pull-code.ts';
 
 type Context = Pick<BrokerContext, 'coldData' | 'config' | 'logger' | 'role' | 'stats' | 'store' | 'traffic'>;
@@ -146,8 +146,9 @@ export class PullAnswers {
     if (result !== this.result && this.#spareResults.length < SPARE_RESULTS) this.#spareResults.push(result);
   }
 
-  #suggestedBroker(wants: PullWants, result: GetResult): number {
-    if (!this.#context.config.slaveReadEnable) return MASTER_ID;
+  #suggestedBroker({ guard, wants }: Pull, result: GetResult): number {
+    // A slave may not know yet that the group's members differ, and would skip the messages of the others.
+    if (!this.#context.config.slaveReadEnable || guard !== undefined) return MASTER_ID;
     if (result.suggestPullingFromSlave) return wants.slowBrokerId;
     return this.#context.role.hasMaster ? MASTER_ID : wants.brokerId;
   }
@@ -161,7 +162,8 @@ export class PullAnswers {
   }
 
   /** Writes a response header with the queue's offsets. */
-  #header(writer: FrameWriter, code: number, { opaque, wants }: Pull, result: GetResult): void {
+  #header(writer: FrameWriter, code: number, pull: Pull, result: GetResult): void {
+    const { opaque, wants } = pull;
     const { mapped } = wants;
     const place = mapped === undefined ? result : mapped.placeOf(code, result);
     writer.begin(code, opaque);
@@ -170,7 +172,7 @@ export class PullAnswers {
     writer.numberAfter(MIN_OFFSET, place.minOffset);
     writer.numberAfter(NEXT_BEGIN_OFFSET, place.nextBeginOffset);
     if (mapped !== undefined) writer.numberAfter(OFFSET_DELTA, mapped.offsetDelta);
-    writer.numberAfter(SUGGESTED_BROKER, this.#suggestedBroker(wants, result));
+    writer.numberAfter(SUGGESTED_BROKER, this.#suggestedBroker(pull, result));
     writer.numberAfter(TOPIC_SYS_FLAG, wants.topicSysFlag);
     writer.endHeader(getStatusName(result.status));
   }
