@@ -13,3 +13,12 @@ test('a slave whose own log has failed is told to restart, and any other to look
   assert.match(adviceForSlave('a sync of the CommitLog failed'), /a sync of the CommitLog failed.*restart the broker/);
   assert.match(adviceForSlave(undefined), /^If the master runs/);
 });
+
+test('a master that copies its log back is reported here only if its own log has failed', () => {
+  const replication = { brokerId: 0, master: { address: 'b:10912', connected: false } };
+  const held = { replication, standing: [{ id: 'master-behind-slave' }] };
+  const adviceWith = (unwritableReason?: string): string[] =>
+    [...noMaster({ ...held, unwritableReason } as unknown as BrokerSnapshot)].map(({ advice }) => advice);
+  assert.deepEqual(adviceWith(), []);
+  assert.match(adviceWith('no space left').join(), /restart the broker/);
+});

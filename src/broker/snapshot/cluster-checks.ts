@@ -90,9 +90,10 @@ export function* noMaster({ replication, standing, unwritableReason }: BrokerSna
   if (master === undefined || master.connected) return;
   // The finding `replica-stopped` already says why this slave copies nothing, and its master may well be running.
   if (standing.some(({ id }) => id === 'replica-stopped')) return;
-  // A master with a fixed role is a slave only while it is held back, and says so itself.
-  if (brokerId === MASTER_ID && standing.some(({ id }) => id === 'election-waits' || id === 'master-behind-slave'))
-    return;
+  // A master with a fixed role is a slave only while it is held back, and says so itself. Those findings don't
+  // tell that its own log has failed.
+  const isHeldBack = standing.some(({ id }) => id === 'election-waits' || id === 'master-behind-slave');
+  if (brokerId === MASTER_ID && isHeldBack && unwritableReason === undefined) return;
   const { address, error } = master;
   const reason = error ?? (address === undefined ? 'it knows no master' : `it is not connected to ${address}`);
   yield {

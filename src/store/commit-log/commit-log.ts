@@ -427,8 +427,9 @@ export class CommitLog {
     return this.#sync.failure?.code === 'INVARIANT';
   }
 
-  /** Ends all appends, as a failed sync does. */
+  /** Ends all appends, as a failed sync does. Only the first cause is kept, since later ones follow from it. */
   fail(error: GantryError): void {
+    if (this.#sync.failure !== undefined) return;
     this.#sync.fail(error);
     this.#deps.onSyncFailed(error);
   }
