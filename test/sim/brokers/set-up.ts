@@ -158,7 +158,7 @@ const VARIANTS: ReadonlyArray<readonly SettingTexts[]> = [
   [{ transRocksDBEnable: 'true', transWriteOriginTransHalfEnable: 'false' }],
   [{ indexRocksDBEnable: 'true', indexFileWriteEnable: 'false', maxRocksDBIndexQueryDays: '60' }],
   [{ storeType: 'defaultRocksDB' }, { configManagerVersion: 'v2' }, { rocksdbCQDoubleWriteEnable: 'true' }],
-  [{ gantrySegments: 'mapped' }],
+  [{ gantrySegments: 'mapped', transientStorePoolEnable: 'false' }],
   [{ enableAcceleratedRecovery: 'true' }],
   [{ timerWheelSnapshotFlush: 'true' }],
   [{ appendTopicForTimerDeleteKey: 'true' }],
