@@ -56,6 +56,8 @@ const MAX_UNINDEXED_BYTES = 16 * 1024 ** 3;
 /** If a step has read this much before it failed, the next attempt waits longer. */
 const MIN_COSTLY_BYTES = 256 * 1024;
 
+type Work = 'load' | 'index' | 'sweep' | 'expire';
+
 export interface ColdUpkeepDependencies extends BaseDependencies {
   readonly bucket: Bucket;
   readonly store: MessageStore;
@@ -86,6 +88,8 @@ export class ColdUpkeep {
   #bytesReadBefore = Infinity;
   /** Where the backup's log ended when the last look failed. It is 0 after a success. */
   #failedAtEnd = 0;
+  /** The kind of work whose failure the finding reports. */
+  #failedWork: Work | undefined;
   readonly #looking = new SharedRun();
   #timers: Timer[] = [];
   #isStopped = false;
@@ -125,7 +129,7 @@ export class ColdUpkeep {
     if (isDue || typeof view.catalog === 'string') {
       const writer = uploader.manifest?.writer;
       // A refresh that began before this broker became the writer may have missed its predecessor's last catalog.
-      await view.refreshAnew();
+      await this.#attempt('load', view.refreshAnew());
       this.#seenBy = writer;
       // Another master may have dropped sections after a fork. Their numbers are used again, but not their names.
       this.#token = this.#newToken();
@@ -136,8 +140,21 @@ export class ColdUpkeep {
 
   #succeeded(): void {
     this.#failedAtEnd = 0;
+    this.#failedWork = undefined;
     this.#retry.succeeded();
     clearFinding(this.#deps.logger, 'cold-tier-failing');
+  }
+
+  /** Ends the finding as soon as the work that failed succeeds, since a look at a long backlog may take hours. */
+  async #attempt<T>(work: Work, running: Promise<T>): Promise<T> {
+    const result = await running.catch((error: unknown) => {
+      this.#failedWork = work;
+      throw error;
+    });
+    if (this.#failedWork !== work) return result;
+    this.#failedWork = undefined;
+    clearFinding(this.#deps.logger, 'cold-tier-failing');
+    return result;
   }
 
   /** Does one thing that is due. Returns false if there was none. */
@@ -162,12 +179,9 @@ export class ColdUpkeep {
     const isUrgent = hasNewFile ? this.#urgencyOf(catalog, manifest) : undefined;
     // The files from before a failure go first. A sweep or an expiry that keeps failing must not keep the disk full.
     const isOverdue = catalog.log.to + manifest.fileSize <= this.#failedAtEnd;
-    if (isUrgent !== undefined && (isUrgent() || isOverdue)) return await this.#indexNext(catalog, isUrgent);
-    if (catalog.sweeps.length > 0) {
-      if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
-      await sweep(bucket, catalog, this.#pause);
-      return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
-    }
+    if (isUrgent !== undefined && (isUrgent() || isOverdue))
+      return await this.#attempt('index', this.#indexNext(catalog, isUrgent));
+    if (catalog.sweeps.length > 0) return await this.#attempt('sweep', this.#sweep(catalog, manifest));
     const isDeleted = (topic: string): boolean =>
       catalog.queuesOf(topic).some(({ last }) => last < deletedBelow(topic));
     const isOver = [...catalog.deleted.values()].some(
@@ -177,12 +191,19 @@ export class ColdUpkeep {
     if (isOver || [...catalog.packs.keys()].some(isDeleted)) return await this.#change(catalog, async () => {});
     if (await this.#followRetention(catalog)) return true;
     // Expiry goes before indexing that is not urgent, because a busy broker always has another file to index.
-    if (await this.#expireNext(catalog, manifest)) return true;
+    if (await this.#attempt('expire', this.#expireNext(catalog, manifest))) return true;
     if (isUrgent === undefined) return false;
-    await this.#indexNext(catalog, isUrgent);
+    await this.#attempt('index', this.#indexNext(catalog, isUrgent));
     // On such a broker the look never ends, but every kind of step has now succeeded.
     this.#succeeded();
     return true;
+  }
+
+  async #sweep(catalog: Catalog, manifest: Manifest): Promise<true> {
+    const { bucket, uploader } = this.#deps;
+    if (manifest.start < catalog.log.from) await uploader.expireBelow(catalog.log.from);
+    await sweep(bucket, catalog, this.#pause);
+    return await this.#change(catalog, async (draft) => void draft.sweeps.splice(0));
   }
 
   /** Truncates the draft at the start of a file. Its sections' numbers are used again, so they get a new token. */
