@@ -40,7 +40,7 @@ function queryMessage(context: Context, request: Request, seldom: SeldomWarning)
       const days = `maxRocksDBIndexQueryDays=${config.maxRocksDBIndexQueryDays}`;
       seldom.warn(
         'range',
-        `a look-up by key in ${topic} leaves out older messages (${days}); name an earlier end time`,
+        `a look-up by key in ${topic} may leave out older messages (${days}); name an earlier end time`,
       );
     }
     if (found.records.length === 0) {

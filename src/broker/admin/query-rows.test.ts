@@ -77,7 +77,7 @@ test('messages are found by key, tag, id and time, also those from before the se
     [{ maxNum: -1 }, ''],
   ];
   for (const [fields, ids] of cases) assert.equal(await w.ids(fields), ids, JSON.stringify(fields));
-  const isWarned = (): boolean => w.broker.logger.texts('warn').join().includes('leaves out older messages');
+  const isWarned = (): boolean => w.broker.logger.texts('warn').join().includes('may leave out older messages');
   assert.equal(isWarned(), false);
   w.broker.context.store.config.maxRocksDBIndexQueryDays = 1;
   assert.deepEqual([await w.ids(), isWarned()], ['b', true]);
