@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { SeededRandom } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
+import { buildTimerInPlace, defaultSettings, StoreDirectory } from '../../offline/index.ts';
 import { repairStore, type StoreReport, verifyStore } from '../../offline/verify/index.ts';
 import { defaultStoreConfig } from '../../store/index.ts';
 import { TimerWorld } from './timer-world.test.support.ts';
@@ -157,6 +158,18 @@ for (const name of ['timerlog', 'timerwheel']) {
     await w.stop();
   });
 }
+
+test('a wheel that is built offline keeps the intermediate slot that replicas compute', async () => {
+  const w = await new TimerWorld({ timerRollWindowSlot: 100 }).start();
+  const now = w.clock.now();
+  await w.at(now + 150_000, 'far');
+  await w.pass(60_000, 1000);
+  await w.stop();
+  const settings = { ...defaultSettings(ROOT), timerRollWindowSlot: 100, mappedFileSizeTimerLog: LOG_BYTES };
+  await buildTimerInPlace(new StoreDirectory(w.fs, ROOT, {}, w.clock), settings);
+  await w.start();
+  assert.deepEqual(w.broker.context.timer.dueBefore([now + 95_000, now + 105_000, now + 160_000]), [0, 1, 0]);
+});
 
 /** Returns the position of a slot with waiting messages. */
 function slotAt(w: TimerWorld): number {

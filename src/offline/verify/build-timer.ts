@@ -61,8 +61,11 @@ export async function buildTimer(
       if (message.topic !== TIMER_TOPIC || message.queueOffset >= taken) continue;
       const dueMs = dueOf(message);
       if (dueMs >= readMs && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
-        const onTheWay = rollSlot(dueMs, readMs, windowMs, precision);
-        link(log, wheel, unitOf(message, readMs, onTheWay < 0 ? dueMs : onTheWay));
+        // A slave computes the intermediate slot from the store time, and drops the message once its master has passed
+        // that slot. So the slot here must not be later.
+        const starts = [readMs, message.storeTimestamp - (message.storeTimestamp % precision)];
+        const onTheWay = starts.map((fromMs) => rollSlot(dueMs, fromMs, windowMs, precision));
+        link(log, wheel, unitOf(message, readMs, Math.min(dueMs, ...onTheWay.filter((slotMs) => slotMs >= readMs))));
         if (++waiting % FLUSH_UNITS === 0) await log.flush();
       } else if (message.queueOffset === taken - 1) {
         // Brokers resume after the last unit's message. So this message needs a unit, although it is done.
