@@ -96,8 +96,10 @@ export class Search {
   /** Returns the copies in the order of the log. Without a topic, all topics are searched. */
   async copies(key: string, topic: string | undefined): Promise<Copy[]> {
     const { peerClock, store, topics } = this.#context;
-    const dispatched = store.whenDispatched(store.watermarks.wrote).then(() => true);
-    if (!(await within(peerClock, MAX_DISPATCH_MS, dispatched, false)))
+    const indexed = store
+      .whenDispatched(store.watermarks.wrote)
+      .then(() => !store.rows?.answersQueries || store.rows.caughtUp());
+    if (!(await within(peerClock, MAX_DISPATCH_MS, indexed, false)))
       this.#lack('The newest records are not confirmed or indexed yet, and are left out.');
     const { indexFileReadEnable, messageIndexEnable } = store.config;
     if (!store.rows?.answersQueries && !(messageIndexEnable && indexFileReadEnable))

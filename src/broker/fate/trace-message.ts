@@ -93,8 +93,11 @@ function mayBeStale({ pop }: Context, messages: readonly MessageFinding[]): bool
   return isAbsent || (isPassed && pop.rows !== undefined);
 }
 
+/** The number of copies counts too, since each of two searches may have missed another new one. */
 function statesOf(messages: readonly MessageFinding[]): string {
-  return messages.flatMap(({ state, groups }) => [state, ...groups.map((group) => group.state)]).join();
+  return messages
+    .flatMap(({ events, groups, state }) => [state, events.length, ...groups.map((group) => group.state)])
+    .join();
 }
 
 /** `copies` are those of one message. */
