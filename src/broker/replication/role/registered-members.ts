@@ -1,5 +1,6 @@
+import type { JsonObject } from '../../../common/index.ts';
 import { RequestCode } from '../../../remoting/index.ts';
-import { readObject, readStringMap } from '../../json-fields.ts';
+import { readList, readObject, readStringMap } from '../../json-fields.ts';
 import { askNameServers, type NameServers } from '../../name-servers.ts';
 
 /** Returns the addresses of a group's registered brokers, by their ids. @throws GantryError as `askNameServers` */
@@ -16,4 +17,16 @@ export async function registeredMembers(
   );
   const addresses = readStringMap(readObject(body ?? {}, 'brokerMemberGroup') ?? {}, 'brokerAddrs');
   return new Map([...addresses].map(([id, address]) => [Number(id), address]));
+}
+
+/**
+ * Returns the addresses of a group's brokers that were lost or stopped within the last day. Only Gantry's name server
+ * remembers them. @throws GantryError as `askNameServers`
+ */
+export async function formerMembers(servers: NameServers, brokerName: string, timeoutMs: number): Promise<unknown[]> {
+  const body = await askNameServers(servers, RequestCode.GET_BROKER_CLUSTER_INFO, { gantryLost: true }, timeoutMs);
+  const gone = ['gantryLostBrokers', 'gantryStoppedBrokers'].flatMap((name) => readList(body ?? {}, name) ?? []);
+  return (gone as Array<JsonObject | null>).flatMap((one) =>
+    one?.['brokerName'] === brokerName ? [one['address']] : [],
+  );
 }

@@ -66,6 +66,15 @@ test('a master on an empty disk waits for a registered slave whose answer times 
   await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
 });
 
+test('a master on an empty disk waits for a slave that the name server only remembers', async (t) => {
+  const group = new Group(t);
+  const { slave } = await afterBackup(group);
+  await slave.stop();
+  const master = await group.start({}, SYNC, onDisk(new MemoryFileSystem({ clock: systemClock })));
+  assert.equal(master.internals.role.isOnline, false);
+  await expectWhole(group, master, await group.start({ brokerId: 1 }, SLAVE, slave));
+});
+
 test('a master whose copy back was interrupted waits for its slave, even if no name server lists it', async (t) => {
   const group = new Group(t);
   const { slave } = await afterBackup(group);

@@ -13,7 +13,7 @@ import type { PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import { registeredMembers } from '../role/registered-members.ts';
+import { formerMembers, registeredMembers } from '../role/registered-members.ts';
 import type { Role } from '../role/role.ts';
 import { isAway } from './copy-status.ts';
 import type { PrimaryState } from './primary-state.ts';
@@ -60,7 +60,10 @@ export class CopyBack {
   #goal = 0;
   /** The highest number of slaves that were registered at one time since the start. */
   #mostSlaves = 0;
-  /** How many of those did not answer the last question. It is undefined while no name server says which there are. */
+  /**
+   * How many of those did not answer the last question. It is undefined while none was seen, although the group may
+   * have some: no name server answers, or one remembers another member.
+   */
   #silent: number | undefined = 0;
 
   constructor(deps: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
@@ -154,8 +157,8 @@ export class CopyBack {
 
   /**
    * Returns how many slaves this master is still waiting for. A copy of a store waits without limit, and so does a new
-   * disk whose copy back was interrupted. An empty store waits only for slaves that are registered, because the group
-   * may be new and its slaves may never have run.
+   * disk whose copy back was interrupted. An empty store waits only for slaves that a name server knows of, because
+   * the group may be new and its slaves may never have run.
    *
    * After a crash, a slave may have records that this log had not synced, and may have shown them to consumers. These
    * would skip the next messages at the same offsets. So a master that can acknowledge nothing without slaves waits for
@@ -180,12 +183,11 @@ export class CopyBack {
    * treated as empty.
    */
   async #slaves(): Promise<Slave[]> {
-    const { brokerAddress, config } = this.#deps;
+    const { brokerAddress, config, store } = this.#deps;
     const nameServers = (): string[] => this.#registration.states().map(({ address }) => address);
+    const servers = { invoke: this.#invoke, nameServers };
     // The registration that follows reports name servers that don't answer.
-    const members = await registeredMembers({ invoke: this.#invoke, nameServers }, config, MAX_WAIT_MS).catch(
-      () => undefined,
-    );
+    const members = await registeredMembers(servers, config, MAX_WAIT_MS).catch(() => undefined);
     let silent = 0;
     const asked = [...(members ?? [])]
       .filter(([, address]) => address !== brokerAddress)
@@ -204,7 +206,14 @@ export class CopyBack {
       });
     const slaves = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
     this.#mostSlaves = Math.max(this.#mostSlaves, slaves.length + silent);
-    this.#silent = members === undefined && this.#mostSlaves === 0 ? undefined : this.#mostSlaves - slaves.length;
+    const hadOthers = async (): Promise<boolean> =>
+      store.replication.standing.origin === undefined &&
+      this.#brokerRole === 'SYNC_MASTER' &&
+      (await formerMembers(servers, config.brokerName, MAX_WAIT_MS).catch(() => [])).some(
+        (one) => one !== brokerAddress,
+      );
+    const isUnknown = this.#mostSlaves === 0 && (members === undefined || (await hadOthers()));
+    this.#silent = isUnknown ? undefined : this.#mostSlaves - slaves.length;
     this.#goal = Math.max(this.#goal, ...slaves.map(({ logEnd }) => logEnd));
     return slaves.sort((a, b) => b.logEnd - a.logEnd || Number(a.isIncomplete) - Number(b.isIncomplete));
   }
