@@ -203,7 +203,7 @@ export class MemoryMapping {
   }
 
   /** Copies the program's changes from the mapping into the file, which then counts as modified at `nowMs`. */
-  absorb(nowMs: number): void {
+  absorb(nowMs: number = this.node.modifiedMs): void {
     const { bytes, position } = this;
     const last = this.#last;
     for (let page = 0; page < bytes.length; page += PAGE) {
