@@ -18,7 +18,7 @@ test('a master keeps its files while it does not know whether it has discarded t
 test('readers get every old message that is kept, while the bucket fails, masters change and topics expire', async () => {
   const traces: string[][] = [[], []];
   const reports = [];
-  for (const trace of traces) reports.push(await runColdHistory(7, (line) => trace.push(line)));
+  for (const trace of traces) reports.push(await runColdHistory(9, (line) => trace.push(line)));
   assert.deepEqual(traces[0], traces[1], 'a seed replays exactly');
   for (const name of ['kills', 'filesLeft', 'repacked', 'reads']) assert.ok(reports[0]![name]! > 0, name);
 });
