@@ -170,6 +170,29 @@ for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']])
       await w.stop();
     });
 
+test('a restart after a postponement does not put newer messages into the wheel again', async (t) => {
+  const { read } = RecordFetch.prototype;
+  async function withheld(this: RecordFetch, ...args: Parameters<typeof read>) {
+    const fetched = await read.apply(this, args);
+    fetched.lacks(0, { isLater: true, isCold: true, reason: 'the bucket is away' });
+    return fetched;
+  }
+  // The second outage fills more than a file of the timer log with postponed units.
+  for (const outageMs of [5000, 600_000]) {
+    const outage = t.mock.method(RecordFetch.prototype, 'read', withheld);
+    const w = await new TimerWorld().start();
+    await w.at(w.clock.now() + 2000, 'postponed');
+    await w.at(w.clock.now() + outageMs + 20_000, 'newer');
+    await w.pass(outageMs, 1000);
+    await w.stop();
+    outage.mock.restore();
+    await w.start();
+    await w.pass(30_000, 1000);
+    assert.deepEqual(await w.bodies(), ['postponed', 'newer']);
+    await w.stop();
+  }
+});
+
 test('deleting a topic forgets its figure; a message with a delay level has no time of its own', async () => {
   const w = await new TimerWorld().start();
   const { context } = w.broker;

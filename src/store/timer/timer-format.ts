@@ -35,6 +35,14 @@ export class TimerUnit {
   get slotTime(): number {
     return this.writeTime + this.delay;
   }
+
+  /**
+   * Whether it may be a further unit of a message that could not be read when it was due. Such a unit has no topic, and
+   * follows units of newer records.
+   */
+  get isPostponed(): boolean {
+    return this.topicHash === 0;
+  }
 }
 
 export function writeUnit(view: DataView, at: number, unit: TimerUnit): void {

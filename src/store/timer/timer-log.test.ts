@@ -31,6 +31,22 @@ test('a damaged last unit of a file keeps neither that file nor those behind it 
   log.close();
 });
 
+test('a file that ends with a postponed unit is kept for the newer records before it', async () => {
+  const log = new TimerLog(new MemoryFileSystem({ directories: ['/store'] }), '/store', FILE_BYTES);
+  log.load(0);
+  const unit = new TimerUnit();
+  for (let i = 0; i < 2 * PER_FILE; i++) {
+    const place = i === PER_FILE - 1 ? { offset: 0, topicHash: 0 } : { offset: i * 100, topicHash: 1 };
+    log.append(Object.assign(unit, place, { size: 100 }));
+  }
+  await log.flush();
+  assert.deepEqual(
+    [100, 800, 801].map((minimum) => log.removeBelow(minimum, unit)),
+    [0, 0, 1],
+  );
+  log.close();
+});
+
 test('a scan in turns looks at 4,096 units in each, and sees what is appended meanwhile', async () => {
   const fs = new MemoryFileSystem({ directories: ['/store'] });
   const log = new TimerLog(fs, '/store', 1000 * UNIT_BYTES + FILLER_BYTES);

@@ -14,7 +14,16 @@ import {
   withFileAsync,
   writeAt,
 } from '../../io/index.ts';
-import { FILLER_BYTES, FILLER_MAGIC, isFiller, readUnit, TimerUnit, UNIT_BYTES, writeUnit } from './timer-format.ts';
+import {
+  FILLER_BYTES,
+  FILLER_MAGIC,
+  isFiller,
+  readUnit,
+  TimerMagic,
+  TimerUnit,
+  UNIT_BYTES,
+  writeUnit,
+} from './timer-format.ts';
 
 const NAME_DIGITS = 20;
 const ZERO_CHUNK = 64 * 1024;
@@ -32,6 +41,8 @@ export class TimerLog {
   readonly #fs: FileSystem;
   /** The start of the oldest file. */
   #first = 0;
+  /** The result of `#scanFirst`, or -1. */
+  #firstNames = -1;
   /** The end of the newest file. */
   #last = 0;
   /** The units that are not written: the bytes [#tailStart, end). */
@@ -315,7 +326,9 @@ export class TimerLog {
     while (this.#first + fileSize < Math.min(this.#last, this.#tailStart)) {
       const last = this.lastUnitOf(this.#first);
       const isKnown = this.read(last, unit) || this.read(this.#first + fileSize, unit);
-      if (!isKnown || unit.offset >= minimum) break;
+      if (!isKnown || unit.offset >= minimum || this.#firstNames >= minimum) break;
+      if ((unit.isPostponed || (unit.magic & TimerMagic.ROLL) !== 0) && this.#scanFirst(unit) >= minimum) break;
+      this.#firstNames = -1;
       this.#closeReader();
       this.#fs.remove(this.#path(this.#first));
       this.#first += fileSize;
@@ -323,6 +336,20 @@ export class TimerLog {
     }
     if (count > 0) this.#fs.syncDirectory(this.folder);
     return count;
+  }
+
+  /**
+   * Returns the newest record that the oldest file names. That is not its last unit's if that unit was postponed, or was
+   * held back while the queue was read again.
+   */
+  #scanFirst(unit: TimerUnit): number {
+    const end = this.#first + this.fileSize;
+    const visit = (position: number, { offset }: TimerUnit): boolean => {
+      if (position < end) this.#firstNames = Math.max(this.#firstNames, offset);
+      return position < end;
+    };
+    this.scan(this.#first, visit, unit, () => {});
+    return this.#firstNames;
   }
 
   /**

@@ -5,7 +5,7 @@
 //            CommitLog lacks.
 //   wheel    A slot that points beyond that end is set back along its chain, to its last unit before the end. If the
 //            wheel is a snapshot, the newer units are added. Without a usable wheel, one is built from the timer log.
-//   queue    Reading goes on after the message of the last unit, or where the checkpoint says if that is earlier.
+//   queue    Reading goes on after the newest message with a unit, or where the checkpoint says if that is earlier.
 //
 // By contrast, RocketMQ's TimerMessageStore#recover trusts the saved offset when the log is empty, and goes back seven
 // days at most.
@@ -105,7 +105,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   const now = floor(truth.nowMs, precisionMs);
   const readMs = readTime(checkpoint.lastReadTimeMs, now, precisionMs, logger);
 
-  let { end, lastPos } = findEnd(log, known ? checkpoint.lastTimerLogFlushPos : log.last, truth.logEnd);
+  let { end, newestPos } = findEnd(log, known ? checkpoint.lastTimerLogFlushPos : log.last, truth.logEnd);
   if (known && end < checkpoint.lastTimerLogFlushPos) {
     logger.warn(
       `the timer log ends at ${end}, before ${checkpoint.lastTimerLogFlushPos} which was saved: what is missing is taken from the queue again`,
@@ -118,9 +118,9 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   const since = whole ? wheel.loadedTo : undefined;
   if (!whole || (since !== undefined && since < end)) {
     const built = buildWheel(wheel, log, readMs, end, since);
-    if (built.end < end) {
-      logger.warn(`the timer log is corrupt at ${built.end}: what it held from there on is taken from the queue again`);
-      ({ end, lastPos } = built);
+    if (built < end) {
+      logger.warn(`the timer log is corrupt at ${built}: what it held from there on is taken from the queue again`);
+      ({ end, newestPos } = findEnd(log, built, truth.logEnd));
     }
   }
   log.cut(end);
@@ -135,9 +135,9 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   }
   const knownOffset = Math.min(saved, truth.queueMax);
   let queueOffset = knownOffset;
-  if (lastPos >= 0) {
+  if (newestPos >= 0) {
     const unit = new TimerUnit();
-    log.read(lastPos, unit);
+    log.read(newestPos, unit);
     const newest = await truth.ordinalOf(unit.offset, unit.size);
     if (newest !== undefined) queueOffset = known ? Math.min(newest + 1, knownOffset) : newest + 1;
   } else {
@@ -185,28 +185,32 @@ function readTime(saved: number, now: number, precisionMs: number, logger: Logge
   return saved > 0 ? floor(saved, precisionMs) : Math.max(0, oldest);
 }
 
-/** Returns the end of the reliable part of the log, and its last unit (-1 if none). */
-function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; lastPos: number } {
+/** Returns the end of the reliable part of the log, and the unit of its newest record (-1 if none). */
+function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; newestPos: number } {
   const { fileSize, first, last } = log;
   const unit = new TimerUnit();
-  if (last === first) return { end: first, lastPos: -1 };
+  if (last === first) return { end: first, newestPos: -1 };
   const limit = Math.min(relied, last);
   let base = Math.max(first, limit - fileSize);
   base -= (base - first) % fileSize;
-  // Units are in CommitLog order, so those whose records were lost are at the end.
-  while (base > first && !(log.read(base, unit) && unit.offset + unit.size <= logEnd)) base -= fileSize;
-  let lastPos = -1;
+  // Apart from postponed ones, units are in CommitLog order, so those whose records were lost are at the end.
+  while (base > first && !(log.read(base, unit) && unit.offset + unit.size <= logEnd && !unit.isPostponed))
+    base -= fileSize;
+  let [newestPos, newest] = [-1, -1];
   const stop = log.scan(
     base,
     (position, { offset, size, prevPos }) => {
       if (position >= limit || offset + size > logEnd || prevPos >= position) return false;
-      lastPos = position;
+      if (offset > newest) {
+        newest = offset;
+        newestPos = position;
+      }
       return true;
     },
     unit,
   );
-  if (lastPos < 0 && base > first) lastPos = log.lastUnitOf(base - fileSize);
-  return { end: stop, lastPos };
+  if (newestPos < 0 && base > first) newestPos = log.lastUnitOf(base - fileSize);
+  return { end: stop, newestPos };
 }
 
 /**
@@ -269,22 +273,14 @@ function slotsFit(wheel: TimerWheel, log: TimerLog, readMs: number, count: numbe
   return found === count;
 }
 
-/** Adds the log's units in [since, limit) to the wheel. Stops at the first damaged unit. */
-function buildWheel(
-  wheel: TimerWheel,
-  log: TimerLog,
-  readMs: number,
-  limit: number,
-  since?: number,
-): { end: number; lastPos: number } {
+/** Adds the log's units in [since, limit) to the wheel. Returns where it has stopped: at the first damaged unit. */
+function buildWheel(wheel: TimerWheel, log: TimerLog, readMs: number, limit: number, since?: number): number {
   if (since === undefined) wheel.clear();
   const slot = new TimerSlot();
-  let lastPos = -1;
   const stop = log.scan(
     since ?? log.first,
     (position, unit) => {
       if (position >= limit) return false;
-      lastPos = position;
       const { slotTime } = unit;
       if (slotTime < readMs || position < (since ?? 0)) return true;
       wheel.read(slotTime, slot);
@@ -296,5 +292,5 @@ function buildWheel(
     },
     new TimerUnit(),
   );
-  return { end: Math.min(stop, limit), lastPos };
+  return Math.min(stop, limit);
 }
