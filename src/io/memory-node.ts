@@ -206,6 +206,7 @@ export class MemoryMapping {
   absorb(nowMs: number = this.node.modifiedMs): void {
     const { bytes, position } = this;
     const last = this.#last;
+    if (Buffer.compare(bytes, last) === 0) return;
     for (let page = 0; page < bytes.length; page += PAGE) {
       const pageEnd = Math.min(page + PAGE, bytes.length);
       if (Buffer.compare(bytes.subarray(page, pageEnd), last.subarray(page, pageEnd)) === 0) continue;
