@@ -46,7 +46,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'master-behind-slave':
     'a master without elections has a shorter log than its slave. It copies the rest back if that slave was running at its start',
   'settings-differ':
-    "the members' files differ in a setting that turns access control or a kind of message on, such as `timerWheelEnable`, or in `messageDelayLevel` or `reviveQueueNum`",
+    "the members' files differ in a setting that turns access control or a kind of message on, such as `timerWheelEnable`, or in `messageDelayLevel`, `timerPrecisionMs`, `timerRollWindowSlot` or `reviveQueueNum`",
   'disk-cannot-lead': "a replica's disk is full or has failed",
   'failover-may-lose': 'under a controller, `allAckInSyncStateSet` is off (a note)',
   'wrong-route': 'a name server does not list a broker, or lists it in another role',

@@ -11,6 +11,8 @@ const SHARED_SETTINGS = [
   'authorizationEnabled',
   'timerWheelEnable',
   'timerRocksDBEnable',
+  'timerPrecisionMs',
+  'timerRollWindowSlot',
   'recallMessageEnable',
   'messageDelayLevel',
   'transRocksDBEnable',

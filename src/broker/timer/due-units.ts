@@ -41,6 +41,19 @@ export class DueUnits {
     this.count += other.count;
   }
 
+  /** Returns the units whose magic has a bit of `TimerMagic`. */
+  having(bit: number): DueUnits {
+    const [some, unit] = [new DueUnits(), new TimerUnit()];
+    for (let i = 0; i < this.count; i++) {
+      unit.magic = this.magics[i]!;
+      unit.offset = this.offsets[i]!;
+      unit.size = this.sizes[i]!;
+      unit.writeTime = this.writeTimes[i]!;
+      if ((unit.magic & bit) !== 0) some.push(this.positions[i]!, unit);
+    }
+    return some;
+  }
+
   reverse(): void {
     for (const column of this.#columns()) column.subarray(0, this.count).reverse();
   }

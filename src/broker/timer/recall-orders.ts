@@ -3,8 +3,8 @@
 // that names the recalled message and goes into the same slot. The delete order makes the recall survive a restart.
 
 import { nameBytes, PropertyName } from '../../message/index.ts';
-import { TimerMagic, TimerUnit } from '../../store/index.ts';
-import { DueUnits } from './due-units.ts';
+import { TimerMagic } from '../../store/index.ts';
+import type { DueUnits } from './due-units.ts';
 import type { RecordFetch } from './record-fetch.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
@@ -59,27 +59,18 @@ export class RecallOrders {
 
   /** Reads the keys that the delete orders of a slot name; undefined if the slot has no orders. */
   async keysOf(due: DueUnits): Promise<SlotOrders | undefined> {
-    const orders = new TimerUnit();
-    const only = new DueUnits();
-    const indexes: number[] = [];
-    for (let i = 0; i < due.count; i++) {
-      if ((due.magics[i]! & TimerMagic.DELETE) === 0) continue;
-      indexes.push(i);
-      orders.offset = due.offsets[i]!;
-      orders.size = due.sizes[i]!;
-      only.push(due.positions[i]!, orders);
-    }
+    const only = due.having(TimerMagic.DELETE);
     if (only.count === 0) return undefined;
     const keys = new Set<string>();
     const topics: string[] = [];
     const units = new Set<number>();
     let [unreadAt, hasUnreadRoll] = [-1, false];
     const message = new TimerRecord();
-    for (let from = 0; from < only.count; ) {
+    for (let from = 0, i = -1; from < only.count; ) {
       const batch = await this.#fetch.read(only, from);
       for (let k = 0; k < batch.length; k++) {
         const missing = batch.open(k, message);
-        const i = indexes[from + k]!;
+        i = due.positions.indexOf(only.positions[from + k]!, i + 1);
         const [offset, magic] = [due.offsets[i]!, due.magics[i]!];
         const isRoll = (magic & TimerMagic.ROLL) !== 0;
         if (missing === undefined ? rollsOn(this.#state, magic, message) : isRoll && !missing.isCold) continue;

@@ -34,6 +34,7 @@ import { MetricsRevision } from './metrics-revision.ts';
 import { decodeProgress, encodeLiveProgress, encodeProgress } from './peer-progress.ts';
 import { RecallOrders } from './recall-orders.ts';
 import { RecordFetch } from './record-fetch.ts';
+import { RollCheck } from './roll-check.ts';
 import { RowRolling } from './row-rolling.ts';
 import { SlotDelivery, type SlotDependencies } from './slot-delivery.ts';
 import { TimerDelivery } from './timer-delivery.ts';
@@ -85,6 +86,7 @@ export class TimerMessageService implements RetentionFloor {
   readonly #deps: TimerDependencies;
   #work: Work | undefined;
   #retention: TimerRetention | undefined;
+  #rollCheck: RollCheck | undefined;
   #slotDone: Promise<void> = Promise.resolve();
   /** Before the slot `#drainFor` is delivered, the queue must be read up to `#drainTo`. */
   #drainFor = -1;
@@ -302,6 +304,20 @@ export class TimerMessageService implements RetentionFloor {
   }
 
   /**
+   * Finds out how much of its master's progress a slave may adopt. Returns false if a truncation or a change of role has
+   * made that progress void meanwhile.
+   * @internal
+   * @throws GantryError RESPONSE.
+   */
+  async checkRolls(checkpoint: Uint8Array): Promise<boolean> {
+    const [state, check] = [this.#work?.state, this.#rollCheck];
+    if (!state?.running) return false;
+    const { readMs, queueOffset } = decodeProgress(checkpoint);
+    await check?.run({ readMs: state.tick(Math.min(readMs, state.clock.now())), queueOffset });
+    return check === this.#rollCheck;
+  }
+
+  /**
    * Takes over the progress of another broker of the group: all of it while this timer follows that broker, or what is
    * further, which a master does before its timer starts.
    * @throws GantryError RESPONSE.
@@ -311,7 +327,8 @@ export class TimerMessageService implements RetentionFloor {
     const { state, queue } = this.#work;
     const progress = decodeProgress(checkpoint);
     state.hasForeignMaster = isForeign;
-    const readMs = state.tick(Math.min(progress.readMs, state.clock.now()));
+    const passedMs = state.tick(Math.min(progress.readMs, state.clock.now()));
+    const readMs = what === 'all' ? (this.#rollCheck?.limit(passedMs) ?? passedMs) : passedMs;
     if (readMs === 0 || (what === 'further' && readMs <= state.readMs)) return;
     // The other broker has never seen some messages of this wheel, so its time says nothing about them.
     if (what === 'further' && progress.queueOffset < state.queueOffset) return;
@@ -347,6 +364,7 @@ export class TimerMessageService implements RetentionFloor {
     queue.adopt(Math.min(state.queueOffset, queueMax), state.readMs);
     state.catchUpTo = Math.min(state.catchUpTo, queueMax);
     this.#drainFor = -1;
+    this.#rollCheck = new RollCheck(state);
     saving.forgetPending();
     if (state.queueOffset <= queueMax) return false;
     state.running = false;
@@ -385,6 +403,7 @@ export class TimerMessageService implements RetentionFloor {
   #run({ state, queue, slotDelivery }: Work): void {
     slotDelivery.forgetRest();
     this.#drainFor = -1;
+    this.#rollCheck = new RollCheck(state);
     state.running = true;
     this.#startAt = state.clock.now() + state.config.disappearTimeAfterStart;
     this.#beatTimer = everyLive(

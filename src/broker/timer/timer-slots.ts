@@ -14,6 +14,8 @@ const MAX_SKEW_MS = 60_000;
 const POSTPONE_TICKS = 10;
 
 export class TimerSlots {
+  /** From this position of the timer log on, no unit is in an intermediate slot. */
+  rollsEnd: number;
   readonly #state: TimerState;
   readonly #wakeBy: (timeMs: number) => void;
   readonly #slot = new TimerSlot();
@@ -24,6 +26,7 @@ export class TimerSlots {
   constructor(state: TimerState, wakeBy: (timeMs: number) => void) {
     this.#state = state;
     this.#wakeBy = wakeBy;
+    this.rollsEnd = state.log.end;
   }
 
   /** Returns the number of messages that are due in the tick starting at `timeMs`. */
@@ -45,9 +48,8 @@ export class TimerSlots {
   /**
    * Returns the slot for a due time. Beyond the wheel's range it is an intermediate slot, and `#rolls` is true.
    *
-   * A slave skips each slot that its master has passed. If its intermediate slot were earlier than the master's, it
-   * would drop the message before the copy for the next round exists. Any member may become the master, so all compute
-   * that slot from the store time, whenever they read the message.
+   * A slave whose intermediate slot is earlier than its master's must wait there (roll-check.ts). Any member may become
+   * the master, so all compute that slot from the store time, whenever they read the message.
    */
   #slotOf(dueMs: number, storeMs: number): number {
     const state = this.#state;
@@ -116,6 +118,7 @@ export class TimerSlots {
     unit.size = size;
     unit.topicHash = topicHash;
     slot.lastPos = log.append(unit);
+    if ((magic & TimerMagic.ROLL) !== 0) this.rollsEnd = log.end;
     if (slot.firstPos < 0) slot.firstPos = slot.lastPos;
     slot.num += count;
     wheel.write(slotMs, slot);

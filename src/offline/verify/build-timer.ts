@@ -61,8 +61,8 @@ export async function buildTimer(
       if (message.topic !== TIMER_TOPIC || message.queueOffset >= taken) continue;
       const dueMs = dueOf(message);
       if (dueMs >= readMs && !inRows?.has(message) && roundOf(message) >= (rounds.get(identityOf(message)) ?? 0)) {
-        // A slave computes the intermediate slot from the store time, and drops the message once its master has passed
-        // that slot. So the slot here must not be later.
+        // A slave computes the intermediate slot from the store time, and waits there until its master has rolled the
+        // message. So the slot here should not be later.
         const starts = [readMs, message.storeTimestamp - (message.storeTimestamp % precision)];
         const onTheWay = starts.map((fromMs) => rollSlot(dueMs, fromMs, windowMs, precision));
         link(log, wheel, unitOf(message, readMs, Math.min(dueMs, ...onTheWay.filter((slotMs) => slotMs >= readMs))));

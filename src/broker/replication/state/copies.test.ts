@@ -198,6 +198,52 @@ test('members that read a long timer at different times put it into the same int
   assert.deepEqual(late.dueBefore(hours), [0, 1, 0]);
 });
 
+/** Sends a timer of 2.5 hours. The slave rolls it after one hour, and the master as its window says. */
+async function withLongTimer(t: TestContext, timerRollWindowSlot: number) {
+  const group = new Group(t);
+  const master = await group.start({ timerRollWindowSlot });
+  const slave = await group.startSlave({ timerRollWindowSlot: 7200 });
+  await group.send(master, { TIMER_DELAY_SEC: '9000' }, 'Later');
+  await group.until(() => slave.internals.timer.position!.queueOffset === 1);
+  /** Returns the new time, once the master has reached it and the slave has been told. */
+  const pass = async (hours: number): Promise<number> => {
+    group.aheadMs += hours * HOUR_MS;
+    const nowMs = master.internals.clock.now() - 1000;
+    await group.until(() => master.internals.timer.position!.readMs >= nowMs);
+    const since = systemClock.monotonic();
+    await group.until(() => slave.internals.role.hasCopiedSince(since));
+    return nowMs;
+  };
+  const failOver = async (): Promise<Broker> => {
+    await Promise.all([slave.stop(), master.stop()]);
+    group.aheadMs += 3 * HOUR_MS;
+    const heir = await group.start({ brokerName: 'heir' }, {}, slave);
+    await group.send(heir, { TIMER_DELAY_SEC: '1' }, 'Next');
+    await group.until(() => stored(heir, 'Next') === 1);
+    return heir;
+  };
+  return { group, slave, pass, failOver };
+}
+
+for (const [when, window] of Object.entries({ later: 8800, never: 20_000 })) {
+  test(`a failover keeps a long timer that the master rolls ${when}, and the slave warns of repeats`, async (t) => {
+    const { group, pass, failOver } = await withLongTimer(t, window);
+    await pass(1.1);
+    await group.until(() => JSON.stringify(group.logger.lines).includes('the master has not rolled the message'));
+    assert.equal(stored(await failOver(), 'Later'), 1);
+  });
+}
+
+for (const [when, window] of Object.entries({ earlier: 3000, 'in the same slot': 7200, later: 8800, never: 20_000 })) {
+  test(`a slave catches up with a master that rolls a long timer ${when}`, async (t) => {
+    const { group, slave, pass, failOver } = await withLongTimer(t, window);
+    for (const hours of [0.9, 0.2]) await pass(hours);
+    const nowMs = await pass(when === 'never' ? 1.5 : 0.2);
+    await group.until(() => slave.internals.timer.position!.readMs >= nowMs);
+    assert.equal(stored(await failOver(), 'Later'), 1);
+  });
+}
+
 test('a table that a Java master refuses holds up no other, and is named', async (t) => {
   const { group, master, slave } = await pair(t);
   const { groups, offsets } = master.internals;

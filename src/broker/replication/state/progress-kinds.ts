@@ -137,10 +137,12 @@ function delayKind({ schedule: { offsets } }: ProgressDependencies): StateKind {
 
 function timerKind({ store, timer }: ProgressDependencies): StateKind {
   const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
-  const take = ({ fields = {} }: Part, what: Adoption): void => {
-    const checkpoint = readText(fields, 'timer');
-    if (checkpoint !== undefined)
-      timer.adopt(Buffer.from(checkpoint, 'base64'), readObject(fields, 'timerMetrics'), what, 'isForeign' in fields);
+  const take = async ({ fields = {} }: Part, what: Adoption): Promise<void> => {
+    const text = readText(fields, 'timer');
+    if (text === undefined) return;
+    const checkpoint = Buffer.from(text, 'base64');
+    if (what === 'all' && !(await timer.checkRolls(checkpoint))) return;
+    timer.adopt(checkpoint, readObject(fields, 'timerMetrics'), what, 'isForeign' in fields);
   };
   let lastEnd = -1;
   return {

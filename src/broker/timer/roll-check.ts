@@ -1,0 +1,174 @@
+// Keeps a slave from dropping a timed message that its master has not rolled yet.
+//
+// A slave skips each slot that its master has passed. That is safe for a message in the slot of its due time, but not
+// for one in an intermediate slot: the master's may be later, if Java or an earlier version has chosen it, or if
+// timerRollWindowSlot differs. So a slave passes an intermediate slot only when its queue has the copy for the next
+// round of each message there. Until then, a failover repeats the deliveries since that slot.
+
+import { errorText, within } from '../../common/index.ts';
+import { nameBytes, PropertyName } from '../../message/index.ts';
+import { TIMER_TOPIC } from '../../protocol/index.ts';
+import { rollSlot, TimerMagic, TimerSlot } from '../../store/index.ts';
+import { copyLater, selectLater } from '../store-reads.ts';
+import { dueUnits } from './due-units.ts';
+import type { PeerProgress } from './peer-progress.ts';
+import { RecordFetch } from './record-fetch.ts';
+import { TimerRecord } from './timer-record.ts';
+import type { TimerState } from './timer-state.ts';
+
+/** The adoption of the other state waits this long for a check, which then continues in the background. */
+const WAIT_MS = 50;
+/** The master's slot is usually within this many ticks of the one that follows from the store time. */
+const NEAR_TICKS = 3;
+/** These two limit one read of the queue. */
+const READ_MESSAGES = 256;
+const READ_BYTES = 1024 * 1024;
+const MAX_COPIES = 100_000;
+const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
+const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
+const IDENTITY = [PropertyName.UNIQ_KEY, PropertyName.TIMER_DEL_UNIQKEY, PropertyName.TIMER_OUT_MS].map(nameBytes);
+
+type Progress = Pick<PeerProgress, 'readMs' | 'queueOffset'>;
+
+/** What it has found is void after a truncation or a change of role, so the timer then takes a new one. */
+export class RollCheck {
+  readonly #state: TimerState;
+  readonly #slot = new TimerSlot();
+  /** The slots that may be passed, each with the position of its last unit at the time of the check. */
+  readonly #checked = new Map<number, number>();
+  /** The queue offset of each message's newest copy in the range [#from, #to) of the queue. */
+  readonly #copies = new Map<string, number>();
+  #from = 0;
+  #to = 0;
+  #master: Progress = { readMs: 0, queueOffset: 0 };
+  /** The check in progress. It yields whenever it must wait for the master. */
+  #steps: AsyncGenerator<void> | undefined;
+  #step: Promise<void> | undefined;
+  #fetch: RecordFetch | undefined;
+
+  constructor(state: TimerState) {
+    this.#state = state;
+  }
+
+  /** Returns the time, at most `readMs`, before which the slave may skip all slots. */
+  limit(readMs: number): number {
+    for (const slotMs of this.#checked.keys()) if (slotMs < this.#state.readMs) this.#checked.delete(slotMs);
+    return this.#unchecked(this.#state.readMs, readMs) ?? readMs;
+  }
+
+  /** Checks the slots that the master has passed. It never rejects. */
+  async run(master: Progress): Promise<void> {
+    this.#master = master;
+    if (this.#step !== undefined || this.limit(master.readMs) === master.readMs) return;
+    this.#step = this.#takeStep();
+    await within(this.#state.clock, WAIT_MS, this.#step, undefined);
+  }
+
+  async #takeStep(): Promise<void> {
+    this.#steps ??= this.#checkSlots();
+    const { done } = await this.#steps.next().catch((error: unknown) => {
+      this.#warn(errorText(error));
+      return { done: true };
+    });
+    if (done) this.#steps = undefined;
+    this.#step = undefined;
+  }
+
+  /** Returns the first slot in [fromMs, toMs) that needs a check. */
+  #unchecked(fromMs: number, toMs: number): number | undefined {
+    const { wheel, slots, precisionMs } = this.#state;
+    for (let at = wheel.next(fromMs, toMs); at >= 0; at = wheel.next(at + precisionMs, toMs)) {
+      wheel.read(at, this.#slot);
+      if (this.#slot.firstPos < slots.rollsEnd && this.#checked.get(at) !== this.#slot.lastPos) return at;
+    }
+    return undefined;
+  }
+
+  async *#checkSlots(): AsyncGenerator<void> {
+    const state = this.#state;
+    const message = new TimerRecord();
+    let slotMs = this.#unchecked(state.readMs, this.#master.readMs);
+    for (; slotMs !== undefined && this.#isFollowing; slotMs = this.#unchecked(slotMs, this.#master.readMs)) {
+      const { lastPos } = this.#slot;
+      const rolls = dueUnits(state.wheel, state.log, slotMs, () => {}).having(TimerMagic.ROLL);
+      for (let i = 0; i < rolls.count; ) {
+        this.#fetch ??= new RecordFetch(state.store, state.clock);
+        const batch = await this.#fetch.read(rolls, i);
+        for (let k = 0; k < batch.length; k++, i++) {
+          const missing = batch.open(k, message);
+          if (missing?.isLater) return this.#warn(missing.reason);
+          if (missing === undefined) yield* this.#untilRolled(message, slotMs);
+        }
+      }
+      this.#checked.set(slotMs, lastPos);
+      await state.turn();
+    }
+  }
+
+  /** Ends when the master has stored the message again, or has delivered it. */
+  async *#untilRolled(message: TimerRecord, slotMs: number): AsyncGenerator<void> {
+    const state = this.#state;
+    const [identity, dueMs] = [identityOf(message), state.tick(message.number(TIMER_OUT_MS))];
+    const isDone = () => dueMs < this.#master.readMs || (this.#copies.get(identity) ?? -1) > message.queueOffset;
+    if (isDone()) return;
+    const nearMs = NEAR_TICKS * state.precisionMs;
+    const usualMs = rollSlot(dueMs, state.tick(message.storeTimestamp), state.slots.windowMs, state.precisionMs);
+    const usual = await state.store.offsetInQueueByTime(TIMER_TOPIC, 0, usualMs - nearMs, 'LOWER');
+    this.#cover(Math.max(usual, message.queueOffset));
+    for (let isWide = false; !isDone(); ) {
+      if (this.#isFollowing && (await this.#readOn())) continue;
+      if (isWide) this.#warn(`the master has not rolled the message ${message.messageId} yet`);
+      if (isWide || this.#master.readMs <= slotMs + nearMs) yield;
+      else {
+        // The master's slot may have been earlier than usual.
+        isWide = true;
+        this.#cover(message.queueOffset);
+      }
+    }
+  }
+
+  /** Makes the search include the queue from `offset` on. */
+  #cover(offset: number): void {
+    if (offset >= this.#from && offset <= this.#to) return;
+    this.#copies.clear();
+    this.#from = offset;
+    this.#to = offset;
+  }
+
+  /** Returns false at the master's position. A copy beyond it may not be durable here. */
+  async #readOn(): Promise<boolean> {
+    const { store } = this.#state;
+    const count = Math.min(READ_MESSAGES, this.#master.queueOffset - this.#to);
+    if (count <= 0) return false;
+    const result = await selectLater(store, TIMER_TOPIC, 0, this.#to, count, READ_BYTES);
+    if (result.nextBeginOffset <= this.#to) return false;
+    const [bytes, copy] = [new Uint8Array(result.totalBytes), new TimerRecord()];
+    if (result.count > 0) await copyLater(store, result, bytes);
+    if (this.#copies.size >= MAX_COPIES) {
+      this.#copies.clear();
+      this.#from = this.#to;
+    }
+    for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
+      if (copy.open(bytes, at, at + result.sizes[i]!) && copy.properties.find(TIMER_ROLL_TIMES) >= 0)
+        this.#copies.set(identityOf(copy), copy.queueOffset);
+    }
+    this.#to = result.nextBeginOffset;
+    await this.#state.turn();
+    return true;
+  }
+
+  get #isFollowing(): boolean {
+    return this.#state.running && this.#state.follows;
+  }
+
+  #warn(reason: string): void {
+    const { readMs, seldom } = this.#state;
+    const text = `timer: a failover would repeat the timed messages since ${new Date(readMs).toISOString()}: ${reason}`;
+    if (this.#isFollowing) seldom.warn('roll', text);
+  }
+}
+
+/** Returns what a message shares with its copies. Not every client sets UNIQ_KEY. */
+function identityOf({ properties, realTopic, record }: TimerRecord): string {
+  return `${IDENTITY.map((name) => properties.get(name))} ${realTopic.name} ${record.bornTimestamp} ${record.bodyCrc}`;
+}
