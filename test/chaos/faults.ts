@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Random } from '../../src/common/index.ts';
-import type { Server } from './server.ts';
+import { GANTRY, run, type Server } from './server.ts';
 import { CLIENTS, cutLinks, type Link, type Servers } from './servers.ts';
 import type { Member } from './supervised.ts';
 
@@ -25,7 +25,7 @@ export interface Scene {
 export interface Fault {
   readonly strike: (scene: Scene) => Promise<void>;
   /** The modes that have this fault. In those that are `apart`, name server and proxy are two processes. Default: all. */
-  readonly only?: 'elections' | 'controller' | 'apart' | 'start';
+  readonly only?: 'elections' | 'controller' | 'apart' | 'start' | 'upgrade';
   /** Where masters are elected, another broker must take messages while the fault lasts. */
   readonly failsOver?: true;
   /** The broker that goes on may have started again itself, and then knows only the progress that it had saved. */
@@ -116,6 +116,21 @@ async function replaceAll({ brokers, healed, master }: Scene): Promise<void> {
   }
 }
 
+/** Follows docs/operate/upgrade.md. Name server and controllers come first or last, and the proxy at its next restart. */
+async function upgrade({ brokers, healed, master, random, servers }: Scene): Promise<void> {
+  for (const server of servers.all) server.program = GANTRY;
+  const [others, members] = [[servers.namesrv, ...servers.controllers], servers.groups.flat()];
+  const slavesFirst = [...members.filter((broker) => broker !== master), master];
+  for (const server of random.int(2) === 0 ? [...others, ...slavesFirst] : [...slavesFirst, ...others]) {
+    const handover = ['cluster', 'handover', '-n', servers.namesrv.addr, '-b', server.addr, '--yes'];
+    // The witness never stops sending to a former master, so the command must not wait for that.
+    if (members.includes(server) && brokers.length > 2)
+      await run(process.execPath, [GANTRY, ...handover, '--wait-for-replicas', '1m', '--linger', '0s']);
+    await down([server], atOnce, 'SIGTERM');
+    await healed();
+  }
+}
+
 /** Up to three servers are hit at nearly the same time, each for a moment. */
 async function storm(scene: Scene): Promise<void> {
   const { master, random } = scene;
@@ -175,4 +190,5 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'cut-master-leader': { strike: (s) => apart(s, s.master, [s.leader]), only: 'controller' },
   'cut-master-slaves': { strike: (s) => apart(s, s.master, s.brokers), only: 'controller' },
   'replace-disks': { strike: replaceAll },
+  upgrade: { strike: upgrade, only: 'upgrade', restarts: true },
 };

@@ -9,6 +9,7 @@ import { Command, InvalidArgumentError } from 'commander';
 import { countText, durationText } from '../../src/common/index.ts';
 import { print, table } from '../../src/tools/output/index.ts';
 import { Child } from '../interop/child.ts';
+import { build, RELEASES } from '../promises/releases.ts';
 import { FAULTS } from './faults.ts';
 import { dealFaults, faultsOf, MODES, type Mode, type Plan } from './plan.ts';
 import type { Outcome } from './seed.ts';
@@ -22,6 +23,7 @@ interface Options {
   groups?: number;
   faults?: string[];
   set?: string[];
+  upgradeFrom?: string;
   acl?: boolean;
   keep?: boolean;
 }
@@ -56,10 +58,13 @@ const command = new Command('npm run chaos --')
     text.split(','),
   )
   .option('--set <key=value...>', 'more settings for all brokers')
+  .option('--upgrade-from <commit>', 'begin with that version ("release" is the latest), and upgrade under load')
   .option('--acl', 'let all servers demand a signature')
   .option('--keep', 'keep the logs and stores of seeds that pass, too')
   .parse();
 const options = command.opts<Options>();
+const commit = options.upgradeFrom === 'release' ? RELEASES.at(-1)!.commit : options.upgradeFrom;
+const firstProgram = commit === undefined ? undefined : (await build(commit)).bin;
 
 const plans = Array.from({ length: options.seeds }, (_, n) => options.seed + n).flatMap((seed) =>
   (command.processedArgs[0] as Mode[]).map((mode) => planOf(mode, seed)),
@@ -76,7 +81,9 @@ function planOf(mode: Mode, seed: number): Plan {
   for (const name of faults) if (!faultsOf(mode).includes(name)) command.error(`${mode} has no fault ${name}`);
   const settings = Object.fromEntries((options.set ?? []).map((pair) => pair.split(/=(.*)/s, 2)));
   const groups = options.groups ?? (mode === 'start' ? 2 : 2 - (seed % 2));
-  return { mode, seed, groups, faults, acl: options.acl === true, settings };
+  if (firstProgram !== undefined && mode === 'start') command.error('--upgrade-from needs modes other than start');
+  const steps = firstProgram === undefined ? faults : ['upgrade', 'bounce-proxy', ...faults];
+  return { mode, seed, groups, faults: steps, firstProgram, acl: options.acl === true, settings };
 }
 
 async function work(job: number): Promise<void> {

@@ -8,7 +8,7 @@ import type { AdminRequests } from '../../src/client/index.ts';
 import { errorText } from '../../src/common/index.ts';
 import { decodeMessages, propertiesTextInJavaOrder } from '../../src/message/index.ts';
 import { until } from '../interop/wait.ts';
-import type { Mode } from './plan.ts';
+import type { Mode, Plan } from './plan.ts';
 import type { Server } from './server.ts';
 import { LOG_FILE_BYTES, type Servers } from './servers.ts';
 import { logFolder, logRange } from './stores.ts';
@@ -32,7 +32,7 @@ export class Past {
     this.#hasUsers = credentials !== undefined;
   }
 
-  async make(mode: Mode, master: string): Promise<void> {
+  async make({ firstProgram, mode }: Plan, master: string): Promise<void> {
     for (const topic of ['idle', 'deleted', 'again', 'filler']) await this.#create(master, topic);
     await this.#create(master, 'compacted', '+cleanup.policy=COMPACTION');
     await this.#onAll('the topic compacted', async (addr) => (await this.#topics(addr)).includes('compacted'));
@@ -51,7 +51,9 @@ export class Past {
     await this.#send(master, 'again', 'new');
     if (!this.#hasUsers) return;
     const body = JSON.stringify({ username: 'application', password: 'chaos-application-1', userType: 'Normal' });
-    await this.#requests.ask(master, 'AUTH_CREATE_USER', { username: 'application' }, { body });
+    // Earlier versions copy no users, so their operators create each on all members.
+    for (const addr of firstProgram === undefined ? [master] : this.#brokers.map((broker) => broker.addr))
+      await this.#requests.ask(addr, 'AUTH_CREATE_USER', { username: 'application' }, { body });
   }
 
   /** Returns one line for each thing that a broker does not know. In a healthy group, any of them could lead now. */

@@ -12,6 +12,8 @@ export interface Plan {
   /** Number of broker groups. */
   readonly groups: number;
   readonly faults: readonly string[];
+  /** The script of an earlier version, with which all servers begin. The fault `upgrade` replaces it. */
+  readonly firstProgram: string | undefined;
   /** Whether all servers demand a signature. */
   readonly acl: boolean;
   /** More settings for all brokers. */
@@ -21,7 +23,9 @@ export interface Plan {
 export function faultsOf(mode: Mode): string[] {
   const isStart = mode === 'start';
   const has = { elections: mode !== 'pair', controller: mode === 'controller', apart: !isStart, start: isStart };
-  return Object.entries(FAULTS).flatMap(([name, { only }]) => (only === undefined || has[only] ? name : []));
+  return Object.entries(FAULTS).flatMap(([name, { only }]) =>
+    only === undefined || (only !== 'upgrade' && has[only]) ? name : [],
+  );
 }
 
 /**

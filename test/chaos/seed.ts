@@ -68,7 +68,7 @@ async function runSeed(): Promise<void> {
   const brokers = servers.groups[0]!;
   await untilHealthy(servers, 'the start');
   const past = new Past(servers);
-  await past.make(plan.mode, await createTopicsAndGroups(servers));
+  await past.make(plan, await createTopicsAndGroups(servers));
   witness = new Witness(
     servers.requests,
     brokers.map(({ addr }) => addr),

@@ -26,6 +26,8 @@ export abstract class Server {
   /** The ports that it may listen on. By default these are its port for clients and its neighbours. */
   ports: readonly number[];
   readonly dir: string;
+  /** The script of the command `gantry` that its next start runs. */
+  program: string = GANTRY;
   abstract readonly store: string;
   abstract readonly confFile: string;
   #troubles: Troubles = { cutPorts: [], dnsPorts: [], isDiskFull: false, isHeld: false, isHung: false };
@@ -122,7 +124,7 @@ export class OwnProcess extends Server {
 
   async start(): Promise<void> {
     const { dir } = this;
-    const args = ['--import', PRELOAD, GANTRY, this.#command, '-c', this.confFile, ...this.words];
+    const args = ['--import', PRELOAD, this.program, this.#command, '-c', this.confFile, ...this.words];
     const options = { cwd: dir, env: { PATH: process.env['PATH'], HOME: dir }, logFile: join(dir, 'process.log') };
     this.#child = Child.server(this.name, process.execPath, args, options);
     await untilReady(this.#child, `${this.name} answers`, () => this.answers());

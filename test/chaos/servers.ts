@@ -166,6 +166,7 @@ async function startApart(dir: string, plan: Plan, portRange: string): Promise<P
   }
   const all = [namesrv, proxy, ...controllers, ...groups.flat()];
   for (const server of all) server.trouble({ dnsPorts: dns?.ports ?? [] });
+  for (const server of all) server.program = plan.firstProgram ?? server.program;
   await Promise.all([namesrv, ...controllers].map((server) => server.start()));
   await Promise.all([...groups.flat(), proxy].map((server) => server.start()));
   return { namesrv, proxy, grpcAddr: proxy.addr, controllers, groups, all, dns };
