@@ -50,6 +50,24 @@ test('rows are delivered oldest first, never early, and as RocketMQ leaves them'
   assert.equal((await readRows(w.fs, DB))['timer']!.length, 2, 'only the positions stay');
 });
 
+test('a deposed master with unconfirmed deliveries still knows its rows when it leads again', async (t) => {
+  const w = await started({ flushDiskType: 'SYNC_FLUSH' });
+  const { timer } = w.broker.context;
+  await w.at(w.clock.now() + 5000, 'unconfirmed');
+  await w.at(w.clock.now() + 60_000, 'later');
+  await w.pass(3000, 500);
+  const { wrote } = timer.log.watermarks;
+  const partition = t.mock.getter(timer.log, 'keptEnd', () => wrote);
+  await w.pass(5000, 500);
+  await w.settle(timer.stop());
+  await w.settle(timer.forget());
+  partition.mock.mockImplementation(() => Number.POSITIVE_INFINITY);
+  timer.start();
+  await w.pass(60_000, 1000);
+  assert.deepEqual(await w.bodies(), ['unconfirmed', 'unconfirmed', 'later']);
+  await w.stop();
+});
+
 test('messages with the same id and time, or without an id, are all delivered', async () => {
   const w = await started();
   const due = w.clock.now() + 3000;

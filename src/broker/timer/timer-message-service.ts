@@ -207,7 +207,6 @@ export class TimerMessageService implements RetentionFloor {
     const root = store.config.storePathRootDir;
     const options = { fs, logger, root, precisionMs: this.precisionMs, logFileBytes: config.mappedFileSizeTimerLog };
     const { rows } = store;
-    if (cut !== undefined) await rows?.timer.load(cut.logEnd, cut.queueMax);
     const files = await recoverTimer(options, {
       logEnd: store.watermarks.wrote,
       queueMin: store.minOffsetInQueue(TIMER_TOPIC, 0),
@@ -397,6 +396,10 @@ export class TimerMessageService implements RetentionFloor {
   async #reopen({ saving }: Work, cut?: Cut): Promise<void> {
     await saving.close();
     this.release();
+    // The timeline finds only rows that were counted, and the counts have gone with the timer that is closed.
+    const { store } = this.#deps;
+    const queueMax = cut?.queueMax ?? store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    await store.rows?.timer.load(cut?.logEnd ?? store.watermarks.wrote, queueMax);
     await this.load(cut);
   }
 
