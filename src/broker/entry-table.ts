@@ -21,8 +21,9 @@ export abstract class KeyedManager extends ConfigManager {
 
   /**
    * Reports an entry that a request has named without changing it. The request may repeat one that was not replicated.
+   * @internal
    */
-  protected entryNamed(key: string): void {
+  entryNamed(key: string): void {
     for (const listener of this.#listeners) listener(key);
   }
 

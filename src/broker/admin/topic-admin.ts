@@ -92,6 +92,7 @@ function updateTopic(context: Context, request: Request): void {
   const existing = context.topics.select(name);
   // A topic propagated from another broker never changes an existing one.
   const unwanted = existing !== undefined && header.bool('gantryOnlyIfAbsent', false);
+  if (!unwanted) context.topics.entryNamed(name);
   answerLater(request, async (responder) => {
     if (!unwanted && (existing === undefined || !existing.equals(topic))) {
       await context.topics.update([{ topic, attributes }]);
@@ -109,6 +110,7 @@ function updateTopicList(context: Context, request: Request): void {
       topicFault(context, topic.topicName, names) ?? attributeFault(context, topic.attributes) ?? queuesFault(topic);
     if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
     names.push(topic.topicName);
+    context.topics.entryNamed(topic.topicName);
     // Unlike Gantry, RocketMQ reports success as soon as it meets an unchanged topic, and does not create the other
     // topics.
     if (context.topics.select(topic.topicName)?.equals(topic)) continue;

@@ -48,7 +48,7 @@ interface Account {
   lastReadAt: number;
 }
 
-type Limits = Pick<EntryTable, 'keys' | 'entry' | 'adoptEntry'>;
+type Limits = Pick<EntryTable, 'keys' | 'entry' | 'adoptEntry' | 'entryNamed'>;
 
 /** A pull that waits for a later window. */
 export type ColdPull = Pick<WaitingRequest, 'resume' | 'forget'>;
@@ -128,6 +128,7 @@ export class ColdDataControl {
 
   removeThreshold(group: string): void {
     this.#set.adoptEntry(group, undefined);
+    this.#set.entryNamed(group);
     if (group.endsWith(ADAPTIVE)) this.#found.delete(group.slice(0, -ADAPTIVE.length));
   }
 

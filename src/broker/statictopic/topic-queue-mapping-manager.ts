@@ -108,6 +108,7 @@ export class TopicQueueMappingManager extends KeyedManager {
    * @throws GantryError IO or DISK_FULL if saving fails.
    */
   delete(topic: string): boolean {
+    this.entryNamed(topic);
     if (!this.#table.delete(topic)) return false;
     this.deps.logger.info(`the topic ${topic} is no static one any more`);
     this.#moveOn(topic);

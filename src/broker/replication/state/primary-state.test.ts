@@ -305,6 +305,13 @@ test("a live setting follows the master, and a machine's setting stays", async (
   assert.deepEqual([settings.value('timerMaxDelaySec'), settings.value('diskMaxUsedSpaceRatio')], [77, 75]);
 });
 
+test('the value before the first change of a setting is on disk before the configuration file loses it', async (t) => {
+  const { clock, fs, settings } = (await new Pair(t).group.start({}, FILES)).internals;
+  settings.change(Buffer.from('timerMaxDelaySec=77'), 'the test', clock.now());
+  const { table } = JSON.parse(Buffer.from(readWhole(fs, '/store/config/gantrySettings.json')!).toString());
+  assert.equal(table.timerMaxDelaySec.original, '259200');
+});
+
 test('a live setting that only a slave has is reported until the master gets it too', async (t) => {
   const pair = new Pair(t);
   const [first, other] = await pair.start();
@@ -318,6 +325,55 @@ test('a live setting that only a slave has is reported until the master gets it 
   await pair.must(master, 'UPDATE_BROKER_CONFIG', {}, 'timerMaxDelaySec=77');
   await pair.current(master, slave);
   assert.ok(!findings(slave).includes('live-settings-differ'));
+});
+
+test('a repeated request is written to the journal again, since its first attempt may not be', async (t) => {
+  const pair = new Pair(t, ACL);
+  const [master] = await pair.start();
+  const { state, store } = master.internals;
+  await pair.send(master, TOPIC, 2);
+  await pair.group.pull(master, 0);
+  master.internals.offsets.commit('test', GROUP, TOPIC, 0, 2);
+  const queues = { readQueueNums: 2, writeQueueNums: 2, perm: 6, topicFilterType: 'SINGLE_TAG' };
+  const [user, subject] = [{ username: 'shop' }, 'User:shop'];
+  const acl = { subject, policies: [{ entries: [{ resource: 'Topic:A', actions: ['Pub'], decision: 'Allow' }] }] };
+  const requests: Array<[keyof typeof RequestCode, ExtFields, unknown?]> = [
+    ['UPDATE_AND_CREATE_TOPIC', { topic: 'A', defaultTopic: 'TBW102', ...queues }],
+    ['UPDATE_AND_CREATE_TOPIC_LIST', {}, { topicConfigList: [{ topicName: 'B', ...queues }] }],
+    ['UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: 'H' }],
+    ['UPDATE_AND_CREATE_SUBSCRIPTIONGROUP_LIST', {}, { groupConfigList: [{ groupName: 'I' }] }],
+    ['UPDATE_AND_GET_GROUP_FORBIDDEN', { group: 'H', topic: 'A', readable: false }],
+    ['SET_MESSAGE_REQUEST_MODE', {}, { topic: 'A', consumerGroup: 'H', mode: 'POP' }],
+    ['UPDATE_BROKER_CONFIG', {}, 'timerMaxDelaySec=77'],
+    ['UPDATE_COLD_DATA_FLOW_CTR_CONFIG', {}, 'H=1'],
+    ['REMOVE_COLD_DATA_FLOW_CTR_CONFIG', {}, 'H'],
+    ['AUTH_UPDATE_USER', user, { password: 'second' }],
+    ['AUTH_CREATE_ACL', { subject }, acl],
+    ['AUTH_UPDATE_ACL', { subject }, acl],
+    ['AUTH_DELETE_USER', user],
+    ['CLONE_GROUP_OFFSET', { srcGroup: GROUP, destGroup: 'H', topic: TOPIC, offline: true }],
+    ['INVOKE_BROKER_TO_RESET_OFFSET', { topic: TOPIC, group: GROUP, timestamp: 0, isForce: true }],
+    ['DELETE_SUBSCRIPTIONGROUP', { groupName: 'I', cleanOffset: true }],
+    ['DELETE_TOPIC_IN_BROKER', { topic: 'B' }],
+    ['GANTRY_DRAIN', { graceMs: HOUR_MS }],
+    ['GANTRY_DRAIN', { undo: true }],
+  ];
+  // To create a user or to delete an ACL is refused the second time.
+  await pair.createUser(master, user.username, 'first');
+  const lacking: string[] = [];
+  for (const [name, ext, body] of requests) {
+    const kindsWritten = async (): Promise<string[]> => {
+      const from = state.journal.end;
+      await pair.must(master, name, ext, body);
+      await store.whenDispatched(store.watermarks.wrote);
+      const records = await messagesOf(store, await selectLater(store, JOURNAL_TOPIC, 0, from, 32, 1 << 20));
+      return records.map((record) => JSON.parse(Buffer.from(record.body).toString()).kind);
+    };
+    const [first, second] = [await kindsWritten(), await kindsWritten()];
+    if (first.length === 0) lacking.push(name);
+    for (const kind of first) if (!second.includes(kind)) lacking.push(`${name}: ${kind}`);
+  }
+  assert.deepEqual(lacking, []);
 });
 
 test('users that differ when members first meet are reported, and kept until the master changes them', async (t) => {

@@ -71,7 +71,11 @@ export class SettingKind implements StateKind {
     };
     settings.beforeChange((key, value) => {
       if (!this.#atStart.has(key)) this.#atStart.set(key, this.#valueOf(key));
-      if (isMaster() && !MACHINE_SETTINGS.includes(key)) this.#note(key, String(value), clock.now());
+      if (!isMaster() || MACHINE_SETTINGS.includes(key)) return;
+      const isFirst = table.entry(key) === undefined;
+      this.#note(key, String(value), clock.now());
+      // A restore needs the original value, which the configuration file is about to lose.
+      if (isFirst) table.persistIfChanged();
     });
   }
 
