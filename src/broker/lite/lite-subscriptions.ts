@@ -192,6 +192,11 @@ export class LiteSubscriptions {
     }
   }
 
+  /** Is called at a change of role, since clients tell only the current master when they unsubscribe. */
+  forget(): void {
+    for (const clientId of [...this.#clients.keys()]) this.removeAll(clientId);
+  }
+
   /** Removes all subscriptions of a client. */
   removeAll(clientId: string): void {
     this.#channels.delete(clientId);

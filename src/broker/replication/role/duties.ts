@@ -27,6 +27,7 @@ export type DutyDependencies = EscapeDependencies & {
   readonly timer: TimerMessageService;
   readonly pop: PopState;
   readonly revive: PopReviveService;
+  readonly lite: { readonly subscriptions: { forget(): void } };
 };
 
 export class Duties implements RoleDuties {
@@ -68,8 +69,8 @@ export class Duties implements RoleDuties {
 
   async reset(): Promise<void> {
     this.#set = undefined;
-    const { logger, pop, revive, schedule, store, timer, transactions } = this.#deps;
-    for (const service of [schedule, transactions, pop.queues, revive]) service.forget();
+    const { lite, logger, pop, revive, schedule, store, timer, transactions } = this.#deps;
+    for (const service of [schedule, transactions, pop.queues, revive, lite.subscriptions]) service.forget();
     await timer.forget().catch((error: unknown) => {
       logger.error(`the timer cannot be loaded again (${errorText(error)}); start this broker again`);
     });

@@ -273,3 +273,11 @@ test('a slave that is deposed during its promotion never takes a send', async (t
   assert.deepEqual([role.isSlave, role.epoch, config.brokerId], [true, 2, 2]);
   assert.doesNotMatch(group.logger.texts().join(), /is now the master/);
 });
+
+test('a deposed master forgets subscriptions to lite topics, which may end while another member leads', async (t) => {
+  const { lite, role } = (await new Group(t).start()).internals;
+  lite.subscriptions.add('client', GROUP, TOPIC, new Set());
+  assert.deepEqual(lite.subscriptions.clientsOf(GROUP), ['client']);
+  await role.become({ brokerRole: 'SLAVE', brokerId: 1 });
+  assert.deepEqual(lite.subscriptions.clientsOf(GROUP), []);
+});
