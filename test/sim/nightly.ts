@@ -3,6 +3,7 @@
 //
 //   --brokers                        simulates real brokers with their name server, controllers, bucket and clients
 //   --mode controller|dledger|pair   replaces the kind of group that the seed of --brokers chooses
+//   --dense                          replaces two chapters of --brokers by long runs of faults at the master
 //   --flush SYNC_FLUSH|ASYNC_FLUSH   replaces the flush mode that the seed draws
 //   --segments NAME                  chooses a kind of segments from SEGMENTS
 //   --queues NAME                    chooses a layout from QUEUE_LAYOUTS, or `switching`
@@ -42,6 +43,7 @@ const { values } = parseArgs({
     flush: { type: 'string' },
     brokers: { type: 'boolean', default: false },
     mode: { type: 'string' },
+    dense: { type: 'boolean', default: false },
     bucket: { type: 'boolean', default: false },
     cluster: { type: 'boolean', default: false },
     cold: { type: 'boolean', default: false },
@@ -92,7 +94,7 @@ const flags =
   (values.cluster ? ' --cluster' : '') +
   (values.brokers ? ' --brokers' : '') +
   (mode === undefined ? '' : ` --mode ${mode}`) +
-  (['no-self-repair', 'recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold'] as const)
+  (['no-self-repair', 'recovery', 'kinds', 'pop', 'compaction', 'raft', 'dledger', 'bucket', 'cold', 'dense'] as const)
     .map((kind) => (values[kind] ? ` --${kind}` : ''))
     .join('');
 /** A store that has failed an assertion only refuses its callers, which a history might take for a fault of the disk. */
@@ -107,7 +109,7 @@ const run = async (seed: number, more: HistoryOptions): Promise<object> => {
 };
 
 const runOne = async (seed: number, more: HistoryOptions): Promise<object> => {
-  if (values.brokers) return await runBrokersHistory(seed, more.trace, mode);
+  if (values.brokers) return await runBrokersHistory(seed, more.trace, mode, values.dense);
   if (values.bucket)
     return { ...(await runBucketHistory(seed, more.trace)), ...(await runColdHistory(seed, more.trace)) };
   if (values.cold) return await runColdHistory(seed, more.trace);

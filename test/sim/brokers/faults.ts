@@ -43,7 +43,7 @@ export class Faults {
   }
 
   /** Lets `count` faults strike, so close to each other that they overlap. Resolves when all are over. */
-  async strike(count: number): Promise<void> {
+  async strike(count: number, aimsAtMaster = false): Promise<void> {
     const { network, time, trace } = this.#around;
     const random = this.#random;
     const lasting: unknown[] = [];
@@ -51,7 +51,7 @@ export class Faults {
     for (let n = 0; n < count; n++) {
       await time.sleep(random.int(random.int(2) === 0 ? 300 : 2000));
       const master = this.#cluster.brokerAt((await attempt(this.#operator.findMaster())) ?? '');
-      const victim = (random.int(2) === 0 ? master : undefined) ?? this.#anyBroker();
+      const victim = (aimsAtMaster || random.int(2) === 0 ? master : undefined) ?? this.#anyBroker();
       const [name, fault] = pick(random, this.#faults);
       const ms = 100 + random.int(random.int(2) === 0 ? 1000 : 4000);
       trace?.(`--- ${name} (${victim.name}, ${ms} ms)`);

@@ -36,11 +36,12 @@ export async function runBrokersHistory(
   seed: number,
   trace?: Trace,
   mode: Mode = MODES[seed % MODES.length]!,
+  isDense = false,
 ): Promise<Record<string, number>> {
   const time = new Timeline();
   return await isolated(async () => {
     const history = new History(seed, mode, time, trace && ((line) => trace(`${time.elapsed.toFixed(1)} ${line}`)));
-    await time.run(history.run(), MAX_HISTORY_MS);
+    await time.run(history.run(isDense), MAX_HISTORY_MS);
     return history.report;
   });
 }
@@ -80,7 +81,7 @@ class History {
     };
   }
 
-  async run(): Promise<void> {
+  async run(isDense: boolean): Promise<void> {
     const [cluster, model, random] = [this.#cluster, this.#model, this.#random];
     for (const machine of cluster.servers) machine.start();
     await this.#operator.admin.start();
@@ -89,7 +90,9 @@ class History {
     await this.#progress();
     if (cluster.isSingle || random.int(2) === 0) await this.#chapter('days pass', () => this.#passDays(), false);
     if (cluster.isSingle) await this.#chapter('the group grows', () => this.#grow());
-    for (let n = 0; n < CHAPTERS; n++) await this.#chapter(...pick(random, this.#chapters()));
+    const storm: [string, Chapter] = ['masters fail in quick succession', () => this.#storm()];
+    for (let n = 0; n < CHAPTERS; n++)
+      await this.#chapter(...(isDense && n !== 1 ? storm : pick(random, this.#chapters())));
     await this.#chapter('another member leads', () => this.#letAnotherLead());
     await this.#finish();
   }
@@ -172,6 +175,11 @@ class History {
       await this.#model.application.client.heartbeatAll();
       await this.#time.sleep(Number(this.#cluster.setUp.settings['transactionCheckInterval']) + 200);
     }
+  }
+
+  /** Makes likely what needs two failovers, such as a deposed master that leads again, or a repeated command. */
+  #storm(): Promise<void> {
+    return this.#faults.strike(8 + this.#random.int(8), true);
   }
 
   /** The master crashes within `withinMs`, and comes back. */
