@@ -100,6 +100,15 @@ test('a slow slave leaves the sync state set, and joins again when it has caught
   assert.equal((await pair.send()).status, Status.PUT_OK);
 });
 
+test('a master that is left alone shows consumers a message whose send has failed', async () => {
+  const pair = new ElectedPair();
+  await pair.open(pair.master, { minInSyncReplicas: 2, haMaxTimeSlaveNotCatchup: 1000 });
+  await pair.open(pair.slave);
+  pair.slave.life.freeze(60_000);
+  assert.equal((await pair.send()).status, Status.FLUSH_SLAVE_TIMEOUT);
+  assert.ok(pair.master.store!.watermarks.dispatched > pair.slave.store!.watermarks.wrote);
+});
+
 test('a slave that the controller may have taken in is waited for, until the controller says that it has not', async () => {
   const pair = new ElectedPair();
   const ha = await pair.open(pair.master);
