@@ -4,7 +4,7 @@ export type { LogGrowth } from './admin/log-growth.ts';
 export { runtimeTable } from './admin/runtime-info.ts';
 export { Broker } from './broker.ts';
 export { type BrokerConfig, defaultBrokerConfig } from './broker-config.ts';
-export { type BrokerContext, type BrokerContextOptions, createBrokerContext } from './broker-context.ts';
+export { type BrokerContext, createBrokerContext } from './broker-context.ts';
 export type { BrokerEvents } from './broker-events.ts';
 export type { BrokerDependencies, BrokerOptions } from './broker-options.ts';
 export { ConfigManager } from './config-manager.ts';

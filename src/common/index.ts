@@ -45,7 +45,7 @@ export {
   prettyJson,
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
-export { type Koffi, loadKoffi } from './koffi.ts';
+export { loadKoffi } from './koffi.ts';
 export { type Lag, NOT_READ_MS, totalLag } from './lag.ts';
 export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';

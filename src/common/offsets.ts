@@ -16,8 +16,3 @@ export function physicalOffset(value: number): PhysicalOffset {
 export function queueOffset(value: number): QueueOffset {
   return value as QueueOffset;
 }
-
-/** Moves an offset by `n` and keeps its brand. */
-export function advance<T extends PhysicalOffset | QueueOffset>(offset: T, n: number): T {
-  return (offset + n) as T;
-}

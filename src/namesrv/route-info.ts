@@ -145,7 +145,7 @@ export class RouteInfo {
     }
 
     const group = known ?? this.#newGroup(r);
-    addTo(this.#clusters, r.clusterName, r.brokerName);
+    innerSet(this.#clusters, r.clusterName).add(r.brokerName);
     group.enableActingMaster = r.enableActingMaster ?? false;
     group.zoneName = r.zoneName;
     const previousMinimum = group.addrs.size === 0 ? MASTER_ID : minimumId(group);
@@ -489,10 +489,6 @@ function hasAny(queues: Map<string, QueueData>, members: Set<string>): boolean {
     if (queues.has(brokerName)) return true;
   }
   return false;
-}
-
-function addTo(sets: Map<string, Set<string>>, key: string, value: string): void {
-  innerSet(sets, key).add(value);
 }
 
 function removeFrom(sets: Map<string, Set<string>>, key: string, value: string): void {

@@ -66,11 +66,6 @@ export class RaftNode {
     return this.log.membership().members;
   }
 
-  /** This member leads, and knows all that is committed. */
-  get isEstablished(): boolean {
-    return this.#leadership?.isEstablished === true;
-  }
-
   tick(): void {
     this.election.tick();
     this.#leadership?.tick();

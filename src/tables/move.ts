@@ -96,23 +96,20 @@ function isKeptInFiles(deps: TableDependencies, root: string, { layout }: Partia
   return TABLE_NAMES.some((name) => readCopy(deps, root, name, { layout })?.isExport === false);
 }
 
+type Checks = Partial<Record<TableName, CheckEntry | undefined>>;
+
 /** Moves all tables into the configured layout, and logs what it does. The caller holds the store's lock. */
 export async function moveTables(
   deps: TableDependencies,
   root: string,
   settings: TableSettings,
-  checks: Partial<Record<TableName, CheckEntry | undefined>>,
+  checks: Checks,
 ): Promise<void> {
   await moveAll(deps, root, settings, checks);
   removeDurably(deps.fs, `${root}/${MOVING}`);
 }
 
-async function moveAll(
-  deps: TableDependencies,
-  root: string,
-  settings: TableSettings,
-  checks: Partial<Record<TableName, CheckEntry | undefined>>,
-): Promise<void> {
+async function moveAll(deps: TableDependencies, root: string, settings: TableSettings, checks: Checks): Promise<void> {
   const { fs, logger } = deps;
   const others = layoutsIn(fs, root).filter((layout) => layout !== settings.layout);
   if (others.length === 0) return;

@@ -14,7 +14,12 @@ test('the dashboard follows its options, and only a port that was asked for must
     const options: BrokerOptions = { logLevel: 'info', ...given };
     const settings = brokerSettings(options, environment);
     if (isDefault) t.mock.method(settings, 'isGiven', () => false);
-    return openDashboard({ settings, options, environment }, mq.broker, { push: (step) => t.after(step) }, logger);
+    return openDashboard(
+      { settings, options, environment },
+      { broker: mq.broker },
+      { push: (step) => t.after(step) },
+      logger,
+    );
   };
   assert.equal(await open({ dashboard: false }), undefined);
 

@@ -25,16 +25,6 @@ interface Wish {
 
 type Steps = { push(step: () => Promise<void>): void };
 
-/** Opens the page beside a broker. Resolves with undefined if it is switched off, or if its default port is taken. */
-export function openDashboard(
-  wish: Wish,
-  broker: Broker,
-  running: Steps,
-  logger: Logger,
-): Promise<DashboardFacts | undefined> {
-  return open(wish, { broker }, running, logger);
-}
-
 /**
  * Works like `openDashboard`, but in the supervisor's process, so the page stays up when a broker ends. `wish` has the
  * settings of one of the brokers.
@@ -59,10 +49,11 @@ export async function openClusterDashboard(
     tls: tlsOf(settings, { ...deps, fs: nodeFileSystem }),
     clock: systemClock,
   };
-  return open(wish, { cluster }, running, logger);
+  return openDashboard(wish, { cluster }, running, logger);
 }
 
-async function open(
+/** Opens the page. Resolves with undefined if it is switched off, or if its default port is taken. */
+export async function openDashboard(
   { settings, options, environment }: Wish,
   seat: { broker: Broker } | { cluster: ClusterReach },
   running: Steps,

@@ -58,7 +58,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
     const { broker, facts } = await openBroker(plan, own, environment, running, logger);
     undoStore.keep();
     const grpc = await openLocalProxy(front.proxy, host, broker, settings, running, logger);
-    const dashboard = await openDashboard({ settings, options, environment }, broker, running, logger);
+    const dashboard = await openDashboard({ settings, options, environment }, { broker }, running, logger);
     return { namesrv: own, controller, broker: facts, grpc, dashboard };
   });
 }
@@ -97,7 +97,7 @@ async function runBroker(given: BrokerOptions, environment: EnvironmentVariables
     undoStore.keep();
     const grpc = proxy && (await openLocalProxy(proxy, plan.host, broker, settings, running, logger));
     const dashboard = settings.isGiven('gantryDashboardPort')
-      ? await openDashboard({ settings, options, environment }, broker, running, logger)
+      ? await openDashboard({ settings, options, environment }, { broker }, running, logger)
       : undefined;
     return { namesrv: undefined, broker: facts, grpc, dashboard };
   });

@@ -11,7 +11,6 @@ import { type Channel, parseJson, type RemotingResponse } from '../../remoting/i
 import { type BrokerIdentity, NameServerPeer, type PeerOptions } from './name-server-peer.ts';
 import { type MappingTable, RegistrationBodies, type TopicTable } from './registration-body.ts';
 
-export type { BrokerIdentity } from './name-server-peer.ts';
 export type { TopicTable } from './registration-body.ts';
 
 export interface RegistrationDependencies extends BaseDependencies {

@@ -104,7 +104,9 @@ export class RegistrationBodies {
       const mapping = this.#mappings?.find(name);
       if (mapping !== undefined) mappings.push(mapping);
     }
-    return assemble(this.dataVersion(), parts, mappings);
+    const dataVersion = this.dataVersion();
+    const bytes = Buffer.from(before(dataVersion) + parts.join(',') + behind(mappings), 'utf8');
+    return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
   }
 
   /**
@@ -187,15 +189,6 @@ export class RegistrationBodies {
     if (isReadable(permission) && isWriteable(permission)) return topic;
     return topic.with({ perm: topic.perm & permission });
   }
-}
-
-function assemble(
-  dataVersion: string,
-  topics: readonly string[],
-  mappings: readonly TopicQueueMappingDetail[],
-): RegistrationBody {
-  const bytes = Buffer.from(before(dataVersion) + topics.join(',') + behind(mappings), 'utf8');
-  return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
 }
 
 function before(dataVersion: string): string {

@@ -138,15 +138,7 @@ export class ConsumeService {
     const ok = await this.#calls.call(messages, context);
     // Another member has the queue now and starts from the saved offset, so the result is ignored.
     if (taken.dropped) return;
-    await this.#finish(taken, messages, ok ? context.ackIndex : -1, context);
-  }
-
-  async #finish(
-    taken: ProcessQueue,
-    messages: ReceivedMessage[],
-    ackIndex: number,
-    context: ConsumeContext,
-  ): Promise<void> {
+    const ackIndex = ok ? context.ackIndex : -1;
     const done = messages.slice(0, Math.min(Math.max(ackIndex, -1), messages.length - 1) + 1);
     const failed = messages.slice(done.length);
     this.#calls.count(taken.queue.topic, done.length, failed.length);

@@ -108,8 +108,8 @@ export function must(passes: Guard['passes'], why: string, instead: string = REM
 }
 
 /** Makes a guard that lets only `false`, or no value, pass. */
-export function mustBeOff(why: string, instead?: string): Guard {
-  return must((value) => value !== true, why, instead);
+export function mustBeOff(why: string): Guard {
+  return must((value) => value !== true, why);
 }
 
 /** Makes a guard that lets only an empty value pass. */

@@ -2,8 +2,8 @@
 // answers. RocketMQ calls this ClusterMetadataService.
 
 import { GantryError, isJsonObject } from '../../common/index.ts';
-import type { BrokerData, TopicRoute } from '../../remoting/index.ts';
 import {
+  type BrokerData,
   type ExtFields,
   type JsonObject,
   type JsonValue,
@@ -13,6 +13,7 @@ import {
   type RemotingResponse,
   RequestCode,
   ResponseCode,
+  type TopicRoute,
 } from '../../remoting/index.ts';
 import { expectSuccess } from '../protocol/proxy-error.ts';
 import type { GroupInfo } from './brokers.ts';

@@ -54,8 +54,8 @@ export class UnitBlocks {
     return (unit - this.#first) * UNIT_BYTES;
   }
 
-  phyOffset(unit: number, forward = true): number {
-    return peekI64(this.view, this.at(unit, forward) + 4);
+  phyOffset(unit: number): number {
+    return peekI64(this.view, this.at(unit, true) + 4);
   }
 
   isZero(unit: number): boolean {

@@ -18,7 +18,7 @@ export interface SendShape extends Topics {
   conns: number;
   /** Each connection has at most this many requests in flight. */
   window: number;
-  /** A body has this many bytes, at least STAMP_BYTES. */
+  /** A body has this many bytes, at least 8. It begins with its send time, as a double on the generator's clock. */
   size: number;
   /** A request carries this many messages. The results count each of them. */
   batch: number;
@@ -60,8 +60,6 @@ export interface Peer {
 }
 
 export const TAG = 'TagA';
-/** A body begins with the time of its send, as a double on the generator's own clock. */
-export const STAMP_BYTES = 8;
 export const TOPIC_DIGITS = 4;
 
 export function topicNames({ topic, topics }: Pick<Topics, 'topic' | 'topics'>): string[] {

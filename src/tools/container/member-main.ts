@@ -94,7 +94,7 @@ async function openMember(
   running.push(() => watch(undefined));
   if (!isShared && settings.isGiven('gantryDashboardPort')) {
     const options = { logLevel: 'info' } as const;
-    const page = await openDashboard({ settings, options, environment: process.env }, broker, running, logger);
+    const page = await openDashboard({ settings, options, environment: process.env }, { broker }, running, logger);
     const hint = page?.password === undefined ? '' : '; to make changes there, set GANTRY_DASHBOARD_PASSWORD';
     if (page !== undefined) logger.info(`the dashboard is at ${page.url}${hint}`);
   }
