@@ -36,3 +36,24 @@ export function sumBy<T>(items: Iterable<T>, value: (item: T) => number): number
   for (const item of items) sum += value(item);
   return sum;
 }
+
+/** Removes a member of an inner map or set, and that collection once it is empty. Returns whether it was there. */
+export function removeInner<K, L>(map: Map<K, Map<L, unknown> | Set<L>>, key: K, member: L): boolean {
+  const inner = map.get(key);
+  const wasThere = inner?.delete(member) === true;
+  if (inner?.size === 0) map.delete(key);
+  return wasThere;
+}
+
+/** Stores an entry as the newest, and drops the oldest if there are more than `maxSize` then. */
+export function setNewest<K, V>(map: Map<K, V>, key: K, value: V, maxSize: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > maxSize) map.delete(map.keys().next().value!);
+}
+
+export function sameEntries<K, V>(a: ReadonlyMap<K, V>, b: ReadonlyMap<K, V>): boolean {
+  if (a.size !== b.size) return false;
+  for (const [key, value] of a) if (b.get(key) !== value) return false;
+  return true;
+}

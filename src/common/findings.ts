@@ -5,6 +5,7 @@
 // metrics and the dashboard take it.
 
 import type { Clock } from './clock.ts';
+import { innerMap } from './collections.ts';
 import { extendLogger, type Logger } from './logger.ts';
 
 export interface StandingFinding {
@@ -43,8 +44,7 @@ export class StandingFindings {
   raise(finding: StandingFinding): void {
     const { id, subject = '', forMs = Number.POSITIVE_INFINITY } = finding;
     const now = this.#clock.monotonic();
-    const subjects = this.#byId.get(id) ?? new Map();
-    this.#byId.set(id, subjects);
+    const subjects = innerMap(this.#byId, id);
     const before = subjects.get(subject);
     if (before === undefined && subjects.size >= MAX_SUBJECTS) {
       this.#dropEnded();

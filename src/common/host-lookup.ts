@@ -6,6 +6,7 @@ import type { LookupAddress, LookupAllOptions } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { type Clock, systemClock } from './clock.ts';
+import { setNewest } from './collections.ts';
 
 type Resolve = (host: string, options: LookupAllOptions) => Promise<LookupAddress[]>;
 
@@ -51,9 +52,7 @@ export class HostLookup {
 
   #ask(key: string, host: string, options: LookupAllOptions): Promise<LookupAddress[]> {
     const found = (addresses: LookupAddress[]): LookupAddress[] => {
-      this.#known.delete(key);
-      this.#known.set(key, addresses);
-      if (this.#known.size > MAX_NAMES) this.#known.delete(this.#known.keys().next().value!);
+      setNewest(this.#known, key, addresses, MAX_NAMES);
       return addresses;
     };
     const failed = (error: NodeJS.ErrnoException): never => {

@@ -15,7 +15,17 @@ export {
   writeI64,
 } from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
-export { getOrCreate, groupBy, innerList, innerMap, innerSet, sumBy } from './collections.ts';
+export {
+  getOrCreate,
+  groupBy,
+  innerList,
+  innerMap,
+  innerSet,
+  removeInner,
+  sameEntries,
+  setNewest,
+  sumBy,
+} from './collections.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
 export { attempt, ErrorCode, errorText, GantryError, unlessFailing } from './errors.ts';

@@ -54,8 +54,8 @@ export function timeText(ms: number | undefined): string {
 
 const MAX_NAMED = 10;
 
-/** Joins names for a message. Beyond `MAX_NAMED`, they are only counted. */
-export function listText(names: Iterable<string>): string {
+/** Joins names for a message. Beyond `maxNamed`, they are only counted. */
+export function listText(names: Iterable<string>, maxNamed: number = MAX_NAMED): string {
   const all = [...names];
-  return all.slice(0, MAX_NAMED).join(', ') + (all.length > MAX_NAMED ? ` and ${all.length - MAX_NAMED} more` : '');
+  return all.slice(0, maxNamed).join(', ') + (all.length > maxNamed ? ` and ${all.length - maxNamed} more` : '');
 }

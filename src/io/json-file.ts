@@ -10,6 +10,7 @@ import {
   keptOf,
   type Logger,
   lineAt,
+  listText,
   type PrettyDocument,
   parseJson,
   unknownFields,
@@ -73,10 +74,7 @@ function read(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Pic
     const notes: string[] = [];
     const kept = takeText(decodeText(bytes), take, notes);
     const unknown = kept === undefined ? [] : [...unknownFields(kept)];
-    if (unknown.length > 0) {
-      const more = unknown.length > NAMED ? ` and ${unknown.length - NAMED} more` : '';
-      notes.push(`${unknown.slice(0, NAMED).join(', ')}${more}: unknown here, and kept as it is`);
-    }
+    if (unknown.length > 0) notes.push(`${listText(unknown, NAMED)}: unknown here, and kept as it is`);
     for (const note of notes) logger.warn(`${path} ${note}`, { file: path });
     return { kept };
   } catch (error) {

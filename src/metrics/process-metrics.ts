@@ -3,7 +3,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
-import { attempt, BUILD, type Clock, type Timer } from '../common/index.ts';
+import { attempt, BUILD, type Clock, getOrCreate, type Timer } from '../common/index.ts';
 import { Buckets, counter, type Family, gauge, histogram, type MetricSource, merged } from './family.ts';
 
 const SAMPLE_MS = 100;
@@ -35,8 +35,7 @@ export class ProcessMetrics {
     this.#observer = new PerformanceObserver((list) => {
       for (const entry of list.getEntries()) {
         const { kind } = (entry as unknown as { detail: NodeGCPerformanceDetail }).detail;
-        if (!this.#collections.has(kind)) this.#collections.set(kind, new Buckets(GC_BOUNDS));
-        this.#collections.get(kind)!.add(entry.duration / 1000);
+        getOrCreate(this.#collections, kind, () => new Buckets(GC_BOUNDS)).add(entry.duration / 1000);
       }
     });
     this.#observer.observe({ entryTypes: ['gc'] });

@@ -2,7 +2,7 @@
 // RouteInfoManager. It has no socket, clock or log: callers pass the time in, and get back which channels to close and
 // which brokers to tell.
 
-import { innerSet } from '../common/index.ts';
+import { innerMap, innerSet, removeInner } from '../common/index.ts';
 import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import {
@@ -200,7 +200,7 @@ export class RouteInfo {
     }
     this.#groups.delete(who.brokerName);
     this.#writeWiped.delete(who.brokerName);
-    for (const cluster of [...this.#clusters.keys()]) removeFrom(this.#clusters, cluster, who.brokerName);
+    for (const cluster of [...this.#clusters.keys()]) removeInner(this.#clusters, cluster, who.brokerName);
     for (const topic of [...this.#topics.keys()]) this.#removeQueues(topic, who.brokerName);
     return undefined;
   }
@@ -231,12 +231,7 @@ export class RouteInfo {
    * removes only one, and the others when they have been silent for too long.
    */
   channelClosed(channelId: number): ExpiredBroker[] {
-    const gone: ExpiredBroker[] = [];
-    for (const live of [...this.#live.values()]) {
-      if (live.channelId !== channelId) continue;
-      gone.push(this.#expire(live));
-    }
-    return gone;
+    return [...this.#live.values()].filter((live) => live.channelId === channelId).map((live) => this.#expire(live));
   }
 
   /** Returns the route of a topic, or undefined if no registered broker has queues of it. */
@@ -453,9 +448,7 @@ export class RouteInfo {
   }
 
   #putQueue(topic: string, queue: QueueData): void {
-    const queues = this.#topics.get(topic);
-    if (queues === undefined) this.#topics.set(topic, new Map([[queue.brokerName, queue]]));
-    else queues.set(queue.brokerName, queue);
+    innerMap(this.#topics, topic).set(queue.brokerName, queue);
   }
 
   #removeQueues(topic: string, brokerName: string): void {
@@ -489,9 +482,4 @@ function hasAny(queues: Map<string, QueueData>, members: Set<string>): boolean {
     if (queues.has(brokerName)) return true;
   }
   return false;
-}
-
-function removeFrom(sets: Map<string, Set<string>>, key: string, value: string): void {
-  const set = sets.get(key);
-  if (set?.delete(value) && set.size === 0) sets.delete(key);
 }

@@ -1,6 +1,6 @@
 // Reads the saved progress of consumer groups, and reconstructs as much of it as possible from the log.
 
-import { GantryError } from '../common/index.ts';
+import { GantryError, innerMap } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
 import { isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
@@ -46,8 +46,7 @@ function splitReader(key: string): { topic: string; group: string } {
 
 export function queuesByTopic(store: StoreDirectory): Map<string, Map<number, QueueFiles>> {
   const topics = new Map<string, Map<number, QueueFiles>>();
-  for (const queue of store.queues)
-    topics.set(queue.topic, (topics.get(queue.topic) ?? new Map()).set(queue.queueId, queue));
+  for (const queue of store.queues) innerMap(topics, queue.topic).set(queue.queueId, queue);
   return topics;
 }
 

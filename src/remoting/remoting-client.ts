@@ -2,7 +2,7 @@
 // handlers.
 
 import type { Socket } from 'node:net';
-import { type Clock, GantryError, type Logger } from '../common/index.ts';
+import { type Clock, GantryError, getOrCreate, type Logger } from '../common/index.ts';
 import { splitAddress } from './address.ts';
 import { SocketChannel } from './channel.ts';
 import { ResponseCode, SerializeType } from './codes.ts';
@@ -173,9 +173,7 @@ export class RemotingClient {
     if (failure !== undefined) return Promise.reject(failure);
     const open = this.#channels.get(address);
     if (open?.isOpen === true) return Promise.resolve(open);
-    const connecting = this.#connecting.get(address) ?? this.#dial(address);
-    this.#connecting.set(address, connecting);
-    return connecting;
+    return getOrCreate(this.#connecting, address, () => this.#dial(address));
   }
 
   #dial(address: string): Promise<SocketChannel> {

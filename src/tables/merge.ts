@@ -1,6 +1,6 @@
 // Merges a table's copies from several layouts into one. RocketMQ does not remove the old copy when the layout changes.
 
-import { type JsonObject, type JsonValue, toJson } from '../common/index.ts';
+import { type JsonObject, type JsonValue, listText, toJson } from '../common/index.ts';
 import { ENTRY_FIELDS, objectOf, type TableCopy, type TableLayout, type TableName, versionOf } from './layouts.ts';
 
 /**
@@ -87,10 +87,7 @@ function differences(copy: TableCopy, merged: JsonObject, field: string): string
       (key) => !Object.hasOwn(had, key) || toJson(had[key]) !== toJson(has[key]),
     ),
   };
-  return Object.entries(kinds).flatMap(([what, keys]) => {
-    const more = keys.length > NAMED ? ` and ${keys.length - NAMED} more` : '';
-    return keys.length === 0
-      ? []
-      : [`${copy.path}: entries of ${field} are ${what}: ${keys.slice(0, NAMED).join(', ')}${more}`];
-  });
+  return Object.entries(kinds).flatMap(([what, keys]) =>
+    keys.length === 0 ? [] : [`${copy.path}: entries of ${field} are ${what}: ${listText(keys, NAMED)}`],
+  );
 }

@@ -5,7 +5,7 @@
 //       └ else, or if the group broadcasts ─► RESET_CONSUMER_CLIENT_OFFSET (220) to every client, which moves itself
 //   223 ─► GET_CONSUMER_STATUS_FROM_CLIENT (221) to one client or all, their answers in one body
 
-import { errorText, GantryError, isJsonObject } from '../../common/index.ts';
+import { errorText, GantryError, isJsonObject, listText } from '../../common/index.ts';
 import type { MessageQueue } from '../../protocol/index.ts';
 import {
   type JsonValue,
@@ -142,7 +142,7 @@ function resetHere(context: Context, request: Request): void {
       // Unlike in RocketMQ, waiting pops see the reset immediately instead of when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }
-    const remark = wantsRemark ? `${dryRun ? 'dry run, ' : ''}queues ${movesText(moves)}` : warning;
+    const remark = wantsRemark ? `${dryRun ? 'dry run, ' : ''}queues ${listText(moves, NAMED_QUEUES)}` : warning;
     responder.respond(ResponseCode.SUCCESS, remark, null, toJsonBytes({ offsetTable }));
   });
 }
@@ -163,11 +163,6 @@ function tellMembers(
     const body = toJsonBytes({ offsetTable: language === 'CPP' ? listOf(offsetTable) : offsetTable });
     channel.sendOneway(RequestCode.RESET_CONSUMER_CLIENT_OFFSET, { ...reset, isForce: false, queueId: -1 }, body);
   }
-}
-
-function movesText(moves: readonly string[]): string {
-  const more = moves.length - NAMED_QUEUES;
-  return moves.slice(0, NAMED_QUEUES).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
 /** Sends the new offsets to every client of the group. RocketMQ calls this Broker2Client#resetOffset. */

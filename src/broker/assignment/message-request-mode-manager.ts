@@ -1,7 +1,7 @@
 // Records whether a group pulls or pops a topic, as an administrator has set it (config/messageRequestMode.json).
 // RocketMQ calls this MessageRequestModeManager.
 
-import { innerMap, type JsonObject, type PrettyDocument } from '../../common/index.ts';
+import { innerMap, type JsonObject, type PrettyDocument, removeInner } from '../../common/index.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { KeyedManager } from '../entry-table.ts';
 import { readInt32, readObject, readTable, readText } from '../json-fields.ts';
@@ -40,10 +40,7 @@ export class MessageRequestModeManager extends KeyedManager {
 
   /** Removes the settings of a group, and saves before it returns. @throws as `set` */
   removeGroup(group: string): void {
-    for (const [topic, groups] of this.#modes) {
-      if (groups.delete(group)) this.entryChanged(topic);
-      if (groups.size === 0) this.#modes.delete(topic);
-    }
+    for (const topic of this.#modes.keys()) if (removeInner(this.#modes, topic, group)) this.entryChanged(topic);
     if (this.changed) this.persist();
   }
 

@@ -109,8 +109,7 @@ export class RebalanceLockManager {
     const now = this.#clock.monotonic();
     this.#groups.clear();
     for (const { ageMs, clientId, group, queue } of held) {
-      const locks = this.#groups.get(group) ?? new Map<string, Lock>();
-      this.#groups.set(group, locks.set(queue, { clientId, renewedMs: now - ageMs }));
+      innerMap(this.#groups, group).set(queue, { clientId, renewedMs: now - ageMs });
     }
     this.#count = held.length;
   }

@@ -9,6 +9,7 @@ import {
   durationText,
   type Logger,
   raiseFinding,
+  removeInner,
   type Timer,
 } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
@@ -126,9 +127,7 @@ export class SubscriptionDifferences {
   }
 
   #remove({ group, topic }: SubscriptionDifference): void {
-    const topics = this.#groups.get(group)!;
-    topics.delete(topic);
-    if (topics.size === 0) this.#groups.delete(group);
+    removeInner(this.#groups, group, topic);
     clearFinding(this.#logger, 'subscriptions-differ', `${topic}@${group}`);
   }
 

@@ -1,6 +1,6 @@
 // Lists what would be lost if this broker went away now: unread messages, and those that wait in its system topics.
 
-import { countOf, timeText } from '../../common/index.ts';
+import { countOf, listText, timeText } from '../../common/index.ts';
 import { PropertyName } from '../../message/index.ts';
 import { REVIVE_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, TRANS_CHECK_MAX_TIME_TOPIC } from '../../protocol/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -59,9 +59,8 @@ function ofGroup({ clients, consumeEnable, group, topics }: GroupSnapshot): Rema
   else if (clients.length === 0) why = 'no consumer is connected';
   else if (behind.some(({ unreadable = 0 }) => unreadable > 0)) why = 'some lie beyond readQueueNums';
   else if (behind.some(({ queues }) => queues.some(({ isNeglected }) => isNeglected))) why = 'a queue is not read';
-  const names = behind.slice(0, MAX_NAMED_TOPICS).map(({ topic }) => topic);
-  const more = behind.length > names.length ? ` and ${behind.length - names.length} more` : '';
-  const text = `not consumed in ${names.join(', ')}${more}${why === undefined ? '' : `; ${why}`}`;
+  const names = behind.map(({ topic }) => topic);
+  const text = `not consumed in ${listText(names, MAX_NAMED_TOPICS)}${why === undefined ? '' : `; ${why}`}`;
   return { kind: 'group', name: group, count, text, isStuck: why !== undefined };
 }
 

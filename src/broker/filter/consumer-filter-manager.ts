@@ -12,6 +12,7 @@ import {
   type PrettyDocument,
   PrettyTable,
   prettyJson,
+  removeInner,
 } from '../../common/index.ts';
 import {
   BloomFilter,
@@ -114,10 +115,7 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   removeGroup(group: string): void {
-    for (const [topic, groups] of this.#topics) {
-      if (groups.delete(group)) this.markChanged();
-      if (groups.size === 0) this.#topics.delete(topic);
-    }
+    for (const topic of this.#topics.keys()) if (removeInner(this.#topics, topic, group)) this.markChanged();
   }
 
   /** Removes filters that have been dead for `filterDataCleanTimeSpan`. */

@@ -1,7 +1,7 @@
 // Holds pops of lite topics that found no message, in a line for each client. An event for the client wakes the pop
 // with the earliest deadline. RocketMQ calls this PopLiteLongPollingService.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, getOrCreate } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import type { Polling, PollingLimits, PollingRequest } from '../longpolling/waiting-request.ts';
 import { Line, WaitingRoom } from '../longpolling/waiting-room.ts';
@@ -55,7 +55,6 @@ export class LiteHold {
     // Unlike in RocketMQ, a pop whose connection has closed doesn't keep its place until its deadline.
     if (!this.#watched.has(channel)) channel.onClose(() => this.#room.sweep());
     this.#watched.add(channel);
-    if (!this.#clients.has(clientId)) this.#clients.set(clientId, new Line(clientId));
-    return this.#clients.get(clientId)!;
+    return getOrCreate(this.#clients, clientId, () => new Line(clientId));
   }
 }

@@ -1,7 +1,7 @@
 // Computes how far groups lag behind in their lite topics. The number of messages comes from offsets. The age of the
 // oldest unread message comes from pops that left messages in a queue. RocketMQ calls this LiteConsumerLagCalculator.
 
-import { innerMap } from '../../common/index.ts';
+import { innerMap, removeInner } from '../../common/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { isLiteQueue, liteParts } from './lite-names.ts';
 import type { LiteSettings } from './lite-settings.ts';
@@ -37,8 +37,7 @@ export class LiteLags {
   note(group: string, parent: string, queue: string, time: number | undefined): void {
     const key = `${parent}@${group}`;
     if (time === undefined) {
-      const times = this.#times.get(key);
-      if (times?.delete(queue) === true && times.size === 0) this.#times.delete(key);
+      removeInner(this.#times, key, queue);
       return;
     }
     const times = innerMap(this.#times, key).set(queue, time);

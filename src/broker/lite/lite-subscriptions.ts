@@ -6,7 +6,7 @@
 // A wildcard group consumes all lite topics of its parent. Its clients are listed under the made-up queue name
 // <topic>@<group>. RocketMQ calls this class LiteSubscriptionRegistryImpl.
 
-import { type BaseDependencies, groupBy, innerMap } from '../../common/index.ts';
+import { type BaseDependencies, groupBy, innerMap, innerSet, removeInner } from '../../common/index.ts';
 import { type Channel, RequestCode } from '../../remoting/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
@@ -174,8 +174,7 @@ export class LiteSubscriptions {
     let wanted = queues;
     if (wildcard) {
       wanted = new Set([wildcardName(topic, group)]);
-      const groups = this.#wildcards.get(topic) ?? new Set();
-      this.#wildcards.set(topic, groups.add(group));
+      innerSet(this.#wildcards, topic).add(group);
     } else {
       wanted = new Set([...queues].filter((queue) => this.#options.isActive(topic, queue)));
     }
@@ -284,8 +283,7 @@ export class LiteSubscriptions {
     // If this was the entry of a wildcard group, <topic>@<group>, the group has lost its last client. The name is split
     // at its last "@", since a group's name never contains one.
     const at = queue.lastIndexOf('@');
-    const groups = at < 0 ? undefined : this.#wildcards.get(queue.slice(0, at));
-    if (groups?.delete(queue.slice(at + 1)) === true && groups.size === 0) this.#wildcards.delete(queue.slice(0, at));
+    if (at >= 0) removeInner(this.#wildcards, queue.slice(0, at), queue.slice(at + 1));
     return true;
   }
 

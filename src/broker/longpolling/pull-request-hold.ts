@@ -1,7 +1,7 @@
 // Holds pulls that found no message, in a line for each queue. A message wakes all pulls whose filter it matches.
 // RocketMQ calls this PullRequestHoldService.
 
-import { type Clock, innerMap } from '../../common/index.ts';
+import { type Clock, innerMap, removeInner } from '../../common/index.ts';
 import type { MessageStore, TagFilter } from '../../store/index.ts';
 import { type Arrival, Arrivals, type ArrivalWaiter } from './arrivals.ts';
 import type { WaitingRequest } from './waiting-request.ts';
@@ -95,9 +95,7 @@ export class PullRequestHold implements ArrivalWaiter {
   }
 
   #closed({ topic, queueId }: Queue): void {
-    const lines = this.#topics.get(topic)!;
-    lines.delete(queueId);
-    if (lines.size === 0) this.#topics.delete(topic);
+    removeInner(this.#topics, topic, queueId);
     this.#arrivals.release(topic, queueId);
   }
 

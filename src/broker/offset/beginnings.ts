@@ -5,7 +5,7 @@
 // This is unlike RocketMQ, which applies the client's setting ("new messages only") to each queue when the client first
 // sees it. There, a group skips what was sent to a new queue or broker before its client noticed that queue or broker.
 
-import { type BaseDependencies, errorText, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, errorText, getOrCreate, SeldomWarning } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -108,16 +108,14 @@ export class Beginnings {
     const key = `${topic}@${group}`;
     const { starts } = this.#deps.offsets;
     const deletedMs = starts.deletedMs(group);
-    const asking =
-      this.#asking.get(key) ??
+    return getOrCreate(this.#asking, key, () =>
       this.#earliestElsewhere(group, topic).then((sinceMs) => {
         this.#asking.delete(key);
         const isNoted = starts.sinceMs(group, topic) !== undefined && starts.deletedMs(group) === deletedMs;
         if (sinceMs !== undefined && isNoted) starts.began(group, topic, sinceMs);
         return sinceMs;
-      });
-    this.#asking.set(key, asking);
-    return asking;
+      }),
+    );
   }
 
   async #earliestElsewhere(group: string, topic: string): Promise<number | undefined> {

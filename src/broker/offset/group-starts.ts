@@ -3,7 +3,7 @@
 // stored after the recorded time. RocketMQ has no such table and ignores the file: it treats a group as new in every
 // queue where the group has no offset.
 
-import { type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import { getOrCreate, type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { KeyedManager } from '../entry-table.ts';
 import { readInteger, readList, readTable, toInteger } from '../json-fields.ts';
@@ -137,9 +137,7 @@ export class GroupStarts extends KeyedManager {
   }
 
   #of(group: string): GroupStart {
-    const entry = this.#table.get(group) ?? { deletedMs: undefined, topics: new Map() };
-    this.#table.set(group, entry);
-    return entry;
+    return getOrCreate(this.#table, group, () => ({ deletedMs: undefined, topics: new Map() }));
   }
 
   /**

@@ -3,7 +3,7 @@
 // there. That would skip the messages that have arrived since the group began. So the second request is answered with
 // the end that the queue had when the group began. Unlike Gantry, RocketMQ answers with the present end.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, setNewest } from '../../common/index.ts';
 import { MAX_RETRY_TOPIC_LENGTH } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 
@@ -27,10 +27,7 @@ export class RememberedEnds {
     if (topic.length > MAX_RETRY_TOPIC_LENGTH) return;
     const queues = this.#byChannel.get(channel) ?? new Map();
     this.#byChannel.set(channel, queues);
-    const key = keyOf(topic, queueId);
-    queues.delete(key);
-    queues.set(key, { end, notedMs: this.#clock.monotonic() });
-    if (queues.size > MAX_QUEUES) queues.delete(queues.keys().next().value!);
+    setNewest(queues, keyOf(topic, queueId), { end, notedMs: this.#clock.monotonic() }, MAX_QUEUES);
   }
 
   /** Returns the remembered end, if this is the second request of such a connection. It is returned only once. */

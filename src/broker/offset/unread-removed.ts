@@ -2,7 +2,7 @@
 // comes before the deletion. Messages that a client has received but not committed count as unread. RocketMQ doesn't
 // report them.
 
-import { type Clock, innerList, type Logger, SeldomWarning } from '../../common/index.ts';
+import { type Clock, innerList, type Logger, SeldomWarning, sumBy } from '../../common/index.ts';
 import type { Removal } from '../../store/index.ts';
 import { InTurns } from '../in-turns.ts';
 import type { ConsumerOffsetManager, GroupOffsets } from './consumer-offset-manager.ts';
@@ -35,8 +35,7 @@ export class UnreadRemoved {
   *#note(removal: Removal): Generator<undefined, void> {
     const unread = yield* this.#unread(removal);
     if (unread.size === 0) return;
-    let sum = 0;
-    for (const count of unread.values()) sum += count;
+    const sum = sumBy(unread.values(), (count) => count);
     if (removal.soon === undefined) {
       this.total += sum;
       for (const [group, count] of unread) this.byGroup.set(group, (this.byGroup.get(group) ?? 0) + count);

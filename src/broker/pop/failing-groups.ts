@@ -1,7 +1,7 @@
 // Reports groups that pop the messages of a topic and acknowledge none. Such a group has next to no lag, because each
 // pop moves its offset, and each retry is a new message.
 
-import { type Clock, clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';
+import { type Clock, clearFinding, countOf, type Logger, raiseFinding, removeInner } from '../../common/index.ts';
 import { normalTopicOf } from '../../message/index.ts';
 
 const ID = 'messages-not-acknowledged';
@@ -68,8 +68,6 @@ export class FailingGroups {
   }
 
   #forget(topic: string, group: string): void {
-    const topics = this.#groups.get(group)!;
-    if (topics.delete(topic)) clearFinding(this.#logger, ID, `${topic}@${group}`);
-    if (topics.size === 0) this.#groups.delete(group);
+    if (removeInner(this.#groups, group, topic)) clearFinding(this.#logger, ID, `${topic}@${group}`);
   }
 }

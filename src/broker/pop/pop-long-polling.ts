@@ -8,7 +8,7 @@
 // nobody, so each message wakes one of them. RocketMQ's PopLongPollingService wakes a pop for every message, although
 // most of those pops find nothing. It also checks the filter of only one waiting pop.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, getOrCreate } from '../../common/index.ts';
 import { popRetryTopicV1, popRetryTopicV2 } from '../../protocol/index.ts';
 
 import type { TagFilter } from '../../store/index.ts';
@@ -220,12 +220,7 @@ export class PopLongPolling implements ArrivalWaiter {
   }
 
   #topicOf(topic: string): WaitingTopic {
-    let waiting = this.#topics.get(topic);
-    if (waiting === undefined) {
-      waiting = { groups: new Map(), retriesOf: new Set() };
-      this.#topics.set(topic, waiting);
-    }
-    return waiting;
+    return getOrCreate(this.#topics, topic, () => ({ groups: new Map(), retriesOf: new Set<WaitingGroup>() }));
   }
 
   /** Watches all queues that a pop of `queueId` reads. The topic may have more queues than last time. */

@@ -3,7 +3,7 @@
 // change.
 
 import { deflateSync } from 'node:zlib';
-import { type Clock, crc32, crc32On, nextTurn } from '../../common/index.ts';
+import { type Clock, crc32, crc32On, getOrCreate, nextTurn } from '../../common/index.ts';
 import { toJson, toJsonBytes } from '../../remoting/index.ts';
 import { infoFields, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isReadable, isWriteable, type TopicConfig } from '../topic/topic-config.ts';
@@ -85,9 +85,7 @@ export class RegistrationBodies {
     this.#wholeKey = key;
     const isNews = format.partTopics !== undefined && confirmed !== version;
     const variant = `${format.compressed}/${format.partTopics}/${isNews}`;
-    const whole = this.#wholes.get(variant) ?? this.#buildParts(format, isNews);
-    this.#wholes.set(variant, whole);
-    return whole;
+    return getOrCreate(this.#wholes, variant, () => this.#buildParts(format, isNews));
   }
 
   /**

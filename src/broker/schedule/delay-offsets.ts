@@ -1,7 +1,7 @@
 // The delivery progress of each delay level (config/delayOffset.json). The file contains only offsets whose deliveries
 // are synced (I5). So a power failure repeats deliveries of the last seconds and loses none.
 
-import type { JsonObject, PrettyDocument } from '../../common/index.ts';
+import { type JsonObject, type PrettyDocument, sameEntries } from '../../common/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -121,7 +121,7 @@ export class DelayOffsets extends ConfigManager {
       else this.#pending = { offsets: new Map(this.#offsets), end: watermarks.wrote };
     }
     this.persistInSlices();
-    if (sameOffsets(this.#safe, this.#offsets)) return;
+    if (sameEntries(this.#safe, this.#offsets)) return;
     const synced = (): void => {
       this.#settlePending();
       this.persistInSlices();
@@ -148,13 +148,7 @@ export class DelayOffsets extends ConfigManager {
   }
 
   #setSafe(offsets: Map<number, number>): void {
-    if (!sameOffsets(this.#safe, offsets)) this.markChanged();
+    if (!sameEntries(this.#safe, offsets)) this.markChanged();
     this.#safe = offsets;
   }
-}
-
-function sameOffsets(a: ReadonlyMap<number, number>, b: ReadonlyMap<number, number>): boolean {
-  if (a.size !== b.size) return false;
-  for (const [level, offset] of a) if (b.get(level) !== offset) return false;
-  return true;
 }

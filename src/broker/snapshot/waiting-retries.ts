@@ -1,7 +1,7 @@
 // Counts the messages that pulling consumers have sent back, and that wait in a delay level for their retry. It reads
 // the delay levels only when a snapshot asks, and each record only once, so sends and pulls pay nothing for it.
 
-import { type Clock, nextTurn, SharedRun, within } from '../../common/index.ts';
+import { type Clock, innerList, nextTurn, SharedRun, within } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
 import { isRetryTopic, SCHEDULE_TOPIC, SCHEDULE_TOPIC_QUEUES } from '../../protocol/index.ts';
@@ -113,8 +113,7 @@ export class WaitingRetries {
       if (result.nextBeginOffset <= level.readTo) break;
       for (const { properties: named, queueOffset } of await messagesOf(store, result)) {
         const key = retryKey(named.get(PropertyName.REAL_TOPIC)!, named.get(PropertyName.REAL_QID) ?? 0);
-        if (!level.offsets.has(key)) level.offsets.set(key, []);
-        level.offsets.get(key)!.push(queueOffset);
+        innerList(level.offsets, key).push(queueOffset);
       }
       level.readTo = result.nextBeginOffset;
       if (level.readTo < end) await nextTurn(this.#clock);

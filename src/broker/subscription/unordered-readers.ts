@@ -2,7 +2,7 @@
 // of the group, not of the topic. A group that was created automatically for its first consumer is not orderly, so
 // messages that should be handled one after the other may reach it simultaneously. RocketMQ gives no warning.
 
-import { type BaseDependencies, clearFinding, raiseFinding } from '../../common/index.ts';
+import { type BaseDependencies, clearFinding, raiseFinding, setNewest } from '../../common/index.ts';
 import { topicTypeOf } from '../../message/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { RebalanceLockManager } from '../client/rebalance-lock-manager.ts';
@@ -80,9 +80,7 @@ export class UnorderedReaders {
     const now = this.#deps.clock.monotonic();
     const sinceMs = now - (this.#notedMs.get(subject) ?? Number.NEGATIVE_INFINITY);
     if (sinceMs < RENEW_MS) return sinceMs;
-    this.#notedMs.delete(subject);
-    this.#notedMs.set(subject, now);
-    if (this.#notedMs.size > MAX_READERS) this.#notedMs.delete(this.#notedMs.keys().next().value!);
+    setNewest(this.#notedMs, subject, now, MAX_READERS);
     return sinceMs;
   }
 

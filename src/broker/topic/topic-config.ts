@@ -2,6 +2,7 @@
 // TopicConfig is never modified: an update puts a new object into the table. So code that keeps one can detect a change
 // by comparing objects, or by the table's `version`.
 
+import { sameEntries } from '../../common/index.ts';
 import { Perm } from '../../protocol/index.ts';
 
 export { Perm };
@@ -124,13 +125,7 @@ export class TopicConfig {
       this.topicFilterType === other.topicFilterType &&
       this.topicSysFlag === other.topicSysFlag &&
       this.order === other.order &&
-      sameAttributes(this.attributes, other.attributes)
+      sameEntries(this.attributes, other.attributes)
     );
   }
-}
-
-function sameAttributes(a: ReadonlyMap<string, string>, b: ReadonlyMap<string, string>): boolean {
-  if (a.size !== b.size) return false;
-  for (const [name, value] of a) if (b.get(name) !== value) return false;
-  return true;
 }

@@ -3,7 +3,7 @@
 // is repacked into sections of its own (`packs`), which hold its records too. The catalog's size grows with the number
 // of queues, not with the number of messages.
 
-import { crc32, GantryError, isRecord } from '../../common/index.ts';
+import { crc32, GantryError, innerMap, isRecord } from '../../common/index.ts';
 import type { Limit } from '../../store/index.ts';
 import { BucketDamage, decodeDocument, encodeDocument, getNeeded } from '../format/index.ts';
 import { type Bucket, faultOf, listAll } from '../target/index.ts';
@@ -326,8 +326,7 @@ export class Catalog {
   }
 
   #set(queue: ColdQueue): ColdQueue {
-    const queues = this.topics.get(queue.topic) ?? new Map<number, ColdQueue>();
-    this.topics.set(queue.topic, queues.set(queue.queueId, queue));
+    innerMap(this.topics, queue.topic).set(queue.queueId, queue);
     return queue;
   }
 

@@ -3,7 +3,7 @@
 //   manifest:  [ page of level 2 ] [ page of level 1 ] [ page of level 1 ] [ piece ] [ piece ]
 //                 64 pages            64 pieces           64 pieces
 
-import { crc32 } from '../../common/index.ts';
+import { crc32, setNewest } from '../../common/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
 import { decodeDocument, type Entry, isEntryList, isPiece, type Page, type Piece } from './manifest.ts';
@@ -57,9 +57,7 @@ export class LogIndex {
       entries = this.#fetch(key, page);
       entries.catch(() => this.#pages.delete(key));
     }
-    this.#pages.delete(key);
-    this.#pages.set(key, entries);
-    if (this.#pages.size > MAX_CACHED_PAGES) this.#pages.delete(this.#pages.keys().next().value!);
+    setNewest(this.#pages, key, entries, MAX_CACHED_PAGES);
     return entries;
   }
 

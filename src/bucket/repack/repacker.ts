@@ -1,7 +1,7 @@
 // Copies the records of topics that are kept longer than the log out of the shared pieces, into sections of their own.
 // The shared pieces can then expire, and only the topics that are kept take up space in the bucket.
 
-import { GantryError, viewOf } from '../../common/index.ts';
+import { GantryError, getOrCreate, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { RecordProperties, topicSeeds } from '../../store/index.ts';
 import {
@@ -121,8 +121,7 @@ export class Repacker {
       if (held <= limit) return;
       held -= builder.byteLength;
       this.#open.delete(topic);
-      const chain = draft.packs.get(topic) ?? emptyChain(packFolder(topic), builder.from, draft.nextPack);
-      draft.packs.set(topic, chain);
+      const chain = getOrCreate(draft.packs, topic, () => emptyChain(packFolder(topic), builder.from, draft.nextPack));
       const [key, object] = builder.finish(chain, this.#deps.token, to, draft.queuesOf(topic), (q) => q.packedEnd);
       await this.#deps.bucket.put(key, object);
     }

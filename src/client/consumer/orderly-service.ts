@@ -6,7 +6,7 @@
 // forgets the lock, and another member may consume from the queue. So this member then drops the messages that it
 // holds, and takes the queue again from the saved offset.
 
-import { type BaseDependencies, type Clock, errorText, type Timer } from '../../common/index.ts';
+import { type BaseDependencies, type Clock, errorText, groupBy, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { RepeatedLog } from '../connection/repeated-log.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
@@ -14,7 +14,7 @@ import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
 import type { MessageTrace } from '../producer/message-trace.ts';
-import { byBroker, type QueueLocks } from '../rebalance/queue-locks.ts';
+import type { QueueLocks } from '../rebalance/queue-locks.ts';
 import { CallPool } from './call-pool.ts';
 import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
 
@@ -141,10 +141,7 @@ export class OrderlyService {
 
   /** Renews all locks with one request to each broker. */
   async renewLocks(): Promise<void> {
-    const rounds = Array.from(byBroker(this.#options.queues(), this.#options.locks.brokerOf).values(), (list) =>
-      this.#renew(list),
-    );
-    await Promise.all(rounds);
+    await Promise.all(this.#byBroker(this.#options.queues()).map((list) => this.#renew(list)));
   }
 
   /** Resolves when the queue has no running listener call. */
@@ -164,7 +161,7 @@ export class OrderlyService {
     const held = [...queues].filter((taken) => taken.locked && !taken.busy);
     for (const taken of held) taken.locked = false;
     await Promise.all(
-      Array.from(byBroker(held, this.#options.locks.brokerOf).values(), async (list) => {
+      this.#byBroker(held).map(async (list) => {
         try {
           await this.#options.locks.unlock(list.map((taken) => taken.queue));
         } catch (error) {
@@ -172,6 +169,11 @@ export class OrderlyService {
         }
       }),
     );
+  }
+
+  /** Groups queues by broker, since each request goes to one. */
+  #byBroker(queues: Iterable<ProcessQueue>): ProcessQueue[][] {
+    return [...groupBy(queues, ({ queue }) => this.#options.locks.brokerOf(queue) ?? queue.brokerName).values()];
   }
 
   /** Returns false if no lock could be renewed. */

@@ -1,7 +1,6 @@
 // Locks queues at their brokers for an ordered consumer. A lock expires after 60 s.
 // RocketMQ does this in RebalanceImpl.
 
-import { innerList } from '../../common/index.ts';
 import { parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -55,17 +54,4 @@ export class QueueLocks {
     expectSuccess(`${what} ${queues.length} queues of ${this.#group}`, address, response);
     return response.body;
   }
-}
-
-/** Groups queues by broker, since each request goes to one. */
-export function byBroker<T extends { readonly queue: MessageQueue }>(
-  items: Iterable<T>,
-  brokerOf: (queue: MessageQueue) => string | undefined,
-): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const item of items) {
-    const name = brokerOf(item.queue) ?? item.queue.brokerName;
-    innerList(groups, name).push(item);
-  }
-  return groups;
 }

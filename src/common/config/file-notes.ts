@@ -1,5 +1,7 @@
 // Collects the warnings about a configuration file: one for each kind of problem, with its line numbers.
 
+import { innerList, listText } from '../index.ts';
+
 const KINDS = {
   unknown: 'unknown settings, ignored',
   outdated: 'old settings, ignored by RocketMQ 5 too',
@@ -26,17 +28,13 @@ export class FileNotes {
   readonly #items = new Map<keyof typeof KINDS, string[]>();
 
   add(kind: keyof typeof KINDS, item: string): void {
-    const items = this.#items.get(kind) ?? [];
-    this.#items.set(kind, items);
-    items.push(item);
+    innerList(this.#items, kind).push(item);
   }
 
   /** Lists all problems of one kind, formatted for a warning; undefined if there are none. */
   list(kind: keyof typeof KINDS): string | undefined {
     const items = this.#items.get(kind);
-    if (items === undefined) return undefined;
-    const more = items.length > MAX_LISTED ? ` and ${items.length - MAX_LISTED} more` : '';
-    return items.slice(0, MAX_LISTED).join(', ') + more;
+    return items && listText(items, MAX_LISTED);
   }
 
   warnings(path: string): string[] {

@@ -2,6 +2,7 @@
 // rocketmq-exporter fetches from clients (rocketmq_client_*) are left out.
 
 import { runtimeTable, type TopicSnapshot, topicNames, topicSnapshots } from '../../broker/index.ts';
+import { innerList } from '../../common/index.ts';
 import { type Family, gauge, type Labels, type Point } from '../family.ts';
 import type { Reading } from './reading.ts';
 
@@ -42,8 +43,7 @@ const PUT_TIMES =
 export async function exporterMetrics(reading: Reading): Promise<Family[]> {
   const families = new Map<string, Point[]>();
   const add: Add = (name, labels, value) => {
-    if (!families.has(name)) families.set(name, []);
-    families.get(name)!.push([labels, value]);
+    innerList(families, name).push([labels, value]);
   };
   addRuntime(reading, add);
   if (reading.broker.replication.role !== 'SLAVE') {

@@ -9,7 +9,7 @@
 // Unlike RocketMQ, the proxy creates the topic only if heartbeatSyncerTopicClusterName is set. Otherwise it joins the
 // exchange as soon as a Java proxy has created the topic.
 
-import { errorText, GantryError, type Timer } from '../../common/index.ts';
+import { errorText, GantryError, innerMap, removeInner, type Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import { parseJson } from '../../remoting/index.ts';
 import { briefly } from './briefly.ts';
@@ -119,8 +119,7 @@ export class HeartbeatSyncer {
         warnings.warn('syncer members', `other proxies name more than ${MAX_MEMBERS} consumers: the rest is ignored`);
         return;
       }
-      const members = this.#groups.get(group) ?? new Map<string, Member>();
-      this.#groups.set(group, members.set(channelKey, { clientId, heardMs: storeTimestamp }));
+      innerMap(this.#groups, group).set(channelKey, { clientId, heardMs: storeTimestamp });
       this.#members++;
     } catch (error) {
       warnings.warn('syncer message', `message ${queueOffset} of ${topic} is skipped: ${errorText(error)}`);
@@ -138,10 +137,7 @@ export class HeartbeatSyncer {
   }
 
   #remove(group: string, channelKey: string): void {
-    const members = this.#groups.get(group);
-    if (members?.delete(channelKey) !== true) return;
-    this.#members--;
-    if (members.size === 0) this.#groups.delete(group);
+    if (removeInner(this.#groups, group, channelKey)) this.#members--;
   }
 }
 

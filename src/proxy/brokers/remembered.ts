@@ -2,7 +2,7 @@
 // An entry that nobody has used for a while is looked up again before it is served, because it may describe something
 // that has since been deleted.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, setNewest } from '../../common/index.ts';
 import { briefly } from './briefly.ts';
 
 interface Entry<T> {
@@ -57,9 +57,7 @@ export class Remembered<T> {
   #lookUp(name: string, entry: Entry<T>): Promise<T | undefined> {
     if (entry.asking !== undefined) return entry.asking;
     entry.askedAt = this.#clock.monotonic();
-    this.#entries.delete(name);
-    if (this.#entries.size >= MAX_ENTRIES) this.#entries.delete(this.#entries.keys().next().value!);
-    this.#entries.set(name, entry);
+    setNewest(this.#entries, name, entry, MAX_ENTRIES);
     entry.asking = this.#ask(name, entry.value)
       .then((value) => (entry.value = value))
       .finally(() => {

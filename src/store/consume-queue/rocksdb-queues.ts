@@ -4,7 +4,7 @@
 // order in which they were made (row-writer.ts). Expired rows are deleted by ranges: Java's compaction filter exists
 // only in its own build of RocksDB.
 
-import { assert, errorText, GantryError, SeldomWarning, viewOf } from '../../common/index.ts';
+import { assert, errorText, GantryError, SeldomWarning, sumBy, viewOf } from '../../common/index.ts';
 import type { DiskDependencies, Done } from '../../io/index.ts';
 import { type Database, isDamage } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
@@ -329,8 +329,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
 
   /** Frees the space of deleted rows. RocksDB compacts by itself only while new rows are written. */
   #compact(): void {
-    let rows = 0;
-    for (const queue of this.all()) rows += queue.written - queue.firstKept;
+    const rows = sumBy(this.all(), (queue) => queue.written - queue.firstKept);
     if (this.#deletedRows <= rows * COMPACTED_SHARE) return;
     this.#deletedRows = 0;
     this.#sync()

@@ -1,7 +1,7 @@
 // Reads units from RocksDB once they are no longer in their queue's tail. Pulls go through a cache of blocks of units.
 // A missing row reads as zeros, like a damaged unit in a file.
 
-import { GantryError, guarded, type Logger } from '../../common/index.ts';
+import { GantryError, guarded, type Logger, setNewest } from '../../common/index.ts';
 import type { Database, Family, RowVisitor } from '../../rocksdb/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { ConsumeQueue } from './consume-queue.ts';
@@ -123,9 +123,7 @@ export class RowReader {
   }
 
   #keep(key: string, block: Block): void {
-    this.#blocks.delete(key);
-    this.#blocks.set(key, block);
-    if (this.#blocks.size > this.#maxBlocks) this.#blocks.delete(this.#blocks.keys().next().value!);
+    setNewest(this.#blocks, key, block, this.#maxBlocks);
   }
 
   #numberOf(queue: ConsumeQueue): number {

@@ -1,6 +1,6 @@
 // Finds and reports topics whose names the disk cannot hold or tell apart (topic-folders.ts).
 
-import { clearFinding, type Logger, raiseFinding } from '../../common/index.ts';
+import { clearFinding, type Logger, listText, raiseFinding } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { TopicFolders } from './topic-folders.ts';
 
@@ -50,12 +50,11 @@ export function reportNames(fs: FileSystem, root: string, logger: Logger): void 
   fs.watchEscaped(() => {
     const topics = QUEUE_FOLDERS.flatMap((kind) => [...fs.escapedIn(`${root}/${kind}`)]);
     if (topics.length === 0) return clearFinding(logger, id);
-    const more = topics.length > MAX_NAMES_SHOWN ? ` and ${topics.length - MAX_NAMES_SHOWN} more` : '';
     raiseFinding(logger, {
       id,
       severity: 'note',
       text:
-        `The store's disk cannot hold these names, or tell them from others: ${topics.slice(0, MAX_NAMES_SHOWN).join(', ')}${more}. ` +
+        `The store's disk cannot hold these names, or tell them from others: ${listText(topics, MAX_NAMES_SHOWN)}. ` +
         'Gantry keeps their queues in folders with other names, where a Java broker would not find them.',
       advice: 'Before a Java broker starts on this store, move their messages to other topics and delete them.',
     });

@@ -13,7 +13,7 @@
 // replaced in one step, and keeps the offsets of such queues through a truncation of the log or an interrupted
 // recovery.
 
-import { type Clock, crc32, crc32On, errorText, GantryError, type Logger } from '../../common/index.ts';
+import { type Clock, crc32, crc32On, errorText, GantryError, innerMap, type Logger } from '../../common/index.ts';
 import { type Done, type FileHandle, type FileSystem, readWhole, replaceWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { AnyQueue } from '../consume-queue/index.ts';
@@ -161,8 +161,7 @@ export function* eachBound(...tables: BoundsByQueue[]): Generator<[topic: string
 
 /** Adds the bound of a queue, unless the table has a higher one. */
 export function raiseBound(bounds: BoundsByQueue, topic: string, queueId: number, bound: QueueBound): void {
-  const ofTopic = bounds.get(topic) ?? new Map<number, QueueBound>();
-  bounds.set(topic, ofTopic);
+  const ofTopic = innerMap(bounds, topic);
   if (bound.bound > (ofTopic.get(queueId)?.bound ?? 0)) ofTopic.set(queueId, bound);
 }
 

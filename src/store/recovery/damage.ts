@@ -14,7 +14,7 @@
 // a slow check writes a file, to note its progress. RocketMQ truncates the log at the first bad record, whatever
 // follows it. Gantry does so only with `gantryDamagedRecord=cut`.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, listText } from '../../common/index.ts';
 import { type RecordView, Verify } from '../../message/index.ts';
 import type { Durable } from '../checkpoint/index.ts';
 import { keyOf, mendBlocks, mendRuns } from '../repair/index.ts';
@@ -405,10 +405,7 @@ export class DamageCheck {
       const messages = inRun.map(
         ({ topic, queueId, queueOffset }) => `${topic} queue ${queueId} offset ${queueOffset}`,
       );
-      logger.warn(
-        `${describeRun(run)}; ${run.end - run.start} bytes are ` +
-          `skipped: ${messages.slice(0, 10).join(', ') || 'a filler'}${messages.length > 10 ? ` and ${messages.length - 10} more` : ''}`,
-      );
+      logger.warn(`${describeRun(run)}; ${run.end - run.start} bytes are skipped: ${listText(messages) || 'a filler'}`);
     }
   }
 }

@@ -1,6 +1,7 @@
 // Compares the queues in files with those in RocksDB, to find out which of these two sides is complete. That is needed
 // after a Java broker has run, because it does not update queue-sides.json.
 
+import { innerMap } from '../../common/index.ts';
 import { type ConsumeQueue, highestEnd, isLightQueue, type QueueStore } from '../consume-queue/index.ts';
 import { readUnit } from '../cut/cut-queues.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
@@ -56,8 +57,7 @@ export class SurveyedSide {
         .filter((queue) => !belongsToDeletedTopic(side.#store, queue, deleted.endOf(queue.topic), side.#logMinimum));
     for (const queue of sides.flatMap(present)) {
       const { topic, queueId, maxOffset: bound, maxPhysicalEnd, minOffset, minPhysicalOffset } = queue;
-      const ofTopic = ends.get(topic) ?? new Map();
-      ends.set(topic, ofTopic);
+      const ofTopic = innerMap(ends, topic);
       if (bound <= (ofTopic.get(queueId)?.bound ?? 0)) continue;
       ofTopic.set(queueId, { bound, physicalEnd: Math.max(0, maxPhysicalEnd), minOffset, minPhysicalOffset });
     }
