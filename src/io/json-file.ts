@@ -1,6 +1,7 @@
 // Reads the small JSON files that RocketMQ keeps and people edit, and the `.bak` beside each.
 
 import {
+  attempt,
   errorText,
   FieldError,
   GantryError,
@@ -117,10 +118,5 @@ function decodeText(bytes: Uint8Array): string {
 }
 
 function isValid(bytes: Uint8Array, encoding: string): boolean {
-  try {
-    new TextDecoder(encoding, { fatal: true }).decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
+  return attempt(() => new TextDecoder(encoding, { fatal: true }).decode(bytes)) !== undefined;
 }

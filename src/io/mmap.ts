@@ -11,7 +11,7 @@
 //   MAP_SHARED 1  MAP_PRIVATE 2  MAP_FIXED 0x10  MAP_ANONYMOUS 0x20  MAP_NORESERVE 0x4000
 //   MADV_POPULATE_READ 22  MADV_POPULATE_WRITE 23 (Linux 5.14; before that, pages are fetched when they are touched)
 
-import { GantryError, loadKoffi } from '../common/index.ts';
+import { attempt, GantryError, loadKoffi } from '../common/index.ts';
 import type { DoneMapping, FileMapper, MapOptions, Mapping } from './file-mapper.ts';
 import type { FileHandle } from './file-system.ts';
 
@@ -47,7 +47,7 @@ interface Slot {
 /** Returns this system's mapper, or undefined where koffi is not installed or the system is not supported. */
 export function loadFileMapper(): FileMapper | undefined {
   if (process.platform !== 'linux' || !SIXTY_FOUR_BIT.includes(process.arch)) return undefined;
-  try {
+  return attempt(() => {
     const koffi = loadKoffi();
     const library = koffi.load(null);
     const native = <A extends unknown[], R>(prototype: string): Native<A, R> => library.func(prototype) as Native<A, R>;
@@ -59,9 +59,7 @@ export function loadFileMapper(): FileMapper | undefined {
       mlock: native('int mlock(void *addr, size_t length)'),
       fallocate: native('int posix_fallocate(int fd, int64_t offset, int64_t length)'),
     });
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 class MmapMapper implements FileMapper {

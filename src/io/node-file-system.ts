@@ -2,6 +2,7 @@
 // start; everything that can wait for a disk has a callback form that runs in libuv's pool.
 
 import * as fs from 'node:fs';
+import { attempt } from '../common/index.ts';
 import { readCached } from './cached-read.ts';
 import type { FileMapper } from './file-mapper.ts';
 import type { Done, DoneBytes, FileHandle, FileStat, FileSystem, OpenMode } from './file-system.ts';
@@ -130,7 +131,7 @@ const FLAGS: Record<OpenMode, number> = {
   create: fs.constants.O_RDWR | fs.constants.O_CREAT,
 };
 
-function attempt<T>(action: string, path: string, fn: () => T): T {
+function withIoError<T>(action: string, path: string, fn: () => T): T {
   try {
     return fn();
   } catch (error) {
@@ -151,11 +152,11 @@ async function syncFolderOf(path: string): Promise<void> {
 export const nodeFileSystem: FileSystem = {
   open(path, mode) {
     const open = mode === 'create' ? openOrCreate : fs.openSync;
-    return attempt('open', path, () => new NodeFileHandle(path, open(path, FLAGS[mode])));
+    return withIoError('open', path, () => new NodeFileHandle(path, open(path, FLAGS[mode])));
   },
 
   stat(path): FileStat | undefined {
-    const stat = attempt('look at', path, () => fs.statSync(path, { throwIfNoEntry: false }));
+    const stat = withIoError('look at', path, () => fs.statSync(path, { throwIfNoEntry: false }));
     if (stat === undefined) return undefined;
     const { size, mtimeMs: modifiedMs, ino: id, birthtimeMs: bornMs, dev: device } = stat;
     return { size, isDirectory: stat.isDirectory(), modifiedMs, id, bornMs, device, permissions: permissionsOf(stat) };
@@ -171,11 +172,11 @@ export const nodeFileSystem: FileSystem = {
   },
 
   makeDirectory(path) {
-    attempt('create the directory', path, () => fs.mkdirSync(path, { recursive: true }));
+    withIoError('create the directory', path, () => fs.mkdirSync(path, { recursive: true }));
   },
 
   remove(path) {
-    attempt('remove', path, () => fs.rmSync(path, { force: true }));
+    withIoError('remove', path, () => fs.rmSync(path, { force: true }));
   },
 
   removeLater(path, done) {
@@ -190,21 +191,21 @@ export const nodeFileSystem: FileSystem = {
   },
 
   removeTree(path) {
-    attempt('remove', path, () => fs.rmSync(path, { force: true, recursive: true }));
+    withIoError('remove', path, () => fs.rmSync(path, { force: true, recursive: true }));
   },
 
   rename(from, to) {
-    attempt('rename', from, () => fs.renameSync(from, to));
+    withIoError('rename', from, () => fs.renameSync(from, to));
   },
 
   setPermissions(path, permissions) {
-    attempt('set the permissions of', path, () => setPermissions(path, permissions));
+    withIoError('set the permissions of', path, () => setPermissions(path, permissions));
   },
 
   syncDirectory(path) {
     // Windows cannot open a directory; there a rename is durable with the file's own metadata.
     if (process.platform === 'win32') return;
-    attempt('sync the directory', path, () => {
+    withIoError('sync the directory', path, () => {
       const fd = fs.openSync(path, fs.constants.O_RDONLY);
       try {
         fs.fsyncSync(fd);
@@ -242,21 +243,14 @@ export const nodeFileSystem: FileSystem = {
   },
 
   bootId() {
-    try {
-      return fs.readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim();
-    } catch {
-      return undefined;
-    }
+    return attempt(() => fs.readFileSync('/proc/sys/kernel/random/boot_id', 'latin1').trim());
   },
 
   openLimit() {
-    try {
-      // Node has raised the soft limit, the first number, as far as the hard one allows.
-      const [, limit] = /^Max open files +(\d+)/m.exec(fs.readFileSync('/proc/self/limits', 'latin1')) ?? [];
-      return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
-    } catch {
-      return Number.POSITIVE_INFINITY;
-    }
+    const limits = attempt(() => fs.readFileSync('/proc/self/limits', 'latin1')) ?? '';
+    // Node has raised the soft limit, the first number, as far as the hard one allows.
+    const [, limit] = /^Max open files +(\d+)/m.exec(limits) ?? [];
+    return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
   },
 
   openSyncLane(logger) {
@@ -264,22 +258,15 @@ export const nodeFileSystem: FileSystem = {
   },
 
   usedFraction(path) {
-    try {
-      const s = fs.statfsSync(path);
-      const usable = s.blocks - s.bfree + s.bavail;
-      return usable === 0 ? -1 : (s.blocks - s.bfree) / usable;
-    } catch {
-      return -1;
-    }
+    const s = attempt(() => fs.statfsSync(path));
+    if (s === undefined) return -1;
+    const usable = s.blocks - s.bfree + s.bavail;
+    return usable === 0 ? -1 : (s.blocks - s.bfree) / usable;
   },
 
   partitionBytes(path) {
-    try {
-      const { blocks, bsize } = fs.statfsSync(path);
-      return blocks * bsize;
-    } catch {
-      return -1;
-    }
+    const s = attempt(() => fs.statfsSync(path));
+    return s === undefined ? -1 : s.blocks * s.bsize;
   },
 
   nameRules: probeNameRules,

@@ -3,7 +3,7 @@
 //
 //   PROT_READ 1  MAP_SHARED 1  MAP_FAILED -1
 
-import { loadKoffi } from '../common/index.ts';
+import { attempt, loadKoffi } from '../common/index.ts';
 
 type Call = (...args: Array<number | bigint | Uint8Array>) => number | bigint;
 let system: Record<'getpagesize' | 'mmap' | 'mincore' | 'munmap', Call> | undefined;
@@ -11,7 +11,7 @@ let isLoaded = false;
 
 function load(): typeof system {
   if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return undefined;
-  try {
+  return attempt(() => {
     const library = (loadKoffi() as unknown as { load(path: null): { func(prototype: string): Call } }).load(null);
     return {
       getpagesize: library.func('int getpagesize()'),
@@ -19,9 +19,7 @@ function load(): typeof system {
       mincore: library.func('int mincore(intptr_t at, size_t length, void *pages)'),
       munmap: library.func('int munmap(intptr_t at, size_t length)'),
     };
-  } catch {
-    return undefined;
-  }
+  });
 }
 
 /** Implements `FileHandle.cachedPages`. */

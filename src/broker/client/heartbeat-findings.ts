@@ -1,6 +1,6 @@
 // Reports the findings that heartbeats give rise to. Each is shown for a while, and the next heartbeat renews it.
 
-import { type Logger, raiseFinding } from '../../common/index.ts';
+import { attempt, type Logger, raiseFinding } from '../../common/index.ts';
 import type { Request } from '../../remoting/index.ts';
 
 /** A finding is kept for three heartbeat intervals. */
@@ -52,12 +52,8 @@ function takeProxyFindings(logger: Logger, list: string, remoteAddress: string):
 }
 
 function itemsOf(list: string): unknown[] {
-  try {
-    const items: unknown = JSON.parse(list);
-    return Array.isArray(items) ? items : [];
-  } catch {
-    return [];
-  }
+  const items: unknown = attempt(() => JSON.parse(list));
+  return Array.isArray(items) ? items : [];
 }
 
 function short(text: string): string {

@@ -1,6 +1,6 @@
 // Combines the filters of a group's members.
 
-import { javaStringHash } from '../../common/index.ts';
+import { attempt, javaStringHash } from '../../common/index.ts';
 import { isTagType, MATCH_ALL, type SubscriptionData, type TagFilter, tagFilterOf } from '../../filter/index.ts';
 import { nameBytes, PropertyName, PropertyTable } from '../../message/index.ts';
 import { compileExpression, ExpressionFilter } from './expression-filter.ts';
@@ -24,11 +24,7 @@ export function filterKey(data: SubscriptionData): string {
 /** An invalid expression gives MATCH_NONE, since its member gets no messages. */
 export function memberFilter(data: SubscriptionData): TagFilter {
   if (isTagType(data.expressionType)) return tagFilterOf(data);
-  try {
-    return new ExpressionFilter(compileExpression(data.expressionType, data.subString));
-  } catch {
-    return MATCH_NONE;
-  }
+  return attempt(() => new ExpressionFilter(compileExpression(data.expressionType, data.subString))) ?? MATCH_NONE;
 }
 
 export function matchesAll({ all, record }: TagFilter): boolean {

@@ -337,13 +337,9 @@ export class AdminClient extends Closable {
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
     checkArgument('group', group, is.text);
     for (const address of await this.#masters(retryTopic(group))) {
-      try {
-        const header = { consumerGroup: group };
-        const what = `the members of ${group}`;
-        return parseConsumerConnection(json(await this.#broker(what, address, 'GET_CONSUMER_CONNECTION_LIST', header)));
-      } catch (error) {
-        if (!isResponse(error, ResponseCode.CONSUMER_NOT_ONLINE)) throw error;
-      }
+      const more = { what: `the members of ${group}`, allowed: [ResponseCode.CONSUMER_NOT_ONLINE] };
+      const answer = await this.#requests.ask(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group }, more);
+      if (answer.code === ResponseCode.SUCCESS) return parseConsumerConnection(json(answer));
     }
     return undefined;
   }

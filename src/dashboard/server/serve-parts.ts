@@ -7,7 +7,7 @@
 
 import { isIP } from 'node:net';
 import type { Broker } from '../../broker/index.ts';
-import { type Clock, errorText, isRecord } from '../../common/index.ts';
+import { attempt, type Clock, errorText, isRecord } from '../../common/index.ts';
 import { type Request, RequestCode, ResponseCode, splitAddress, withBodyLimit } from '../../remoting/index.ts';
 import { Input, Refusal } from './input.ts';
 import type { Parts } from './parts.ts';
@@ -59,11 +59,8 @@ export function serveParts(broker: Broker, clock: Clock): () => void {
 }
 
 function inputOf(request: Request): Input {
-  try {
-    const values: unknown = JSON.parse(Buffer.from(request.bodyCopy()).toString());
-    if (isRecord(values)) return new Input(Object.entries(values));
-  } catch {
-    // The parser's error is not passed on, because it could quote a message's body.
-  }
+  // The parser's error is not passed on, because it could quote a message's body.
+  const values: unknown = attempt(() => JSON.parse(Buffer.from(request.bodyCopy()).toString()));
+  if (isRecord(values)) return new Input(Object.entries(values));
   throw new Refusal(400, 'The body must be a JSON object.');
 }

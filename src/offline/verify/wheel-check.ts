@@ -1,7 +1,7 @@
 // Compares the wheel's file, or the snapshot that a start would read, with a wheel built from the timer log.
 
 import { peekI64, viewOf } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { type FileSystem, withFile } from '../../io/index.ts';
 import { SLOTS, type TimerLog, TimerSlot, TimerUnit, TimerWheel, WHEEL_SLOT_BYTES } from '../../store/index.ts';
 import { MAX_FAULTS } from './fault.ts';
 import { readAt } from './file-bytes.ts';
@@ -65,8 +65,7 @@ export function compareWheel(
   const fault = (index: number, reason: string): void => {
     if (result.faults.length < MAX_FAULTS) result.faults.push({ file: path, byte: index * WHEEL_SLOT_BYTES, reason });
   };
-  const file = fs.open(path, 'read');
-  try {
+  withFile(fs, path, 'read', (file) => {
     for (let first = 0; first < SLOTS; first += BLOCK_SLOTS) {
       const count = Math.min(BLOCK_SLOTS, SLOTS - first);
       block.fill(0, file.readSync(block, 0, count * WHEEL_SLOT_BYTES, first * WHEEL_SLOT_BYTES));
@@ -97,9 +96,7 @@ export function compareWheel(
         }
       }
     }
-  } finally {
-    file.close();
-  }
+  });
   return result;
 }
 

@@ -1,7 +1,7 @@
 // A packet is the JSON body of a remoting frame. For Java, entries are JSON objects with a Base64 body.
 // Between two Gantry brokers they are the body itself, and the JSON moves to the header field `gantryPacket`.
 
-import { GantryError, viewOf } from '../../common/index.ts';
+import { bufferOf, GantryError, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, ENTRY_MAGIC, type EntryHead, readEntryHead, writeEntryHead } from '../../message/index.ts';
 import type { Packet } from './protocol.ts';
 
@@ -67,10 +67,6 @@ function entryFromJson({ body, index, magic, pos, term }: JsonEntry): Buffer {
   if (bytes.write(body, ENTRY_HEAD_BYTES, 'base64') < bytes.length - ENTRY_HEAD_BYTES) throw malformed('an entry');
   writeEntryHead(viewOf(bytes), 0, index, term, pos, bytes.length);
   return bytes;
-}
-
-function bufferOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
 function malformed(what: string): GantryError {

@@ -1,7 +1,7 @@
 // Finds and loads the system's librocksdb, at the first use. docs/design/store.md explains why Gantry does not use a
 // binding from npm.
 
-import { errorText, GantryError, loadKoffi } from '../../common/index.ts';
+import { attempt, errorText, GantryError, loadKoffi } from '../../common/index.ts';
 import { nodeFileSystem } from '../../io/index.ts';
 import { CApi, type Koffi, type Pointer, type SharedObject } from './c-api.ts';
 import { bindFlushAll, type FlushAll } from './flush-all.ts';
@@ -109,11 +109,9 @@ export function libraryFiles(env: Record<string, string | undefined>, list: (fol
     ...prefixes.filter(Boolean).flatMap((prefix) => [multiarch, 'lib64', 'lib'].map((lib) => `${prefix}/${lib}`)),
   ];
   return folders.flatMap((folder) => {
-    try {
-      const names = list(folder).filter((name) => /^librocksdb(\.so[.\d]*|[.\d]*\.dylib)$/.test(name));
-      return names.sort((a, b) => b.localeCompare(a, 'en', { numeric: true })).map((name) => `${folder}/${name}`);
-    } catch {
-      return [];
-    }
+    const names = (attempt(() => list(folder)) ?? []).filter((name) =>
+      /^librocksdb(\.so[.\d]*|[.\d]*\.dylib)$/.test(name),
+    );
+    return names.sort((a, b) => b.localeCompare(a, 'en', { numeric: true })).map((name) => `${folder}/${name}`);
   });
 }

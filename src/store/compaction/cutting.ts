@@ -1,7 +1,7 @@
 // Cuts the end of a compaction log after the CommitLog was truncated. What follows the truncation is overwritten, so
 // that it can't be read after a restart.
 
-import { firstReached, GantryError, viewOf } from '../../common/index.ts';
+import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
 import { type ReadCache, type SegmentFile, zeroBytes } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
@@ -45,12 +45,10 @@ export function removePair(list: PairList, pair: FilePair, cache: ReadCache): vo
   }
   list.pairs = list.pairs.filter((other) => other !== pair);
   list.namesChanged();
-  try {
+  // After a failure, the next sync of the list syncs the folder.
+  unlessFailing(() => {
     for (const folder of [list.queueFolder, list.logFolder]) list.fs.syncDirectory(folder);
-  } catch (error) {
-    // The next sync of the list syncs the folder.
-    if (!(error instanceof GantryError)) throw error;
-  }
+  });
 }
 
 /**

@@ -7,7 +7,7 @@
 // Syncing: `flush` writes every queue, then syncs all changed files and their folders, in slices. Only after that may
 // the caller save a position (I5).
 
-import { assert, Fifo, type GantryError, sumBy } from '../../common/index.ts';
+import { assert, Fifo, type GantryError, promised, sumBy } from '../../common/index.ts';
 import type { DiskDependencies, FileSystem } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
@@ -256,11 +256,10 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const position = queueOffset * CQ_UNIT_BYTES - file.base;
     const handle = this.#folders.handle(file);
     file.pin();
-    return new Promise((resolve, reject) => {
+    return promised((done) => {
       handle.read(target, 0, (stop - queueOffset) * CQ_UNIT_BYTES, position, (error, got) => {
         file.unpin();
-        if (error === undefined) resolve(got / CQ_UNIT_BYTES);
-        else reject(error);
+        done(error, got / CQ_UNIT_BYTES);
       });
     });
   }

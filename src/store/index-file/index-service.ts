@@ -4,7 +4,7 @@
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
 // sealed in the background: its slots and header are written, and it is synced.
 
-import { type Clock, errorText, GantryError, type Logger, promised } from '../../common/index.ts';
+import { attempt, type Clock, errorText, GantryError, type Logger, promised } from '../../common/index.ts';
 import { type Done, type FileSystem, withFile } from '../../io/index.ts';
 import type { DerivedStore } from './derived-store.ts';
 import { IndexFile, type IndexUnit, walkChain } from './index-file.ts';
@@ -90,11 +90,8 @@ export class IndexService implements DerivedStore {
   #summed(progress: IndexProgress): IndexProgress {
     const file = this.#files.find(({ name }) => name === progress.file);
     if (file === undefined || file.damaged) return progress;
-    try {
-      return { ...progress, crc: indexSum(this.#fs, file.path, this.#layout, progress.units) };
-    } catch {
-      return progress;
-    }
+    const crc = attempt(() => indexSum(this.#fs, file.path, this.#layout, progress.units));
+    return crc === undefined ? progress : { ...progress, crc };
   }
 
   /**

@@ -5,7 +5,7 @@
 // finds damaged units, but not a damaged slot or link, which hides intact units from a look-up. So one sample key is
 // also looked up through its slot. If the sample is not found, all keys are looked up.
 
-import { firstReachedAsync, innerList, peekI64, viewOf } from '../../common/index.ts';
+import { firstReachedAsync, innerList, peekI64, promised, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { type IndexFile, type IndexUnit, walkChain } from './index-file.ts';
 import { UNIT_BYTES } from './index-format.ts';
@@ -72,10 +72,8 @@ export async function keysNotIn(fs: FileSystem, file: IndexFile, keys: readonly 
 async function withoutUnit(handle: FileHandle, file: IndexFile, keys: readonly ExpectedKey[]): Promise<ExpectedKey[]> {
   const read = (unit: number, count: number): Promise<DataView> => {
     const bytes = new Uint8Array(count * UNIT_BYTES);
-    return new Promise((resolve, reject) => {
-      const position = file.layout.unitPosition(unit);
-      handle.read(bytes, 0, bytes.length, position, (error) => (error ? reject(error) : resolve(viewOf(bytes))));
-    });
+    const position = file.layout.unitPosition(unit);
+    return promised((done) => handle.read(bytes, 0, bytes.length, position, (error) => done(error, viewOf(bytes))));
   };
   const end = file.header.indexCount;
   const first = await firstReachedAsync(1, end, async (unit) => {

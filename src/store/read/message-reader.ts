@@ -4,7 +4,7 @@
 // A pull copies its bytes once: `select` notes positions and sizes (queue-scan.ts), and `copyRecords` copies them into
 // the response (record-copy.ts). If a step needs the disk, it returns false and the caller repeats it later.
 
-import { peekI64, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
+import { peekI64, promised, type QueueOffset, queueOffset, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   MAGIC_BLANK,
@@ -210,9 +210,7 @@ export class MessageReader {
     const end = Math.max(committed, chunk === undefined ? 0 : chunk.start + chunk.used);
     if (offset + length > end) return Promise.resolve(undefined);
     const target = new Uint8Array(length);
-    return new Promise((resolve, reject) => {
-      this.#log.reads.read(offset, length, target, (error) => (error === undefined ? resolve(target) : reject(error)));
-    });
+    return promised((done) => this.#log.reads.read(offset, length, target, (error) => done(error, target)));
   }
 
   async storeTimestamp(topic: string, queueId: number, offset: number): Promise<number> {

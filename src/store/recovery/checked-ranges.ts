@@ -3,7 +3,7 @@
 // begin it again each time. Only a slow check writes the file, and the end of the recovery removes it.
 // A restore writes it too, for the records that it has checked before the first start (check-ahead.ts).
 
-import { GantryError } from '../../common/index.ts';
+import { unlessFailing } from '../../common/index.ts';
 import { type FileSystem, readWhole, removeDurably, writeWhole } from '../../io/index.ts';
 import type { Verify } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
@@ -46,13 +46,11 @@ export class CheckedRanges {
   /** Adds a range and saves the note. If the disk refuses that, the start goes on without it. */
   save(from: number, to: number): void {
     this.#add(from, to);
-    try {
+    unlessFailing(() => {
       this.#fs.makeDirectory(this.#folder);
       writeWhole(this.#fs, `${this.#path}.tmp`, JSON.stringify({ key: this.#key, ranges: this.#ranges }));
       this.#fs.rename(`${this.#path}.tmp`, this.#path);
-    } catch (error) {
-      if (!(error instanceof GantryError)) throw error;
-    }
+    });
   }
 
   /** Removes the note durably. Call this before the log changes. @throws GantryError IO. */

@@ -12,7 +12,7 @@
 // only cuts the index. RocketMQ never replaces a record.
 
 import { sameBytes } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, StateFile, writeWhole } from '../../io/index.ts';
+import { type FileSystem, makeDirectoryDurably, StateFile, withFile, writeWhole } from '../../io/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import { bytesAt, type DamagedRun } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
@@ -125,16 +125,13 @@ export function plannedSkip(fs: FileSystem, root: string, checkpoint: StoreCheck
 /** Copies the damaged bytes to `<root>/gantry/cut/skipped-<offset>-<time>`. The caller must sync the folder. */
 function keepRunAside({ fs, clock, root, logger }: SavedStore, run: DamagedRun): void {
   const path = `${root}/gantry/cut/skipped-${String(run.start).padStart(20, '0')}-${clock.now()}`;
-  const out = fs.open(path, 'create');
-  try {
+  withFile(fs, path, 'create', (out) => {
     const step = 1024 * 1024;
     for (let at = run.start; at < run.end; at += step) {
       const bytes = bytesAt(run.file, at, Math.min(step, run.end - at))!;
       out.writeSync(bytes, 0, bytes.length, at - run.start);
     }
     out.syncSync();
-  } finally {
-    out.close();
-  }
+  });
   logger.warn(`${run.end - run.start} corrupt bytes of the log from offset ${run.start} on are kept aside in ${path}`);
 }

@@ -1,7 +1,7 @@
 // The background pass walks the log from its oldest byte to its newest, a step at a time (log-check.ts), rests, and
 // begins again. Two limits keep it out of the way of sends: a rate in bytes, and a share of the time.
 
-import { GantryError } from '../../common/index.ts';
+import { GantryError, unlessFailing } from '../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { segmentAt } from '../segment/index.ts';
@@ -99,12 +99,10 @@ export class Pass {
   save(): void {
     const { fs, clock } = this.#deps;
     this.#savedAt = clock.monotonic();
-    try {
+    unlessFailing(() => {
       if (this.#position > 0) writeWhole(fs, this.#path, String(this.#position));
       else if (fs.stat(this.#path) !== undefined) fs.remove(this.#path);
-    } catch (error) {
-      if (!(error instanceof GantryError)) throw error;
-    }
+    });
   }
 
   /** Returns false at the end of the pass. */

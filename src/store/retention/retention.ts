@@ -12,7 +12,7 @@
 // again. The log and its queues get their new beginnings in the same step, so that no reader sees one without the
 // other.
 
-import { assert, errorText, GantryError, nextTurn, reportBroken, SeldomWarning } from '../../common/index.ts';
+import { assert, errorText, GantryError, nextTurn, reportBroken, SeldomWarning, Waiter } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { ConsumeQueue, QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
@@ -76,8 +76,8 @@ export class Retention {
   #timer: { cancel(): void } | undefined;
   #stopped = false;
   readonly #lanes = new Map<Lane, Promise<void>>();
-  /** These functions end the present waits. */
-  readonly #waits = new Set<() => void>();
+  /** A stop ends the present waits through this. */
+  readonly #waiter: Waiter;
   /** An administrator's request is still in force for this many looks. */
   #requested = 0;
   /** Such a request, and a disk that is about to refuse sends, don't wait for the end of a grace period. */
@@ -90,6 +90,7 @@ export class Retention {
 
   constructor(deps: RetentionDependencies) {
     this.#deps = deps;
+    this.#waiter = new Waiter(deps.clock);
     this.grace = new DiskGrace(deps);
     this.#seldom = new SeldomWarning(deps.clock, deps.logger);
   }
@@ -109,7 +110,7 @@ export class Retention {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#timer?.cancel();
-    for (const end of this.#waits) end();
+    this.#waiter.wakeAll();
     await Promise.all(this.#lanes.values());
   }
 
@@ -471,28 +472,19 @@ export class Retention {
 
   #pause(ms: number): Promise<void> {
     if (ms <= 0) return this.#turn();
-    return this.#wait(ms, () => {});
+    return this.#wait(ms);
   }
 
   #untilFree(file: SegmentFile, ms: number): Promise<void> {
-    return this.#wait(Math.max(0, ms), (end) => {
-      file.onFree = end;
+    const free = new Promise<void>((resolve) => {
+      file.onFree = resolve;
     });
+    return this.#wait(Math.max(0, ms), free);
   }
 
-  /** Resolves after `ms`, when the function that `listen` gets is called, or when retention stops. */
-  #wait(ms: number, listen: (end: () => void) => void): Promise<void> {
-    if (this.#stopped) return Promise.resolve();
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        this.#waits.delete(end);
-        resolve();
-      };
-      const timer = this.#deps.clock.after(ms, end);
-      this.#waits.add(end);
-      listen(end);
-    });
+  /** Resolves after `ms`, when `until` has ended, or when retention stops. */
+  #wait(ms: number, until?: Promise<void>): Promise<void> {
+    return this.#stopped ? Promise.resolve() : this.#waiter.sleep(ms, until);
   }
 
   #turn(): Promise<void> {

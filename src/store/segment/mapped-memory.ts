@@ -12,7 +12,7 @@
 // checked before each mapping and each second, and a short file stops the log. RocketMQ's counterpart is
 // DefaultMappedFile.
 
-import { type BaseDependencies, GantryError, SeldomWarning } from '../../common/index.ts';
+import { attempt, type BaseDependencies, GantryError, SeldomWarning } from '../../common/index.ts';
 import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
@@ -198,13 +198,8 @@ export class MappedMemory implements SegmentMemory {
   }
 
   #wasCut(file: SegmentFile): boolean {
-    let length: number;
-    try {
-      length = file.handle().size();
-    } catch {
-      return false;
-    }
-    if (length >= file.size) return false;
+    const length = attempt(() => file.handle().size());
+    if (length === undefined || length >= file.size) return false;
     this.#off = true;
     this.#dropPanes(() => true);
     this.#deps.onShortened(

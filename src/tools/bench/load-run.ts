@@ -1,6 +1,6 @@
 // Counts what all connections of a load do, and knows which part of the run is measured.
 
-import { Histogram } from '../../common/index.ts';
+import { attempt, Histogram } from '../../common/index.ts';
 import { cpuMicros } from './process-figures.ts';
 
 /** With this many steps, a bucket of a histogram is 1.1 % wide. */
@@ -82,9 +82,5 @@ export class LoadRun {
 
 /** Returns NaN if the process is unknown or has ended. */
 function serverMicros(pid: number): number {
-  try {
-    return cpuMicros(pid);
-  } catch {
-    return Number.NaN;
-  }
+  return attempt(() => cpuMicros(pid)) ?? Number.NaN;
 }

@@ -5,7 +5,7 @@ import { availableParallelism } from 'node:os';
 import { dirname, join } from 'node:path';
 import { authConfigOf, credentialsIn, innerCredentials } from '../../auth/index.ts';
 import type { Override, Settings } from '../../common/config/index.ts';
-import { GantryError } from '../../common/index.ts';
+import { attempt, GantryError } from '../../common/index.ts';
 import { makeDirectoryDurably, nodeFileSystem } from '../../io/index.ts';
 import { resolveFolders } from '../log-folders.ts';
 import { brokerNames, folderOf, type Layout, readLayout } from './layout.ts';
@@ -55,12 +55,9 @@ function automaticCount(stored: number, replicas: number): number {
  * PERIOD".
  */
 function coresOfControlGroup(): number {
-  try {
-    const [quota, period] = fs.readFileSync('/sys/fs/cgroup/cpu.max', 'utf8').split(' ').map(Number);
-    return Math.ceil(quota! / period!) || Number.POSITIVE_INFINITY;
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
+  const limit = attempt(() => fs.readFileSync('/sys/fs/cgroup/cpu.max', 'utf8')) ?? '';
+  const [quota, period] = limit.split(' ').map(Number);
+  return Math.ceil(quota! / period!) || Number.POSITIVE_INFINITY;
 }
 
 /**
