@@ -31,6 +31,14 @@ export function writeI64(view: DataView, position: number, value: number): void 
   view.setInt32(position + 4, (value - high * TWO_32) | 0);
 }
 
+/** Writes the low 32 bits of a number, the highest first. */
+export function writeI32(bytes: Uint8Array, at: number, value: number): void {
+  bytes[at] = value >>> 24;
+  bytes[at + 1] = value >>> 16;
+  bytes[at + 2] = value >>> 8;
+  bytes[at + 3] = value;
+}
+
 /** Returns a Buffer over the same bytes. */
 export function bufferOf(bytes: Uint8Array): Buffer {
   return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);

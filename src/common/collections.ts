@@ -10,6 +10,15 @@ export function getOrCreate<K, V>(map: Map<K, V>, key: K, create: () => NoInfer<
   return value;
 }
 
+/** Returns a function that calls `create` at its first use, and then keeps returning that value, even if undefined. */
+export function lazy<T>(create: () => T): () => T {
+  let made: { value: T } | undefined;
+  return () => {
+    made ??= { value: create() };
+    return made.value;
+  };
+}
+
 // The following need no closure, and allocate nothing for a known key. So they may be used on the hot path.
 
 export function innerMap<K, L, V>(map: Map<K, Map<L, V>>, key: K): Map<L, V> {

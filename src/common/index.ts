@@ -12,6 +12,7 @@ export {
   toHex,
   viewOf,
   writeDigits,
+  writeI32,
   writeI64,
 } from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
@@ -21,6 +22,7 @@ export {
   innerList,
   innerMap,
   innerSet,
+  lazy,
   removeInner,
   sameEntries,
   setNewest,

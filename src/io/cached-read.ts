@@ -1,7 +1,7 @@
 // Reads from a file only what the system has in memory, so that the event loop never waits for a disk. That is Linux's
 // preadv2 with RWF_NOWAIT, called by FFI (koffi, optional).
 
-import { assert, attempt, loadKoffi } from '../common/index.ts';
+import { assert, attempt, lazy, loadKoffi } from '../common/index.ts';
 
 const RWF_NOWAIT = 8;
 /** On these architectures, a `struct iovec` is an address and a length of 64 bits each, with the low word first. */
@@ -38,19 +38,12 @@ class CachedReader {
   }
 }
 
-let reader: CachedReader | undefined;
-let isLoaded = false;
-
-function load(): CachedReader | undefined {
+const reader = lazy(() => {
   if (process.platform !== 'linux' || !ARCHITECTURES.includes(process.arch)) return undefined;
   return attempt(() => new CachedReader());
-}
+});
 
 /** Implements `FileHandle.readCached`. */
 export function readCached(fd: number, target: Uint8Array, at: number, length: number, position: number): number {
-  if (!isLoaded) {
-    isLoaded = true;
-    reader = load();
-  }
-  return reader?.read(fd, target, at, length, position) ?? 0;
+  return reader()?.read(fd, target, at, length, position) ?? 0;
 }

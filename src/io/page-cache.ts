@@ -3,13 +3,11 @@
 //
 //   PROT_READ 1  MAP_SHARED 1  MAP_FAILED -1
 
-import { attempt, loadKoffi } from '../common/index.ts';
+import { attempt, lazy, loadKoffi } from '../common/index.ts';
 
 type Call = (...args: Array<number | bigint | Uint8Array>) => number | bigint;
-let system: Record<'getpagesize' | 'mmap' | 'mincore' | 'munmap', Call> | undefined;
-let isLoaded = false;
 
-function load(): typeof system {
+const systemCalls = lazy(() => {
   if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return undefined;
   return attempt(() => {
     const library = (loadKoffi() as unknown as { load(path: null): { func(prototype: string): Call } }).load(null);
@@ -20,14 +18,11 @@ function load(): typeof system {
       munmap: library.func('int munmap(intptr_t at, size_t length)'),
     };
   });
-}
+});
 
 /** Implements `FileHandle.cachedPages`. */
 export function cachedPages(fd: number, position: number, length: number): Uint8Array | undefined {
-  if (!isLoaded) {
-    isLoaded = true;
-    system = load();
-  }
+  const system = systemCalls();
   const address = system?.mmap(0, length, 1, 1, fd, position) ?? -1;
   if (system === undefined || address === -1) return undefined;
   const pages = new Uint8Array(Math.ceil(length / Number(system.getpagesize())));

@@ -1,7 +1,7 @@
 // There are two kinds of message id (docs/formats/commit-log.md). One says where a record is stored, and the other is
 // chosen by the client.
 
-import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewOf } from '../common/index.ts';
+import { GantryError, type PhysicalOffset, physicalOffset, readI64, toHex, viewOf, writeI32 } from '../common/index.ts';
 
 const OFFSET_DIGITS = 16;
 const COMMA = 0x2c;
@@ -15,8 +15,8 @@ export function createOffsetMessageId(storeHost: Uint8Array, offset: number): st
   const bytes = new Uint8Array(storeHost.length + 8);
   bytes.set(storeHost);
   const high = Math.floor(offset / 0x1_0000_0000);
-  putWord(bytes, storeHost.length, high);
-  putWord(bytes, storeHost.length + 4, offset - high * 0x1_0000_0000);
+  writeI32(bytes, storeHost.length, high);
+  writeI32(bytes, storeHost.length + 4, offset - high * 0x1_0000_0000);
   return toHex(bytes);
 }
 
@@ -62,14 +62,6 @@ export function decodeOffsetMessageId(id: string): { host: Uint8Array; address: 
   const bytes = Buffer.from(id, 'hex');
   const host = new Uint8Array(bytes.subarray(0, bytes.length - 8));
   return { host, address: hostText(host), offset: physicalOffset(readI64(viewOf(bytes), bytes.length - 8)) };
-}
-
-/** Writes the low 32 bits, the highest first. */
-function putWord(bytes: Uint8Array, at: number, word: number): void {
-  bytes[at] = word >>> 24;
-  bytes[at + 1] = word >>> 16;
-  bytes[at + 2] = word >>> 8;
-  bytes[at + 3] = word;
 }
 
 /** Returns `ip:port` for a host field, which has 4 or 16 address bytes and the port as i32. */

@@ -2,7 +2,7 @@
 // Headers are always JSON, like those from RocketMQ's Java server. Field values are strings, which the C++ client
 // requires.
 
-import { assert, setBytes, writeDigits } from '../common/index.ts';
+import { assert, setBytes, writeDigits, writeI32 } from '../common/index.ts';
 import { FLAG_RESPONSE, MQ_VERSION } from './codes.ts';
 import { SlabPool } from './slab-pool.ts';
 import type { ExtFields } from './types.ts';
@@ -175,8 +175,8 @@ export class FrameWriter {
    * Ends the frame. The caller sends the last `following` bytes of it separately, so that a large body is not copied.
    */
   endFrame(following = 0): void {
-    this.#int32(this.#frameStart, this.length - this.#frameStart - 4 + following);
-    this.#int32(this.#frameStart + 4, this.#headerEnd - this.#frameStart - 8);
+    writeI32(this.bytes, this.#frameStart, this.length - this.#frameStart - 4 + following);
+    writeI32(this.bytes, this.#frameStart + 4, this.#headerEnd - this.#frameStart - 8);
     this.#frameStart = -1;
   }
 
@@ -296,13 +296,5 @@ export class FrameWriter {
     const isNegative = value < 0;
     if (isNegative) this.bytes[this.length++] = MINUS;
     this.length = writeDigits(isNegative ? -value : value, this.bytes, this.length);
-  }
-
-  #int32(at: number, value: number): void {
-    const { bytes } = this;
-    bytes[at] = value >>> 24;
-    bytes[at + 1] = value >>> 16;
-    bytes[at + 2] = value >>> 8;
-    bytes[at + 3] = value;
   }
 }

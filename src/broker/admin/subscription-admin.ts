@@ -10,7 +10,7 @@ import { groupFields, readGroupConfig } from '../subscription/subscription-group
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../topic/topic-config.ts';
 import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
-import { pageStart } from './topic-admin.ts';
+import { requestedPage } from './topic-admin.ts';
 
 export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, (request) => {
@@ -68,22 +68,12 @@ function update(context: Context, request: Request, list: readonly JsonObject[])
 }
 
 function getAllGroups(context: Context, request: Request): void {
-  const { header } = request;
-  const sequence = header.get('groupSeq');
-  const maxGroups = header.get('maxGroupNum');
-  const version = header.get('dataVersion');
   const { groups, config } = context;
-  const paged =
-    config.enableSplitMetadata && (sequence !== undefined || maxGroups !== undefined || version !== undefined);
-  const chosen = paged
-    ? groups.page(
-        pageStart(groups.dataVersion, header.intOr('groupSeq', 0), version),
-        Math.min(config.splitMetadataSize, header.intOr('maxGroupNum', config.splitMetadataSize)),
-      )
-    : [...groups.all()];
+  const page = requestedPage(config, request, groups.dataVersion, 'groupSeq', 'maxGroupNum');
+  const chosen = page ? groups.page(page.start, page.count) : [...groups.all()];
   const body = {
     dataVersion: groups.dataVersion.fields(),
-    forbiddenTable: groups.forbiddenTable(paged ? new Set(chosen.map((group) => group.groupName)) : undefined),
+    forbiddenTable: groups.forbiddenTable(page ? new Set(chosen.map((group) => group.groupName)) : undefined),
     subscriptionGroupTable: new Map(chosen.map((group) => [group.groupName, groupFields(group)])),
   };
   request.respond(ResponseCode.SUCCESS, null, { totalGroupNum: groups.size }, toJsonBytes(body));

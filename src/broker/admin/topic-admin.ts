@@ -141,20 +141,10 @@ function deleteTopic(context: Context, request: Request): void {
 }
 
 function getAllTopics(context: Context, request: Request): void {
-  const { header } = request;
-  const sequence = header.get('topicSeq');
-  const maxTopics = header.get('maxTopicNum');
-  const version = header.get('dataVersion');
   const { topics, mappings, config } = context;
-  const paged =
-    config.enableSplitMetadata && (sequence !== undefined || maxTopics !== undefined || version !== undefined);
-  const chosen = paged
-    ? topics.page(
-        pageStart(topics.dataVersion, header.intOr('topicSeq', 0), version),
-        Math.min(config.splitMetadataSize, header.intOr('maxTopicNum', config.splitMetadataSize)),
-      )
-    : [...topics.all()];
-  const details = (paged ? chosen.map((topic) => mappings.find(topic.topicName)) : [...mappings.all()])
+  const page = requestedPage(config, request, topics.dataVersion, 'topicSeq', 'maxTopicNum');
+  const chosen = page ? topics.page(page.start, page.count) : [...topics.all()];
+  const details = (page ? chosen.map((topic) => mappings.find(topic.topicName)) : [...mappings.all()])
     .filter((detail) => detail !== undefined)
     .map((detail) => [detail.topic, detailFields(detail)] as const);
   const pieces = topicPieces(
@@ -187,8 +177,23 @@ function* entriesOf(topics: readonly TopicConfig[]): Generator<readonly [string,
   for (const topic of topics) yield [topic.topicName, topicFields(topic)];
 }
 
+/** Returns the page of a table that a request asks for, or undefined if it gets the whole table. */
+export function requestedPage(
+  { enableSplitMetadata, splitMetadataSize }: Context['config'],
+  { header }: Request,
+  current: DataVersion,
+  startField: string,
+  countField: string,
+): { start: number; count: number } | undefined {
+  const seen = header.get('dataVersion');
+  if (!enableSplitMetadata || (header.get(startField) ?? header.get(countField) ?? seen) === undefined)
+    return undefined;
+  const start = pageStart(current, header.intOr(startField, 0), seen);
+  return { start, count: Math.min(splitMetadataSize, header.intOr(countField, splitMetadataSize)) };
+}
+
 /** Returns where a page starts. Paging restarts at 0 if the table has changed since the first page. */
-export function pageStart(current: DataVersion, wanted: number, seen: string | undefined): number {
+function pageStart(current: DataVersion, wanted: number, seen: string | undefined): number {
   if (wanted <= 0) return 0;
   if (seen === undefined || seen.trim() === '') return 0;
   const json = parseJson(seen);

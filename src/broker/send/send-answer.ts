@@ -5,7 +5,7 @@
 //   "msgId":"HOST PORT offset as 16 hex digits","queueId":"n","queueOffset":"n","transactionId":"UNIQ_KEY"},
 //   "flag":1,"language":"JAVA","opaque":n,"serializeTypeCurrentRPC":"JSON","version":513}
 
-import { setBytes, toHex, viewOf } from '../../common/index.ts';
+import { setBytes, toHex, viewOf, writeDigits, writeI32 } from '../../common/index.ts';
 import { copy, createOffsetMessageId, writeHexWord } from '../../message/index.ts';
 import { type FrameWriter, MQ_VERSION } from '../../remoting/index.ts';
 
@@ -143,8 +143,8 @@ export class SendAnswer {
     at = decimal(bytes, at, opaque);
     this.#opaqueEnd = at;
     at = copy(TAIL, 0, TAIL.length, bytes, at);
-    writeInt32(bytes, 0, at - 4);
-    writeInt32(bytes, 4, at - FRAME_HEAD_BYTES);
+    writeI32(bytes, 0, at - 4);
+    writeI32(bytes, 4, at - FRAME_HEAD_BYTES);
     this.#frame = bytes.subarray(0, at);
     this.#view = viewOf(this.#frame);
     this.#high = -1;
@@ -152,20 +152,9 @@ export class SendAnswer {
 }
 
 function decimal(target: Uint8Array, at: number, value: number): number {
-  let rest = value;
-  let p = at;
-  if (rest < 0) {
-    target[p++] = MINUS;
-    rest = -rest;
-  }
-  let count = 1;
-  for (let limit = 10; rest >= limit; limit *= 10) count++;
-  for (let i = p + count - 1; i >= p; i--) {
-    const next = Math.floor(rest / 10);
-    target[i] = ZERO + (rest - next * 10);
-    rest = next;
-  }
-  return p + count;
+  if (value >= 0) return writeDigits(value, target, at);
+  target[at] = MINUS;
+  return writeDigits(-value, target, at + 1);
 }
 
 /**
@@ -185,13 +174,6 @@ function fillDecimal(target: DataView, at: number, end: number, value: number): 
   else if (p - at === 1 && rest < 10) target.setUint8(at, ZERO + rest);
   else return false;
   return true;
-}
-
-function writeInt32(target: Uint8Array, at: number, value: number): void {
-  target[at] = value >>> 24;
-  target[at + 1] = value >>> 16;
-  target[at + 2] = value >>> 8;
-  target[at + 3] = value;
 }
 
 /** Copies bytes into a JSON string. Returns false if any of them needs escaping. */

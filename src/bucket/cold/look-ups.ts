@@ -105,13 +105,7 @@ async function numbersFor(
   chain: Chain,
   { begin, end, below }: KeyQuery,
 ): Promise<[number, number]> {
-  const first = await Section.first(
-    deps,
-    chain,
-    chain.first,
-    ({ head }) => head.newest >= begin,
-    ({ head }) => head.oldest < begin,
-  );
+  const first = await Section.firstSince(deps, chain, begin);
   const behind = await Section.first(deps, chain, chain.end, ({ head }) => head.oldest > end || head.from >= below);
   return [first?.number ?? chain.end, behind?.number ?? chain.end];
 }

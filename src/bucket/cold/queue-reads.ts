@@ -132,13 +132,7 @@ export class QueueReads {
   async firstSince(catalog: Catalog, queue: ColdQueue, time: number): Promise<number | undefined> {
     const packs = queue.first < queue.packedEnd ? catalog.packs.get(queue.topic) : undefined;
     for (const chain of packs === undefined ? [catalog.log] : [packs, catalog.log]) {
-      const section = await Section.first(
-        this.#deps,
-        chain,
-        chain.first,
-        ({ head }) => head.newest >= time,
-        ({ head }) => head.oldest < time,
-      );
+      const section = await Section.firstSince(this.#deps, chain, time);
       if (section === undefined) continue;
       const { units } = await unitsIn(section, catalog, queue);
       const at = units.firstWith((i) => units.time(i) >= time);

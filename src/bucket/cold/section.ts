@@ -123,6 +123,12 @@ export class Section {
     return found;
   }
 
+  /** Returns the first section with a record that was stored at `time` or later. */
+  static firstSince(deps: SectionDependencies, chain: Chain, time: number): Promise<Section | undefined> {
+    const passes = ({ head }: Section): boolean => head.newest >= time;
+    return Section.first(deps, chain, chain.first, passes, ({ head }) => head.oldest < time);
+  }
+
   /** Tests the first intact section from `number` up, or else from there down. Returns the damage if there is none. */
   static async #probe(
     deps: SectionDependencies,

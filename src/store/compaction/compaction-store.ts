@@ -145,7 +145,7 @@ export class CompactionStore implements RetentionFloor {
   async #open(topic: string, queueId: number, clean: boolean): Promise<CompactionLog> {
     const { fs, root, logger, source } = this.#options;
     settleFolders(fs, logger, logFolderOf(root, topic, queueId), queueFolderOf(root, topic, queueId));
-    const { list, hollow, asides } = loadPairs(fs, logger, root, topic, queueId, this.#sizes, clean);
+    const { list, hollow, asides } = loadPairs({ fs, logger, root, topic, queueId }, this.#sizes, clean);
     try {
       const log = new CompactionLog(topic, queueId, list, this.#options, this.#owner);
       if (this.#left.delete(log.name)) clearLog(log);

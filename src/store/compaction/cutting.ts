@@ -2,6 +2,7 @@
 // that it can't be read after a restart.
 
 import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
+import { MIN_RECORD_BYTES, RecordOutcome, type RecordView, readRecord, Verify } from '../../message/index.ts';
 import { type ReadCache, type SegmentFile, zeroBytes } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
@@ -88,6 +89,19 @@ export function readUnit(pair: FilePair, index: number, unit: CompactionUnit): b
   const bytes = new Uint8Array(UNIT_BYTES);
   const got = pair.queue.handle().readSync(bytes, 0, UNIT_BYTES, index * UNIT_BYTES);
   return got === UNIT_BYTES && unit.read(viewOf(bytes), 0);
+}
+
+/** Returns the record at a position of the log file and fills `record`, or undefined if no valid one ends by `end`. */
+export function recordBytesAt(pair: FilePair, at: number, end: number, record: RecordView): Uint8Array | undefined {
+  const head = new Uint8Array(MIN_RECORD_BYTES);
+  if (at + head.length > end) return undefined;
+  pair.log.handle().readSync(head, 0, head.length, at);
+  const size = viewOf(head).getInt32(0);
+  if (size < head.length || at + size > end) return undefined;
+  const bytes = new Uint8Array(size);
+  const got = pair.log.handle().readSync(bytes, 0, size, at);
+  const outcome = readRecord(bytes, viewOf(bytes), 0, got, Verify.BODY_CRC, record);
+  return outcome === RecordOutcome.RECORD && record.physicalOffset === pair.base + at ? bytes : undefined;
 }
 
 /** Returns the number of a pair's units with a lower queue offset. */

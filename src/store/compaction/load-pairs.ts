@@ -12,7 +12,7 @@
 
 import { firstReached, GantryError, type Logger, viewOf } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
-import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { type SegmentFile, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import {
@@ -25,7 +25,7 @@ import {
   UNIT_BYTES,
   writeUnit,
 } from './compaction-format.ts';
-import { readUnit, scanUnits } from './cutting.ts';
+import { readUnit, recordBytesAt, scanUnits } from './cutting.ts';
 import { FilePair, PairList } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
 
@@ -143,22 +143,22 @@ export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string,
  * pairs that were moved away because their offsets overlapped with later files.
  * @throws GantryError IO, DISK_FULL.
  */
-export function loadPairs(
-  fs: FileSystem,
-  logger: Logger,
-  root: string,
-  topic: string,
-  queueId: number,
-  sizes: CompactionSizes,
-  clean: boolean,
-): LoadedPairs {
+export function loadPairs(place: LogPlace, sizes: CompactionSizes, clean: boolean): LoadedPairs {
   const made: FilePair[] = [];
   try {
-    return findPairs(fs, logger, root, topic, queueId, sizes, clean, made);
+    return findPairs(place, sizes, clean, made);
   } catch (error) {
     for (const pair of made) pair.close();
     throw error;
   }
+}
+
+interface LogPlace {
+  readonly fs: FileSystem;
+  readonly logger: Logger;
+  readonly root: string;
+  readonly topic: string;
+  readonly queueId: number;
 }
 
 interface LoadedPairs {
@@ -168,16 +168,8 @@ interface LoadedPairs {
 }
 
 /** Adds each pair it opens to `made`, so that the caller can close them after an error. */
-function findPairs(
-  fs: FileSystem,
-  logger: Logger,
-  root: string,
-  topic: string,
-  queueId: number,
-  sizes: CompactionSizes,
-  clean: boolean,
-  made: FilePair[],
-): LoadedPairs {
+function findPairs(place: LogPlace, sizes: CompactionSizes, clean: boolean, made: FilePair[]): LoadedPairs {
+  const { fs, logger, root, topic, queueId } = place;
   const logFolder = logFolderOf(root, topic, queueId);
   const queueFolder = queueFolderOf(root, topic, queueId);
   const list = new PairList(fs, logFolder, queueFolder, sizes);
@@ -262,20 +254,8 @@ function setAside(list: PairList, pair: FilePair, root: string, name: string, lo
  * last one.
  */
 function hasRecordAt(pair: FilePair, at: number): boolean {
-  const head = new Uint8Array(MIN_RECORD_BYTES);
-  if (at + head.length > pair.log.size) return false;
-  const handle = pair.log.handle();
-  handle.readSync(head, 0, head.length, at);
-  const size = viewOf(head).getInt32(0);
-  if (size < head.length || at + size > pair.log.size) return false;
-  const bytes = new Uint8Array(size);
   const record = new RecordView();
-  const got = handle.readSync(bytes, 0, size, at);
-  return (
-    readRecord(bytes, viewOf(bytes), 0, got, Verify.BODY_CRC, record) === RecordOutcome.RECORD &&
-    record.physicalOffset === pair.base + at &&
-    record.queueOffset > pair.lastOffset
-  );
+  return recordBytesAt(pair, at, pair.log.size, record) !== undefined && record.queueOffset > pair.lastOffset;
 }
 
 /** Extends a shortened file to its full size. Returns false if the file is empty. */

@@ -3,12 +3,12 @@
 
 import { GantryError, viewOf } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
-import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
+import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { QueueUnits } from '../read/queue-units.ts';
 import { settled } from '../read/select-rules.ts';
 import { CompactionUnit, UNIT_BYTES, writeUnit } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
-import { readUnit, scanUnits } from './cutting.ts';
+import { readUnit, recordBytesAt, scanUnits } from './cutting.ts';
 import type { FilePair } from './pair-list.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
 
@@ -117,11 +117,11 @@ export function mendUnits(log: CompactionLog, pair: FilePair): number {
     if (next >= pair.unitsWritten && (before < 0 || at === pair.logWritten)) break;
     // The unit at `next` doesn't point to where the previous record should end. Either that unit is damaged, or the
     // size in the previous unit is. The previous record's own size decides which.
-    const prior = before < 0 ? undefined : recordBytesAt(pair, before);
+    const prior = before < 0 ? undefined : recordBytesAt(pair, before, pair.logWritten, new RecordView());
     const isPrior = prior !== undefined && prior.length !== at - before;
     if (isPrior) at = before;
     const index = isPrior ? next - 1 : next;
-    const bytes = isPrior ? prior : recordBytesAt(pair, at);
+    const bytes = isPrior ? prior : recordBytesAt(pair, at, pair.logWritten, new RecordView());
     if (bytes === undefined || index >= pair.unitsWritten) break;
     readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);
     key.look(bytes, record);
@@ -137,20 +137,6 @@ export function mendUnits(log: CompactionLog, pair: FilePair): number {
   }
   if (mended > 0) cache.forget(pair.queue);
   return mended;
-}
-
-/** Returns the record at a position of the log file, or undefined if there is no valid one. */
-function recordBytesAt(pair: FilePair, at: number): Uint8Array | undefined {
-  const head = new Uint8Array(MIN_RECORD_BYTES);
-  if (at + head.length > pair.logWritten) return undefined;
-  pair.log.handle().readSync(head, 0, head.length, at);
-  const size = viewOf(head).getInt32(0);
-  if (size < head.length || at + size > pair.logWritten) return undefined;
-  const bytes = new Uint8Array(size);
-  pair.log.handle().readSync(bytes, 0, size, at);
-  const record = new RecordView();
-  const outcome = readRecord(bytes, viewOf(bytes), 0, size, Verify.BODY_CRC, record);
-  return outcome === RecordOutcome.RECORD && record.physicalOffset === pair.base + at ? bytes : undefined;
 }
 
 /** Saves the bytes of a damaged record. */
