@@ -64,3 +64,6 @@ export function tuneForServing(): void {
   // modules anew.
   process.getBuiltinModule('node:v8').setFlagsFromString('--no-allocation-site-pretenuring');
 }
+
+/** Collects the steps that a stop must take. */
+export type Steps = { push(step: () => Promise<void> | void): void };

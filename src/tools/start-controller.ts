@@ -8,6 +8,7 @@ import { makeDirectoryDurably, nodeFileSystem } from '../io/index.ts';
 import { ControllerMetrics } from '../metrics/index.ts';
 import { splitAddress } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
+import type { Steps } from './running.ts';
 import { readSettingsFile, type ServerOptions } from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
 import { lockStore } from './store-lock.ts';
@@ -15,8 +16,6 @@ import { lockStore } from './store-lock.ts';
 export interface ControllerCommandOptions extends ServerOptions {
   store?: string;
 }
-
-type Undo = { push(step: () => Promise<void> | void): void };
 
 /** Without a file, the controller is a group of one on this machine. @throws as `readNamesrvSettings`. */
 export function controllerSettings({ configFile, host, port, store, strict }: ControllerCommandOptions): Settings {
@@ -43,7 +42,7 @@ export function controllerSettings({ configFile, host, port, store, strict }: Co
 }
 
 /** Returns the controller's address. */
-export async function openController(settings: Settings, running: Undo, logger: Logger): Promise<string> {
+export async function openController(settings: Settings, running: Steps, logger: Logger): Promise<string> {
   const { Controller, folderOf, planGroup } = await import('../controller/index.ts');
   const fallback = `${homedir()}/${settings.text('controllerType')}Controller`;
   const storePath = resolve(settings.text('controllerStorePath') ?? fallback);
@@ -72,7 +71,7 @@ export async function openController(settings: Settings, running: Undo, logger: 
 /** Starts the controller that a name server's settings ask for, if they do. */
 export async function openEmbeddedController(
   settings: Settings,
-  running: Undo,
+  running: Steps,
   logger: Logger,
 ): Promise<string | undefined> {
   return settings.value('enableControllerInNamesrv') === true ? openController(settings, running, logger) : undefined;

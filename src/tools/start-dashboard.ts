@@ -9,6 +9,7 @@ import { GantryError, type Logger, splitEntries, systemClock, systemRandom } fro
 import type { ClusterReach } from '../dashboard/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import type { Steps } from './running.ts';
 import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
 export interface DashboardFacts {
@@ -22,8 +23,6 @@ interface Wish {
   readonly options: BrokerOptions;
   readonly environment: EnvironmentVariables;
 }
-
-type Steps = { push(step: () => Promise<void>): void };
 
 /**
  * Works like `openDashboard`, but in the supervisor's process, so the page stays up when a broker ends. `wish` has the

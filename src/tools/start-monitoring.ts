@@ -4,11 +4,7 @@ import { hostname } from 'node:os';
 import type { Settings } from '../common/config/index.ts';
 import { type Logger, systemClock } from '../common/index.ts';
 import { defaultMetricsConfig, gauge, Monitoring } from '../metrics/index.ts';
-
-/** Collects the steps that a stop must take. */
-interface Steps {
-  push(step: () => Promise<void> | void): void;
-}
+import type { Steps } from './running.ts';
 
 /**
  * Opens the ports for monitors. Once the server runs, the caller passes it to the returned object. Before the server

@@ -26,10 +26,7 @@ import type { GrpcProxy, ProxyOptions } from '../proxy/index.ts';
 import type { Tls } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import type { ProcessLogger } from './pino-logger.ts';
-
-interface Steps {
-  push(step: () => Promise<void>): void;
-}
+import type { Steps } from './running.ts';
 
 /** Opens the proxy beside a broker, and returns host:port. Returns undefined if the default port is taken. */
 export async function openLocalProxy(

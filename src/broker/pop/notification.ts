@@ -16,6 +16,7 @@ import { type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registr
 import { TakenRequest } from '../requests/taken-request.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
+import type { PopWants } from './pop.ts';
 import { PopChecks } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
 import type { WaitingPop } from './pop-long-polling.ts';
@@ -198,16 +199,7 @@ function placeOf(topic: string, queueId: number, filter: TagFilter): Place {
   return { topic, queueId, filter, seenEnd: 0 };
 }
 
-interface Wants {
-  readonly topic: string;
-  readonly group: string;
-  readonly queueId: number;
-  readonly filter: TagFilter;
-  readonly isOrder: boolean;
-  readonly attemptId: string | undefined;
-  readonly bornTime: number;
-  readonly pollTimeMs: number;
-}
+type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode'>;
 
 /** A notification under way. */
 class Notification extends TakenRequest implements WaitingPop {

@@ -8,6 +8,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
 import { copyLater, selectLater } from '../store-reads.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
+import type { PopWants } from './pop.ts';
 import { PopChecks } from './pop-checks.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
@@ -24,12 +25,7 @@ const HUNDRED = 100;
 /** As in RocketMQ, the primitive fields of PopMessageResponseHeader are always present. */
 const NO_FIELDS: ExtFields = { popTime: 0, invisibleTime: 0, reviveQid: 0, restNum: 0 };
 
-interface Peek {
-  readonly group: string;
-  readonly topic: string;
-  readonly queueId: number;
-  readonly maxMessages: number;
-}
+type Peek = Pick<PopWants, 'group' | 'topic' | 'queueId' | 'maxMessages'>;
 
 export function registerPeekMessage(registry: HandlerRegistry, context: Context): void {
   const checks = new PopChecks(context);

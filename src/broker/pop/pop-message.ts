@@ -23,28 +23,11 @@ import type { TopicConfig } from '../topic/topic-config.ts';
 import { Pop, type PopRunner, type PopStage } from './pop.ts';
 import { PopChecks } from './pop-checks.ts';
 import { PopFilters } from './pop-filters.ts';
-import { QueueVisit, type VisitDependencies } from './queue-visit.ts';
+import { QueueVisit, type VisitContext, type VisitDependencies } from './queue-visit.ts';
 import { RetryRecords } from './retry-records.ts';
 import { retryTopicsToRead } from './retry-topics.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'beginnings'
-  | 'clock'
-  | 'config'
-  | 'consumers'
-  | 'groups'
-  | 'logger'
-  | 'offsets'
-  | 'peerClock'
-  | 'pop'
-  | 'random'
-  | 'stats'
-  | 'store'
-  | 'topics'
-  | 'traffic'
-  | 'unordered'
->;
+type Context = VisitContext & Pick<BrokerContext, 'clock' | 'peerClock' | 'random' | 'topics' | 'unordered'>;
 
 const SPARE_RESULTS = 32;
 /** The number and maximum size of the body buffers kept for reuse. */

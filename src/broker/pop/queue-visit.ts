@@ -30,7 +30,7 @@ import type { PopQueue } from './pop-queue.ts';
 import type { RetryRecords } from './retry-records.ts';
 import { MAX_UNACKNOWLEDGED } from './unstored-pops.ts';
 
-type Context = Pick<
+export type VisitContext = Pick<
   BrokerContext,
   'beginnings' | 'config' | 'consumers' | 'groups' | 'logger' | 'offsets' | 'pop' | 'stats' | 'store' | 'traffic'
 >;
@@ -40,7 +40,7 @@ const MAX_BYTES = 128 * 1024 * 1024;
 
 /** What a visit needs from the pop processor. */
 export interface VisitDependencies {
-  readonly context: Context;
+  readonly context: VisitContext;
   readonly retries: RetryRecords;
   takeResult(): GetResult;
   giveResult(result: GetResult): void;

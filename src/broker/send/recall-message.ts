@@ -23,6 +23,7 @@ import { type InternalMessage, putInternal } from '../internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
 import { isWriteable } from '../topic/topic-config.ts';
+import type { Refusal } from './send-outcome.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'config' | 'store' | 'storeHost' | 'timer' | 'topics'>;
 
@@ -42,11 +43,6 @@ export function registerRecallMessage(registry: HandlerRegistry, context: Contex
 }
 
 /** Why a recall is not done. */
-interface Refusal {
-  readonly code: number;
-  readonly remark: string;
-}
-
 function recall(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   const producerGroup = request.header.get('producerGroup') ?? '';

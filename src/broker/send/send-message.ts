@@ -57,31 +57,11 @@ import type { SendDeduplication } from './send-deduplication.ts';
 import { SendHeader } from './send-header.ts';
 import { isTooLate, refuse, refuseStatus } from './send-outcome.ts';
 import { SendPattern, SHARDING_KEY } from './send-pattern.ts';
-import { badDelayLevel, SendRules } from './send-rules.ts';
+import { badDelayLevel, SendRules, type SendRulesContext } from './send-rules.ts';
 import { type SendTopic, SendTopics } from './send-topics.ts';
 
-type Context = Pick<
-  BrokerContext,
-  | 'clock'
-  | 'config'
-  | 'drain'
-  | 'groups'
-  | 'locks'
-  | 'offsets'
-  | 'logger'
-  | 'mappings'
-  | 'producers'
-  | 'settings'
-  | 'random'
-  | 'schedule'
-  | 'stats'
-  | 'store'
-  | 'storeHost'
-  | 'timer'
-  | 'topics'
-  | 'traffic'
-  | 'transactions'
->;
+type Context = SendRulesContext &
+  Pick<BrokerContext, 'drain' | 'logger' | 'mappings' | 'producers' | 'storeHost' | 'traffic' | 'transactions'>;
 
 const KEYS = nameBytes(PropertyName.KEYS);
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);

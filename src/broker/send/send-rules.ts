@@ -42,7 +42,7 @@ import type { SendHeader } from './send-header.ts';
 import { type Refusal, refuse, refuseStatus } from './send-outcome.ts';
 import type { SendTopic } from './send-topics.ts';
 
-type Context = Pick<
+export type SendRulesContext = Pick<
   BrokerContext,
   | 'clock'
   | 'config'
@@ -104,7 +104,7 @@ export class SendRules {
   topic = '';
   /** The response gets these fields in addition to the message's position. */
   more: Record<string, string> | undefined = undefined;
-  readonly #context: Context;
+  readonly #context: SendRulesContext;
   readonly #uniqueIds: UniqueIds;
   readonly #unsaved: HeldSends;
   readonly #halves: HalfSends;
@@ -116,7 +116,7 @@ export class SendRules {
   /** The entry is 1 at the low hash byte of each special name. One lookup rules out nearly every other property. */
   readonly #specialBytes = new Uint8Array(256);
 
-  constructor(context: Context, uniqueIds: UniqueIds, unsaved: HeldSends) {
+  constructor(context: SendRulesContext, uniqueIds: UniqueIds, unsaved: HeldSends) {
     const { config } = context;
     this.#context = context;
     this.#uniqueIds = uniqueIds;
@@ -314,7 +314,7 @@ function remove(table: PropertyTable, name: NameBytes): void {
   if (index >= 0) table.remove(index);
 }
 
-function tracePairs({ config }: Context): [region: Uint8Array, traceOn: Uint8Array] {
+function tracePairs({ config }: SendRulesContext): [region: Uint8Array, traceOn: Uint8Array] {
   return [
     Buffer.from(`${PropertyName.MSG_REGION}\u0001${config.regionId}`),
     Buffer.from(`${PropertyName.TRACE_ON}\u0001${config.traceOn}`),

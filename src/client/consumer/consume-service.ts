@@ -7,9 +7,8 @@ import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
-import type { MessageTrace } from '../producer/message-trace.ts';
 import { CallPool } from './call-pool.ts';
-import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
+import { type ConsumeCounts, ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 
 /** A listener returns CONSUME_SUCCESS if it is done, and RECONSUME_LATER to have its messages tried again. */
 export type ConsumeStatus = 'CONSUME_SUCCESS' | 'RECONSUME_LATER';
@@ -42,19 +41,13 @@ const MAX_EXPIRED_AT_ONCE = 16;
  */
 const EXPIRED_DELAY_LEVEL = 3;
 
-export interface ConsumeServiceOptions extends BaseDependencies {
+export interface ConsumeServiceOptions extends BaseDependencies, ListenerOptions {
   listener: MessageListener;
-  /** At most this many listener calls run at the same time. */
-  concurrency: number;
-  /** One call gets at most this many messages. */
-  batchSize: number;
   /** A message is sent back after this many ms, even if its listener still runs. */
   consumeTimeoutMs: number;
-  group: string;
   messageModel: MessageModel;
   offsets: OffsetStore;
   sendBack: (message: ReceivedMessage, delayLevel: number) => Promise<void>;
-  trace: MessageTrace | undefined;
 }
 
 interface Task {

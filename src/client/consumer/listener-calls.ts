@@ -1,6 +1,6 @@
 // Calls a listener, logs its failures, traces the calls and counts the messages.
 
-import { type Clock, type Logger, shown } from '../../common/index.ts';
+import { type BaseDependencies, shown } from '../../common/index.ts';
 import { errorWithStack } from '../error-stack.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueText } from '../message/queues.ts';
@@ -11,17 +11,23 @@ export interface ConsumeCounts {
   failed: number;
 }
 
-export interface ListenerCallsOptions<C, S extends string> {
+/** What all services that call a listener are given. */
+export interface ListenerOptions {
+  group: string;
+  /** At most this many listener calls run at the same time. */
+  concurrency: number;
+  /** One call gets at most this many messages. */
+  batchSize: number;
+  trace: MessageTrace | undefined;
+}
+
+export interface ListenerCallsOptions<C, S extends string> extends BaseDependencies, ListenerOptions {
   listener: (messages: readonly ReceivedMessage[], context: C) => Promise<S>;
   /** The two statuses that the listener can return. Anything but `success` is treated as `failure`. */
   success: S;
   failure: S;
-  group: string;
   /** A call that takes at least this long is traced as TIME_OUT. It is not cancelled. */
   timeoutMs: number;
-  trace: MessageTrace | undefined;
-  clock: Clock;
-  logger: Logger;
 }
 
 /**

@@ -13,10 +13,9 @@ import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
-import type { MessageTrace } from '../producer/message-trace.ts';
 import type { QueueLocks } from '../rebalance/queue-locks.ts';
 import { CallPool } from './call-pool.ts';
-import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
+import { type ConsumeCounts, ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 
 /**
  * An ordered listener returns SUCCESS if it is done. If it returns the other status, the same messages are tried again
@@ -50,16 +49,12 @@ const RELOCK_FAILED_MS = 500;
 const MIN_SUSPEND_MS = 10;
 const MAX_SUSPEND_MS = 30_000;
 
-export interface OrderlyServiceOptions extends BaseDependencies {
+/** Listener calls that run at the same time are each for a different queue. */
+export interface OrderlyServiceOptions extends BaseDependencies, ListenerOptions {
   listener: OrderlyListener;
-  /** At most this many listener calls run at the same time, each for a different queue. */
-  concurrency: number;
-  /** One call gets at most this many messages. */
-  batchSize: number;
   suspendMs: number;
   /** After this many retries a message becomes a dead letter. */
   maxReconsumeTimes: number;
-  group: string;
   messageModel: MessageModel;
   offsets: OffsetStore;
   locks: QueueLocks;
@@ -71,7 +66,6 @@ export interface OrderlyServiceOptions extends BaseDependencies {
    */
   lost: (taken: ProcessQueue) => void;
   sendBack: (message: ReceivedMessage) => Promise<void>;
-  trace: MessageTrace | undefined;
   repeated: RepeatedLog;
 }
 

@@ -11,10 +11,9 @@ import { AT_ONCE_MS, AT_ONCE_PAUSE_MS, PopKernel, type PopResult } from '../fetc
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
-import type { MessageTrace } from '../producer/message-trace.ts';
 import { CallPool } from './call-pool.ts';
 import { type ConsumeContext, type ConsumeStatus, type MessageListener, newContext } from './consume-service.ts';
-import { type ConsumeCounts, ListenerCalls } from './listener-calls.ts';
+import { type ConsumeCounts, ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 
 /** These limits apply while a PushConsumer pops, which it does only with `clientRebalance: false`. */
 export interface PopLimits {
@@ -26,16 +25,10 @@ export interface PopLimits {
   popThresholdForQueue?: number;
 }
 
-export interface PopServiceOptions extends PopLimits {
+export interface PopServiceOptions extends PopLimits, ListenerOptions {
   listener: MessageListener;
-  /** At most this many listener calls run at the same time. */
-  concurrency: number;
-  /** One call gets at most this many messages. */
-  batchSize: number;
-  group: string;
   initMode: 0 | 1;
   maxReconsumeTimes: number;
-  trace: MessageTrace | undefined;
   waiter: Waiter;
   isRunning: () => boolean;
   isPaused: () => boolean;

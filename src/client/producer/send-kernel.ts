@@ -19,6 +19,7 @@ import type { SendResult, SendStatus } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { BrokerFaults } from './broker-faults.ts';
 import type { MessageTrace } from './message-trace.ts';
+import type { ProducerOptions } from './producer.ts';
 
 /** After these answers another try may succeed. RocketMQ calls this DefaultMQProducer.retryResponseCodes. */
 const RETRY_CODES: ReadonlySet<number> = new Set([
@@ -45,18 +46,6 @@ const STATUS: ReadonlyMap<number, SendStatus> = new Map([
 const MAX_TRIES_LISTED = 3;
 const MAX_TRY_CHARACTERS = 300;
 
-export interface SendKernelOptions {
-  group: string;
-  /** This option and the following ones mean the same as in ProducerOptions. */
-  sendTimeoutMs?: number;
-  retryTimesWhenSendFailed?: number;
-  sendMsgMaxTimeoutPerRequest?: number;
-  retryAnotherBrokerWhenNotStoreOK?: boolean;
-  sendLatencyEnable?: boolean;
-  createTopicKey?: string;
-  defaultTopicQueueNums?: number;
-}
-
 /** Chooses one of the queues. The list is never empty. */
 export type QueueSelector = (queues: readonly MessageQueue[]) => MessageQueue;
 
@@ -74,7 +63,7 @@ export class SendKernel {
   readonly #defaultQueueNums: number;
   readonly #turns = new Map<string, number>();
 
-  constructor(client: ClientInstance, options: SendKernelOptions, trace?: MessageTrace) {
+  constructor(client: ClientInstance, options: ProducerOptions, trace?: MessageTrace) {
     this.#trace = trace;
     this.#client = client;
     this.#group = options.group;

@@ -2,11 +2,9 @@
 
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
-import type { GrpcCall } from './grpc-call.ts';
+import type { GrpcCall, GrpcPeer } from './grpc-call.ts';
 
-export interface CallerFacts {
-  readonly remoteAddress: string;
-  readonly localAddress: string;
+export interface CallerFacts extends GrpcPeer {
   /** The name of the LanguageCode, or OTHER if the client does not say. */
   readonly language: string;
 }

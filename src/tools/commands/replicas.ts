@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import type { HARuntimeInfo } from '../../replication/ha/index.ts';
 import type { ReplicaSet } from '../../survey/index.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
 import { print, printJson, safeText } from '../output/index.ts';
@@ -16,12 +17,7 @@ import { type ControllerOption, controllerCommand } from './controllers.ts';
 import { askAll, printAnswers } from './every-server.ts';
 import { command, renamed } from './frame.ts';
 
-interface SlaveConnection {
-  addr: string;
-  slaveAckOffset: number;
-  diff: number;
-  inSync: boolean;
-}
+type SlaveConnection = HARuntimeInfo['haConnectionInfo'][number];
 
 export function addReplicas(program: Command): void {
   const replicas = command(program, 'replicas', 'Show masters and slaves, elect a master, and remove old replicas.');
