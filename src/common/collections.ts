@@ -10,6 +10,15 @@ export function getOrCreate<K, V>(map: Map<K, V>, key: K, create: () => NoInfer<
   return value;
 }
 
+/** Returns a function that calls `create` at its first use, and then keeps returning that value, even if undefined. */
+export function lazy<T>(create: () => T): () => T {
+  let made: { value: T } | undefined;
+  return () => {
+    made ??= { value: create() };
+    return made.value;
+  };
+}
+
 // The following need no closure, and allocate nothing for a known key. So they may be used on the hot path.
 
 export function innerMap<K, L, V>(map: Map<K, Map<L, V>>, key: K): Map<L, V> {
@@ -35,4 +44,25 @@ export function sumBy<T>(items: Iterable<T>, value: (item: T) => number): number
   let sum = 0;
   for (const item of items) sum += value(item);
   return sum;
+}
+
+/** Removes a member of an inner map or set, and that collection once it is empty. Returns whether it was there. */
+export function removeInner<K, L>(map: Map<K, Map<L, unknown> | Set<L>>, key: K, member: L): boolean {
+  const inner = map.get(key);
+  const wasThere = inner?.delete(member) === true;
+  if (inner?.size === 0) map.delete(key);
+  return wasThere;
+}
+
+/** Stores an entry as the newest, and drops the oldest if there are more than `maxSize` then. */
+export function setNewest<K, V>(map: Map<K, V>, key: K, value: V, maxSize: number): void {
+  map.delete(key);
+  map.set(key, value);
+  if (map.size > maxSize) map.delete(map.keys().next().value!);
+}
+
+export function sameEntries<K, V>(a: ReadonlyMap<K, V>, b: ReadonlyMap<K, V>): boolean {
+  if (a.size !== b.size) return false;
+  for (const [key, value] of a) if (b.get(key) !== value) return false;
+  return true;
 }

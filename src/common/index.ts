@@ -12,10 +12,22 @@ export {
   toHex,
   viewOf,
   writeDigits,
+  writeI32,
   writeI64,
 } from './bytes.ts';
 export { type Clock, FakeClock, systemClock, type Timer, wallTimeOf, withWallTime } from './clock.ts';
-export { getOrCreate, groupBy, innerList, innerMap, innerSet, sumBy } from './collections.ts';
+export {
+  getOrCreate,
+  groupBy,
+  innerList,
+  innerMap,
+  innerSet,
+  lazy,
+  removeInner,
+  sameEntries,
+  setNewest,
+  sumBy,
+} from './collections.ts';
 export { COPY_WITH_CRC_LIMIT, copyWithCrc32, crc32, crc32On, longCrc32 } from './crc32.ts';
 export type { BaseDependencies } from './dependencies.ts';
 export { attempt, ErrorCode, errorText, GantryError, unlessFailing } from './errors.ts';
@@ -45,7 +57,7 @@ export {
   prettyJson,
 } from './json/pretty.ts';
 export { toJson, toJsonBytes } from './json/write.ts';
-export { type Koffi, loadKoffi } from './koffi.ts';
+export { loadKoffi } from './koffi.ts';
 export { type Lag, NOT_READ_MS, totalLag } from './lag.ts';
 export { everyLive } from './live-interval.ts';
 export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';

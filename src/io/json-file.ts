@@ -1,6 +1,7 @@
 // Reads the small JSON files that RocketMQ keeps and people edit, and the `.bak` beside each.
 
 import {
+  attempt,
   errorText,
   FieldError,
   GantryError,
@@ -10,6 +11,7 @@ import {
   keptOf,
   type Logger,
   lineAt,
+  listText,
   type PrettyDocument,
   parseJson,
   unknownFields,
@@ -73,10 +75,7 @@ function read(fs: FileSystem, logger: Logger, path: string, take: TakeJson): Pic
     const notes: string[] = [];
     const kept = takeText(decodeText(bytes), take, notes);
     const unknown = kept === undefined ? [] : [...unknownFields(kept)];
-    if (unknown.length > 0) {
-      const more = unknown.length > NAMED ? ` and ${unknown.length - NAMED} more` : '';
-      notes.push(`${unknown.slice(0, NAMED).join(', ')}${more}: unknown here, and kept as it is`);
-    }
+    if (unknown.length > 0) notes.push(`${listText(unknown, NAMED)}: unknown here, and kept as it is`);
     for (const note of notes) logger.warn(`${path} ${note}`, { file: path });
     return { kept };
   } catch (error) {
@@ -119,10 +118,5 @@ function decodeText(bytes: Uint8Array): string {
 }
 
 function isValid(bytes: Uint8Array, encoding: string): boolean {
-  try {
-    new TextDecoder(encoding, { fatal: true }).decode(bytes);
-    return true;
-  } catch {
-    return false;
-  }
+  return attempt(() => new TextDecoder(encoding, { fatal: true }).decode(bytes)) !== undefined;
 }

@@ -3,15 +3,13 @@
 //
 //   PROT_READ 1  MAP_SHARED 1  MAP_FAILED -1
 
-import { loadKoffi } from '../common/index.ts';
+import { attempt, lazy, loadKoffi } from '../common/index.ts';
 
 type Call = (...args: Array<number | bigint | Uint8Array>) => number | bigint;
-let system: Record<'getpagesize' | 'mmap' | 'mincore' | 'munmap', Call> | undefined;
-let isLoaded = false;
 
-function load(): typeof system {
+const systemCalls = lazy(() => {
   if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return undefined;
-  try {
+  return attempt(() => {
     const library = (loadKoffi() as unknown as { load(path: null): { func(prototype: string): Call } }).load(null);
     return {
       getpagesize: library.func('int getpagesize()'),
@@ -19,17 +17,12 @@ function load(): typeof system {
       mincore: library.func('int mincore(intptr_t at, size_t length, void *pages)'),
       munmap: library.func('int munmap(intptr_t at, size_t length)'),
     };
-  } catch {
-    return undefined;
-  }
-}
+  });
+});
 
 /** Implements `FileHandle.cachedPages`. */
 export function cachedPages(fd: number, position: number, length: number): Uint8Array | undefined {
-  if (!isLoaded) {
-    isLoaded = true;
-    system = load();
-  }
+  const system = systemCalls();
   const address = system?.mmap(0, length, 1, 1, fd, position) ?? -1;
   if (system === undefined || address === -1) return undefined;
   const pages = new Uint8Array(Math.ceil(length / Number(system.getpagesize())));

@@ -9,6 +9,7 @@ import { GantryError, type Logger, splitEntries, systemClock, systemRandom } fro
 import type { ClusterReach } from '../dashboard/index.ts';
 import { NameServerList } from '../discovery/index.ts';
 import { nodeFileSystem } from '../io/index.ts';
+import type { Steps } from './running.ts';
 import type { BrokerOptions, EnvironmentVariables } from './server-settings.ts';
 
 export interface DashboardFacts {
@@ -21,18 +22,6 @@ interface Wish {
   readonly settings: Settings;
   readonly options: BrokerOptions;
   readonly environment: EnvironmentVariables;
-}
-
-type Steps = { push(step: () => Promise<void>): void };
-
-/** Opens the page beside a broker. Resolves with undefined if it is switched off, or if its default port is taken. */
-export function openDashboard(
-  wish: Wish,
-  broker: Broker,
-  running: Steps,
-  logger: Logger,
-): Promise<DashboardFacts | undefined> {
-  return open(wish, { broker }, running, logger);
 }
 
 /**
@@ -59,10 +48,11 @@ export async function openClusterDashboard(
     tls: tlsOf(settings, { ...deps, fs: nodeFileSystem }),
     clock: systemClock,
   };
-  return open(wish, { cluster }, running, logger);
+  return openDashboard(wish, { cluster }, running, logger);
 }
 
-async function open(
+/** Opens the page. Resolves with undefined if it is switched off, or if its default port is taken. */
+export async function openDashboard(
   { settings, options, environment }: Wish,
   seat: { broker: Broker } | { cluster: ClusterReach },
   running: Steps,

@@ -3,7 +3,7 @@
 // change.
 
 import { deflateSync } from 'node:zlib';
-import { type Clock, crc32, crc32On, nextTurn } from '../../common/index.ts';
+import { type Clock, crc32, crc32On, getOrCreate, nextTurn } from '../../common/index.ts';
 import { toJson, toJsonBytes } from '../../remoting/index.ts';
 import { infoFields, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isReadable, isWriteable, type TopicConfig } from '../topic/topic-config.ts';
@@ -85,9 +85,7 @@ export class RegistrationBodies {
     this.#wholeKey = key;
     const isNews = format.partTopics !== undefined && confirmed !== version;
     const variant = `${format.compressed}/${format.partTopics}/${isNews}`;
-    const whole = this.#wholes.get(variant) ?? this.#buildParts(format, isNews);
-    this.#wholes.set(variant, whole);
-    return whole;
+    return getOrCreate(this.#wholes, variant, () => this.#buildParts(format, isNews));
   }
 
   /**
@@ -104,7 +102,9 @@ export class RegistrationBodies {
       const mapping = this.#mappings?.find(name);
       if (mapping !== undefined) mappings.push(mapping);
     }
-    return assemble(this.dataVersion(), parts, mappings);
+    const dataVersion = this.dataVersion();
+    const bytes = Buffer.from(before(dataVersion) + parts.join(',') + behind(mappings), 'utf8');
+    return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
   }
 
   /**
@@ -187,15 +187,6 @@ export class RegistrationBodies {
     if (isReadable(permission) && isWriteable(permission)) return topic;
     return topic.with({ perm: topic.perm & permission });
   }
-}
-
-function assemble(
-  dataVersion: string,
-  topics: readonly string[],
-  mappings: readonly TopicQueueMappingDetail[],
-): RegistrationBody {
-  const bytes = Buffer.from(before(dataVersion) + topics.join(',') + behind(mappings), 'utf8');
-  return { bytes, crc: crc32(bytes), compressed: false, dataVersion };
 }
 
 function before(dataVersion: string): string {
