@@ -42,7 +42,6 @@ export function registerRecallMessage(registry: HandlerRegistry, context: Contex
   registry.register(RequestCode.RECALL_MESSAGE, (request) => recall(context, request));
 }
 
-/** Why a recall is not done. */
 function recall(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
   const producerGroup = request.header.get('producerGroup') ?? '';
