@@ -3,6 +3,7 @@
 import type { AdminRequests, QueueProgress, QueueRange } from '../client/index.ts';
 import { GantryError } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
+import { movedTopics } from './moved-topics.ts';
 import { type Routes, servingBrokers } from './routes.ts';
 
 /** RocketMQ uses this time to mean the end of a queue. */
@@ -39,7 +40,14 @@ export async function planReset(requests: AdminRequests, address: string, wish: 
     const from = Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0);
     moves.push({ ...queue, from, to: await targetOf(requests, queue, wish) });
   }
-  return moves;
+  // A group continues in the newest part of a logic queue in which it has an offset, and a reset gives it one in each.
+  const unread = moves.filter(({ to, maxOffset }) => wish.offset === undefined && to < maxOffset);
+  const open = unread.length > 0 ? (await movedTopics(requests, address)).get(topic) : undefined;
+  if (open === undefined || unread.every(({ queueId }) => open.includes(queueId))) return moves;
+  throw new GantryError(
+    'RESPONSE',
+    `a queue of the static topic ${topic} has moved from ${moves[0]!.brokerName}, and a reset cannot go back to the messages there: choose a later time, or read them with a new group`,
+  );
 }
 
 async function targetOf(requests: AdminRequests, queue: QueueRange, { offset, to }: ResetWish): Promise<number> {
@@ -49,7 +57,9 @@ async function targetOf(requests: AdminRequests, queue: QueueRange, { offset, to
     throw new GantryError('RESPONSE', `queue ${queueId} of ${brokerName} has the offsets ${minOffset} to ${maxOffset}`);
   }
   if (to === QUEUE_END) return maxOffset;
-  const { ext } = await requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', { topic, queueId, timestamp: to });
+  // Without `lo`, the id would be taken for that of a logic queue in a static topic.
+  const fields = { topic, queueId, timestamp: to, lo: false };
+  const { ext } = await requests.ask(address, 'SEARCH_OFFSET_BY_TIMESTAMP', fields);
   return Number(ext['offset']);
 }
 

@@ -13,8 +13,10 @@ import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../protocol/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { withoutMaster } from '../survey/index.ts';
+import { quietLogger } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
 import { CommandFailure } from './exit.ts';
+import { safeText } from './output/index.ts';
 
 export interface StaticTopicWish {
   /** By default the number of queues stays. */
@@ -88,6 +90,10 @@ export async function setStaticTopic(cluster: Cluster, topic: string, wish: Stat
   const finishMoves = async (): Promise<void> => {
     const moves = [...queues].filter(([, parts]) => parts.at(-1)!.logicOffset === UNDECIDED);
     for (const [id, parts] of moves) assign(id, parts);
+    for (const name of new Set(moves.map(([, parts]) => parts.at(-2)!.bname))) {
+      const text = `delayed, timed and uncommitted transactional messages of ${topic} that wait on ${name} do not move with their queue, and groups that have gone on to the new broker never get them. If there are any, send them again, or read them once they are due with "gantry consume ${topic} --group NEW --from-start"`;
+      quietLogger.warn(safeText(text));
+    }
     const receivers = moves.map(([, parts]) => parts.at(-1)!.bname);
     await save([...receivers, ...moves.map(([, parts]) => parts.at(-2)!.bname)]);
     for (const [id, parts] of moves) {

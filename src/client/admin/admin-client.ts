@@ -373,6 +373,8 @@ export class AdminClient extends Closable {
       );
     }
     const header = isDryRun ? { ...fields, gantryDryRun: true } : fields;
+    if ((await this.#route(topic)).logicQueues.length > 0)
+      this.client.warn(`${topic} is a static topic: if a queue has moved, a reset skips what is on its former broker`);
     for (const address of await this.#masters(topic)) {
       if (isDryRun) await this.#checkKnowsDryRun(address);
       const what = `the reset of ${group}`;

@@ -132,7 +132,8 @@ export class SimpleConsumer extends Closable {
    * Receives up to `maxMessages` messages (1 to 32, default 16). They are invisible to the group for
    * `invisibleDurationMs`, and then come again unless they are acknowledged. Waits up to `awaitDurationMs` for the
    * first message, and returns an empty list if none comes or the consumer is closed. Several calls may wait at the
-   * same time. A broker that cannot be reached is skipped as long as another one answers.
+   * same time. A broker that cannot be reached is skipped as long as another one answers. Static topics cannot be
+   * popped: they are skipped with a warning, or refused with CONFIG_VALUE if there is no other topic.
    *
    * The first argument may also be ReceiveOptions. Messages that arrive after an abort are given back to the broker.
    * @throws GantryError CLIENT_STATE (not running, or no topic), CONFIG_VALUE, NO_ROUTE, REMOTING_...; BrokerError

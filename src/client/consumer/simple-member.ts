@@ -3,7 +3,7 @@
 
 import { type Clock, errorText, GantryError } from '../../common/index.ts';
 import { ANY_QUEUE } from '../../protocol/index.ts';
-import { ResponseCode } from '../../remoting/index.ts';
+import { isLogicBroker, ResponseCode } from '../../remoting/index.ts';
 import { abortable, throwIfAborted } from '../connection/abort.ts';
 import { BrokerError, isMasterAway, isResponse, isSuspended } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -227,9 +227,10 @@ export class SimpleMember extends Member {
     return new GantryError('NO_ROUTE', `no route to ${this.subscriptions.topics().join(', ')} is known`);
   }
 
-  /** Returns one target for each topic at each of its brokers. */
+  /** Returns one target for each topic at each of its brokers. A static topic does not hold up the others. */
   async #targets(refresh: boolean): Promise<MessageQueue[]> {
     const targets: MessageQueue[] = [];
+    let refused = 0;
     for (const topic of this.subscriptions.topics()) {
       const { routes } = this.client;
       let queues = routes.subscribeQueues(topic);
@@ -237,6 +238,12 @@ export class SimpleMember extends Member {
         await routes.refreshIfOlder(topic, RETRY_MS);
         if (!this.isRunning()) return [];
         queues = routes.subscribeQueues(topic);
+      }
+      if (queues.some((queue) => isLogicBroker(queue.brokerName))) {
+        const text = `${topic} is a static topic, which cannot be popped: read it with a PushConsumer or PullConsumer`;
+        if (++refused === this.subscriptions.topics().length) throw new GantryError('CONFIG_VALUE', text);
+        this.client.repeated.warn(text, text);
+        continue;
       }
       const names = new Set(queues.map((queue) => queue.brokerName));
       for (const brokerName of names) targets.push({ topic, brokerName, queueId: ANY_QUEUE });

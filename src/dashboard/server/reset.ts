@@ -70,6 +70,8 @@ async function moveAll(
     masters.includes(own.address) &&
     own.internals.topics.has(wish.topic) &&
     (masters.length === 1 || knowsGroup);
+  // The dry run does not refuse a time before the move of a static topic's queue.
+  if (isHere && own.internals.mappings.find(wish.topic)) await planReset(requests, own.address, wish);
   const others = masters.filter((address) => !isHere || address !== own.address);
   const plans = (await Promise.all(others.map((address) => planReset(requests, address, wish)))).filter(
     ({ length }) => length > 0,

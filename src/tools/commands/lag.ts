@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { durationText, sumBy } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
-import { promptReport } from '../../survey/index.ts';
+import { movedTopics, PROMPT_MS, promptReport } from '../../survey/index.ts';
 import { quietLogger } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
 import { type Column, safeText } from '../output/index.ts';
@@ -57,6 +57,16 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   const chosen = all.filter((row) =>
     topic === undefined ? row.lag + row.retrying > 0 || !isRetryTopic(row.topic) : row.topic === topic,
   );
+  const moved = brokers.map(async ({ brokerName, address }) => {
+    const behind = chosen.filter((row) => row.broker === brokerName && row.lag > 0).map((row) => row.topic);
+    if (behind.length === 0) return [];
+    const topics = await movedTopics(cluster.within(PROMPT_MS), address).catch(() => undefined);
+    return behind.filter((name) => topics?.has(name));
+  });
+  for (const name of new Set((await Promise.all(moved)).flat())) {
+    const text = `a queue of the static topic ${name} has moved, so its lag may be too high: messages on the former broker can count although the group has passed them; "gantry lag GROUP" shows each broker`;
+    quietLogger.warn(safeText(text));
+  }
   const rows = byQueue ? chosen : grouped(chosen, (row) => `${row.group} ${row.topic}`).map(total);
   printRows(
     cluster,
@@ -72,7 +82,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
 /** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
 async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
   const address = cluster.onlyAddress;
-  const { PROMPT_MS, servingBrokers, withoutMaster } = await import('../../survey/index.ts');
+  const { servingBrokers, withoutMaster } = await import('../../survey/index.ts');
   if (address !== undefined)
     return [{ brokerName: (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address, address }];
   const routes = await cluster.routes(PROMPT_MS);

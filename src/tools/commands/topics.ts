@@ -82,6 +82,7 @@ export function addTopics(program: Command): void {
     .action(onCluster(set));
   clusterCommand(topics, 'static <topic>', 'Create a static topic, add queues to it, or move its queues.', {
     notes: `The queues are spread evenly, with the fewest moves. A queue refuses sends for the moment in which it moves.
+Before a move, let the topic's delayed messages fall due and its transactions end, or running groups miss them.
 If the command is interrupted, run it again. Do not run two of them for one topic at once.`,
     examples: [
       'gantry topics static ledger --queues 4 --on broker-a',
