@@ -4,13 +4,20 @@
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
 import type { AdminRequests } from '../client/index.ts';
 
-type Mappings = { topicQueueMappingDetailMap?: Record<string, { bname: string; hostedQueues?: object }> };
+type Mapping = { bname: string; hostedQueues?: object };
+type Answer = { topicQueueMappingDetailMap?: Record<string, Mapping>; mappingDetail?: Mapping };
 
 /** Maps each topic with a move to or from this broker to the ids of its physical queues there that still take sends. */
-export async function movedTopics(requests: AdminRequests, address: string): Promise<Map<string, number[]>> {
-  const all = await requests.json<Mappings>(address, 'GET_ALL_TOPIC_CONFIG');
+export async function movedTopics(
+  requests: AdminRequests,
+  address: string,
+  only?: string,
+): Promise<Map<string, number[]>> {
+  const name = only === undefined ? 'GET_ALL_TOPIC_CONFIG' : 'GET_TOPIC_CONFIG';
+  const answer = await requests.json<Answer>(address, name, { topic: only, lo: true });
+  const all = answer?.mappingDetail ? { [only!]: answer.mappingDetail } : answer?.topicQueueMappingDetailMap;
   const moved = new Map<string, number[]>();
-  for (const [topic, { bname, hostedQueues = {} }] of Object.entries(all?.topicQueueMappingDetailMap ?? {})) {
+  for (const [topic, { bname, hostedQueues = {} }] of Object.entries(all ?? {})) {
     const lists: Part[][] = hostedQueues instanceof Map ? [...hostedQueues.values()] : Object.values(hostedQueues);
     const newest = lists.flatMap((parts) => parts.slice(-1));
     const open = newest.filter((part) => part.bname === bname).map(({ queueId }) => queueId);

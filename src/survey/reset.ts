@@ -42,7 +42,7 @@ export async function planReset(requests: AdminRequests, address: string, wish: 
   }
   // A group continues in the newest part of a logic queue in which it has an offset, and a reset gives it one in each.
   const unread = moves.filter(({ to, maxOffset }) => wish.offset === undefined && to < maxOffset);
-  const open = unread.length > 0 ? (await movedTopics(requests, address)).get(topic) : undefined;
+  const open = unread.length > 0 ? (await movedTopics(requests, address, topic)).get(topic) : undefined;
   if (open === undefined || unread.every(({ queueId }) => open.includes(queueId))) return moves;
   throw new GantryError(
     'RESPONSE',

@@ -88,7 +88,7 @@ async function plan(cluster: Cluster, wish: ResetWish): Promise<Move[][]> {
   if (plans.flat().length === 0) throw new CommandFailure(`${group} reads no such queue of ${topic}`);
   if (wish.offset !== undefined && plans.flat().length > 1)
     throw new CommandFailure('--offset moves one queue: name it with --queue and --broker');
-  const moved = await Promise.all([...addresses].map((address) => movedTopics(cluster, address)));
+  const moved = await Promise.all([...addresses].map((address) => movedTopics(cluster, address, topic)));
   if (moved.some((topics) => topics.has(topic))) {
     const text = `a queue of the static topic ${topic} has moved: queue ids, offsets and counts here are each broker's own, not those that clients see. A group with an offset on the new broker, which a reset there gives it, gets nothing more from the former one; read those messages with a new group`;
     quietLogger.warn(safeText(text));
