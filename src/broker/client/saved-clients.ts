@@ -4,6 +4,7 @@
 // RocketMQ saves neither.
 
 import { type Clock, errorText, type JsonObject, type Logger, type Timer } from '../../common/index.ts';
+import { groupAt } from '../../tables/index.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { EntryTable } from '../entry-table.ts';
 import { readInteger, readObject, readText } from '../json-fields.ts';
@@ -51,6 +52,11 @@ export class SavedClients {
     this.differences = new EntryTable(configDeps, 'gantrySubscriptions.json');
     deps.locks.onOwnerChange((group) => this.#saveLocksSoon(group));
     deps.consumers.differences.onChange((topic, group) => this.#saveDifference(topic, group));
+    // A slave misses some members' departures, and must not begin to skip messages before its master does.
+    this.differences.whenChanged((key) => {
+      const own = deps.consumers.differences.of(key.slice(groupAt(key) + 1), key.slice(0, groupAt(key)));
+      if (own !== undefined && this.#timer === undefined) own.sinceMs = deps.peerClock.monotonic();
+    });
     const noteFilters = (topic: string, group: string, left?: Variant) =>
       this.#timer && deps.noteFilters(group, topic, { left });
     deps.consumers.differences.onChange(noteFilters);
@@ -68,6 +74,7 @@ export class SavedClients {
         locks.restore({ group, queue, clientId, ageMs: ageOf(lock, 'renewedMs') }, RENEWALS_MS);
       }
     });
+    consumers.differences.renew();
     this.#restore(this.differences, (entry) => {
       const variants = objects(entry, 'members').map((member) => {
         const subscription = readObject(member, 'subscription');
@@ -85,6 +92,7 @@ export class SavedClients {
     if (this.#timer !== undefined) this.#saveAllLocks();
     this.#timer?.cancel();
     this.#timer = undefined;
+    this.#deps.consumers.differences.renew();
   }
 
   /** An invalid entry must not keep the broker from becoming master, so it is logged and removed. */

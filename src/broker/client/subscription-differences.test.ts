@@ -268,6 +268,25 @@ test('after a restart, messages wait for a member that is not back yet, but not 
   assert.deepEqual([...w.context.savedClients.differences.keys()], []);
 });
 
+test('a former master does not apply its expired grace period to a difference that has begun again', async () => {
+  const w = await open();
+  const { savedClients } = w.context;
+  const one = await Member.join(w, 'a');
+  await Member.join(w, 'b');
+  await send(w, 'b0 a1');
+  const steps = [
+    () => savedClients.stop(),
+    () => savedClients.differences.adoptEntry('T@G', undefined),
+    () => savedClients.start(),
+  ];
+  for (const step of steps) {
+    await w.pass(GRACE_MS + 2000, 10_000);
+    assert.deepEqual(await one.read(0), ['a1', 2]);
+    step();
+    assert.deepEqual(await one.read(0), ['', 0]);
+  }
+});
+
 test('a reset answers a pull that waits', async () => {
   const w = await open();
   const member = await Member.join(w, '*');

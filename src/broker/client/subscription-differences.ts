@@ -96,6 +96,12 @@ export class SubscriptionDifferences {
     }
   }
 
+  /** Begins all grace periods anew at a change of role, since another master may see a difference end and begin. */
+  renew(): void {
+    for (const topics of this.#groups.values())
+      for (const { group, topic } of topics.values()) this.restore(group, topic, 0, [], 0);
+  }
+
   /** Adds a difference that an earlier master has saved. It began `ageMs` ago, and its members have `keptMs` to return. */
   restore(group: string, topic: string, ageMs: number, variants: readonly Variant[], keptMs: number): void {
     const difference = this.of(group, topic) ?? this.#add(group, topic);
