@@ -3,6 +3,8 @@
 
 import assert from 'node:assert/strict';
 import { type ReceivedMessage, SimpleConsumer } from '../../../../src/client/index.ts';
+import type { GantryError } from '../../../../src/common/index.ts';
+import { ResponseCode } from '../../../../src/remoting/index.ts';
 import { attempt } from '../operator.ts';
 import { HOUR_MS, MAX_SKEW_MS } from '../set-up.ts';
 import {
@@ -154,7 +156,13 @@ export class OrderedPops implements Feature {
     assert.equal(name, state.open[0]?.name, `${name} is popped in order, where ${state.open[0]?.name} is next`);
     state.heldUntil = time.now + 10 * HOUR_MS - MARGIN_MS;
     if (random.int(2) === 0) return;
-    await operator.insist('an acknowledgement', () => this.#consumer!.ack(message));
+    await operator.insist('an acknowledgement', () =>
+      this.#consumer!.ack(message).catch((error: GantryError) => {
+        // Any broker refuses it if the message has expired since the pop.
+        const isGone = error.responseCode === ResponseCode.NO_MESSAGE;
+        if (!isGone || !mayHaveExpired(this.#world, state.open[0]!.sentAt)) throw error;
+      }),
+    );
     state.open.shift();
     state.heldUntil = 0;
   }
