@@ -19,7 +19,12 @@ function start(saved: Map<string, JsonObject>, copyId: string | undefined, inFil
     beforeChange: (given: typeof listener) => (listener = given),
     change: (body: Uint8Array) => set(Buffer.from(body).toString().trim().split('=')[1]!),
   };
-  const table = { keys: () => saved.keys(), entry: saved.get.bind(saved), adoptEntry: saved.set.bind(saved) };
+  const table = {
+    keys: () => saved.keys(),
+    entry: saved.get.bind(saved),
+    persistIfChanged() {},
+    adoptEntry: saved.set.bind(saved),
+  };
   const around = { clock: new FakeClock(), logger: silentLogger, isMaster: () => true, hasReplicas: () => true };
   new SettingKind({ ...around, settings, table, copyId: () => copyId } as unknown as SettingDependencies).restore();
   for (const change of changes) set(change);
