@@ -40,7 +40,7 @@ export function* sendsRefused(broker: BrokerSnapshot): Iterable<Finding> {
       id: 'sends-refused',
       severity: 'warning',
       figures: { reason: causes, refused },
-      text: `${countOf(refused, 'send')} failed in the last minute. Causes since the start: ${causes}.`,
+      text: `${countOf(refused, 'write')} to the log failed in the last minute. Causes since the start: ${causes}.`,
       advice:
         'A send that timed out is stored, but not acknowledged. Look for a stall in the log, and watch "gantry top" to see which watermark falls behind under load.',
     };

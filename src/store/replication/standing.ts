@@ -132,7 +132,7 @@ export class Standing {
       id: 'election-waits',
       severity: 'warning',
       text: `This replica waits for ${whom}. ${why}, so they may have acknowledged messages that it lacks.`,
-      advice: `Start them.${end} If they are lost for good, set ${setting} until there is a master.`,
+      advice: `Start those that are down.${end} If their stores are lost for good, set ${setting} until there is a master.`,
     });
   }
 
