@@ -17,6 +17,8 @@ export interface Parcel {
   dueAt: number;
   /** Whether its send, and its recall, were answered with success. */
   isStored?: boolean;
+  /** Whether a master without slaves has lost its disk since the send. That excuses nothing once `isStored` is set. */
+  mayHaveVanished?: boolean;
   /** Whether the producer does not know the outcome of its transaction yet. */
   isUndecided?: boolean;
   /** Whether a sorter has got it. */
@@ -66,6 +68,8 @@ export function checkFate(
   if (fate === undefined) return assert.ok(!parcel.isStored || mayHaveExpired, `the trace does not find ${name}`);
   // Some of the copies of an old parcel may be gone, such as its recall.
   if (mayHaveExpired && fate.state !== 'visible') return;
+  // A sorter has stored the dead letter on the next master, which never had the parcel.
+  if (parcel.mayHaveVanished && !parcel.isStored && fate.state === 'expired') return;
   expect('of the message', statesOf(parcel, now), fate);
   if (fate.state === 'scheduled') assert.equal(fate.atMs, parcel.dueAt, `${name} is due at another time`);
   if (fate.state !== 'visible') return assert.deepEqual(fate.groups, [], `groups have ${name}, which is not visible`);

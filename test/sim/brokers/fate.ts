@@ -104,6 +104,15 @@ export class Fates implements Feature {
     if (filters.length < 2 && random.int(4) > 0) await this.#join(pick(random, FILTERS));
   }
 
+  doubtUnacknowledged(): void {
+    for (const parcel of this.state.parcels.values()) parcel.mayHaveVanished = true;
+  }
+
+  async rewind(toMs: number): Promise<void> {
+    const { operator } = this.#world;
+    await operator.insist('a reset', () => operator.admin.resetOffset('sorters', TOPIC, toMs, false));
+  }
+
   /** The deployment ends with one member that wants everything. Each parcel must then come to an end. */
   async missing(): Promise<string[]> {
     const { filters, parcels } = this.state;

@@ -66,16 +66,25 @@ export class Faults {
     machine.end(this.#cluster.setUp.syncs && this.#random.int(2) === 0 ? 'power cut' : 'kill');
   }
 
-  /** One disk is emptied or put back from a copy, while other machines may be off. They start again in any order. */
-  async loseDisk(): Promise<void> {
+  /**
+   * One disk is emptied or put back from a copy, while other machines may be off. They start again in any order.
+   * `onLoneMaster` is called before that, if the disk was that of a master without a slave in its sync state set.
+   * A `last` victim outlives all other members.
+   */
+  async loseDisk(onLoneMaster?: () => void, last?: Machine): Promise<void> {
     const [time, random, { members, setUp }] = [this.#around.time, this.#random, this.#cluster];
-    const victim = pick(random, members);
+    const victim = last ?? pick(random, members);
     const backup = random.int(2) === 0 ? undefined : backupOf(victim.disk, STORE);
     const isPair = setUp.mode === 'pair';
     if (!isPair && random.int(2) === 0) pick(random, members).process.pause(3500);
     await time.sleep(300 + random.int(3000));
-    const struck = members.filter((machine) => machine === victim || (!isPair && random.int(2) === 0));
+    const struck = last
+      ? [...members.filter((machine) => machine !== last), last]
+      : members.filter((machine) => machine === victim || (!isPair && random.int(2) === 0));
+    let wasAlone = false;
     for (const machine of struck) {
+      if (machine === last) await time.sleep(random.int(3000));
+      if (machine === victim) wasAlone = this.#isLoneMaster(victim);
       this.crash(machine);
       await time.sleep(random.int(2) * random.int(700));
     }
@@ -87,8 +96,16 @@ export class Faults {
     else restore(victim.disk, backup!, how, STORE);
     while (struck.length > 0) {
       await time.sleep(200 + random.int(3000));
+      if (wasAlone) onLoneMaster?.();
+      wasAlone = false;
       struck.splice(random.int(struck.length), 1)[0]!.start();
     }
+  }
+
+  #isLoneMaster(machine: Machine): boolean {
+    const store = this.#cluster.storeOf(machine);
+    if (store?.config.enableControllerMode !== true) return false;
+    return store.config.brokerRole !== 'SLAVE' && store.replication.shortage !== undefined;
   }
 
   /** Removes objects that can be repaired, which are pieces that every disk still has and sections of the log's index. */

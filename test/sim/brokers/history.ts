@@ -17,7 +17,17 @@ import { pick } from './model/feature.ts';
 import { Model } from './model/model.ts';
 import { SimulatedNetwork } from './network.ts';
 import { attempt, Operator } from './operator.ts';
-import { BUCKET_LAG_MS, drawSetUp, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
+import {
+  BUCKET_LAG_MS,
+  drawSetUp,
+  drawVariants,
+  HOUR_MS,
+  MAX_SKEW_MS,
+  MODES,
+  type Mode,
+  SETTLE_MS,
+  STORE,
+} from './set-up.ts';
 import { Timeline } from './timeline.ts';
 
 const CHAPTERS = 3;
@@ -111,7 +121,7 @@ class History {
       ['days pass, and masters crash while files expire', () => this.#passDays(() => this.#crashMaster(300)), false],
       ['faults strike while a new disk is filled', () => this.#replaceUnderFaults()],
       ['days pass while a member is away', () => this.#passDaysWithout(), false],
-      ['a disk is lost', () => this.#faults.loseDisk()],
+      ['a disk is lost', () => this.#loseDisk()],
       ['all disks are replaced, one by one', () => this.#replaceDisks()],
       ['another member leads', () => this.#letAnotherLead()],
       ['a drain begins and is undone', () => this.#drain()],
@@ -121,6 +131,11 @@ class History {
       chapters.push(['days pass while the bucket fails', () => this.#passDays(() => this.#faults.failBucket()), false]);
       chapters.push(['the bucket loses objects', () => this.#faults.loseObjects()]);
     }
+    if (mode === 'controller')
+      chapters.push([
+        'the master loses its slaves and its disk',
+        async () => this.#loseDisk(await this.#operator.master()),
+      ]);
     if (mode === 'controller' && controllers === 1)
       chapters.push(['the controller loses its disk', () => this.#faults.loseController()]);
     return chapters;
@@ -223,6 +238,23 @@ class History {
     await this.#operator.master();
     for (const broker of cluster.brokers) broker.start();
     await this.#faults.strike(this.#random.int(3));
+  }
+
+  /**
+   * A master without slaves shows messages that no other disk has. The guarantees state that consumers can skip new
+   * messages if it then loses its disk, and that a reset is the remedy. After it, nothing acknowledged may be missing.
+   */
+  async #loseDisk(last?: Machine): Promise<void> {
+    const [model, beganAt] = [this.#model, this.#time.now];
+    let wasAlone = false;
+    await this.#faults.loseDisk(() => {
+      wasAlone = true;
+      model.doubtUnacknowledged();
+    }, last);
+    if (!wasAlone) return;
+    await this.#recover();
+    model.count('operator steps: reset groups after the loss of a lone master');
+    await model.rewind(beganAt - MAX_SKEW_MS);
   }
 
   /** The operator goes on to the next disk as soon as `doctor` says that the group is healthy. */

@@ -334,6 +334,7 @@ test('a repeated request is written to the journal again, since its first attemp
   await pair.send(master, TOPIC, 2);
   await pair.group.pull(master, 0);
   master.internals.offsets.commit('test', GROUP, TOPIC, 0, 2);
+  master.internals.offsets.commit('test', GROUP, 'B', 0, 0);
   const queues = { readQueueNums: 2, writeQueueNums: 2, perm: 6, topicFilterType: 'SINGLE_TAG' };
   const [user, subject] = [{ username: 'shop' }, 'User:shop'];
   const acl = { subject, policies: [{ entries: [{ resource: 'Topic:A', actions: ['Pub'], decision: 'Allow' }] }] };

@@ -105,6 +105,12 @@ export class Deliveries implements Feature {
     }
   }
 
+  async rewind(toMs: number): Promise<void> {
+    const { operator } = this.#world;
+    for (const topic of [...PLAIN_TOPICS, TOPIC])
+      await operator.insist('a reset', () => operator.admin.resetOffset(GROUP, topic, toMs, false));
+  }
+
   settled(): void {
     const { elapsed, now } = this.#world.time;
     for (const one of this.state.waiting.values())
@@ -125,7 +131,7 @@ export class Deliveries implements Feature {
     this.state.received.add(name);
     if (topic !== TOPIC) {
       // The master of a pair shows a message before its slave has it.
-      if (setUp.mode !== 'pair') this.#queues.noteSeen(topic, queue.queueId, queueOffset, name);
+      if (setUp.mode !== 'pair') this.#queues.noteSeen(topic, queue.queueId, queueOffset, name, false);
       return;
     }
     const waiting = this.state.waiting.get(name);

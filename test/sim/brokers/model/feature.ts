@@ -47,6 +47,10 @@ export interface Feature {
   audit(): Promise<void>;
   /** Is called at the end of a calm phase. What was done `SETTLE_MS` earlier can't be taken back any more. */
   settled?(): void;
+  /** Is called when a master without slaves has lost its disk, and with it messages whose sends have failed. */
+  doubtUnacknowledged?(): void;
+  /** Resets the groups whose running clients keep their own offsets to this time. */
+  rewind?(toMs: number): Promise<void>;
   /** Is called repeatedly at the end, when all waiting messages are due. Returns what has not arrived yet. */
   missing?(): Promise<string[]>;
 }

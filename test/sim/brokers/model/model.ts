@@ -116,6 +116,14 @@ export class Model implements World {
     return this.#queues.auditSlave(address);
   }
 
+  doubtUnacknowledged(): void {
+    for (const feature of this.#features) feature.doubtUnacknowledged?.();
+  }
+
+  async rewind(toMs: number): Promise<void> {
+    for (const feature of this.#features) await feature.rewind?.(toMs);
+  }
+
   settled(): void {
     for (const feature of this.#features) feature.settled?.();
   }

@@ -48,7 +48,7 @@ const DRAWS = KINDS.flatMap((kind) => Array<Kind>(kind.weight).fill(kind));
 interface TopicState {
   exists: boolean;
   /** For each queue, the messages that were acknowledged or read, by offset. */
-  queues: Array<Map<number, { name: string; sentAt: number }>>;
+  queues: Array<Map<number, { name: string; sentAt: number; isReplicated: boolean }>>;
   /** The messages whose sends have failed. They may turn up once, even after a deletion, as a request can be late. */
   unsure: Map<string, number>;
 }
@@ -92,15 +92,34 @@ export class Queues implements Feature {
     await Promise.all(Array.from({ length: Math.ceil(bytes / 3000) }, () => this.#send(KINDS[0]!, 3000)));
   }
 
-  /** Notes that a consumer has got this message. In a group with elections it must then stay, as if acknowledged. */
-  noteSeen(topic: string, queueId: number, offset: number, name: string): void {
+  /**
+   * Notes the place of a message, at which it must then stay. It is known to be replicated if it was acknowledged, or
+   * read from a healthy group.
+   */
+  noteSeen(topic: string, queueId: number, offset: number, name: string, isReplicated = true): void {
     const { queues, unsure } = this.state.get(topic)!;
-    const known = queues[queueId]!.get(offset)?.name;
-    assert.ok(known === undefined || known === name, `${topic}:${queueId}@${offset} is ${name}, but was ${known}`);
-    if (known !== undefined) return;
+    const known = queues[queueId]!.get(offset);
+    if (known !== undefined) {
+      assert.ok(known.name === name, `${topic}:${queueId}@${offset} is ${name}, but was ${known.name}`);
+      known.isReplicated ||= isReplicated;
+      return;
+    }
     assert.ok(unsure.has(name), `${topic}:${queueId}@${offset} is ${name}, which was deleted or lies elsewhere`);
-    queues[queueId]!.set(offset, { name, sentAt: unsure.get(name)! });
+    queues[queueId]!.set(offset, { name, sentAt: unsure.get(name)!, isReplicated });
     unsure.delete(name);
+  }
+
+  /** Lets the messages vanish that a consumer has read since the last audit, although their sends have failed. */
+  doubtUnacknowledged(): void {
+    for (const { queues, unsure } of this.state.values()) {
+      for (const queue of queues) {
+        for (const [offset, { name, sentAt, isReplicated }] of queue) {
+          if (isReplicated) continue;
+          queue.delete(offset);
+          unsure.set(name, sentAt);
+        }
+      }
+    }
   }
 
   /** Returns the names of the messages that a topic must still have. */
