@@ -3,9 +3,9 @@
 
 import { attempt } from '../../common/index.ts';
 import { isRetryTopic, lightQueueOf } from '../../protocol/index.ts';
-import { type Request, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
+import { answerLater, type HeaderHandlerRegistry, type HeaderRequest } from '../requests/handler-registry.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
 import { RememberedEnds } from './remembered-ends.ts';
@@ -15,7 +15,7 @@ type Context = Pick<
   'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'offsets' | 'store' | 'topics'
 >;
 
-export function registerConsumerManage(registry: HandlerRegistry, context: Context): void {
+export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
   const rememberedEnds = new RememberedEnds(context.clock);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
   registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, request));
@@ -51,7 +51,7 @@ function minOffset({ store, topics }: Context, topic: string, queueId: number): 
   return isUnused ? -1 : store.minOffsetInQueue(topic, queueId);
 }
 
-function getConsumerList(context: Context, request: Request): void {
+function getConsumerList(context: Context, request: HeaderRequest): void {
   const group = request.header.required('consumerGroup');
   const consumerIdList = context.consumers.find(group)?.clientIds() ?? [];
   // As in RocketMQ, an unknown group gets an error. A client would take an empty list to mean that nobody consumes.
@@ -62,7 +62,7 @@ function getConsumerList(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, {}, toJsonBytes({ consumerIdList }));
 }
 
-function updateConsumerOffset(context: Context, request: Request): void {
+function updateConsumerOffset(context: Context, request: HeaderRequest): void {
   const { header } = request;
   const topic = header.required('topic');
   // As in RocketMQ, a missing group name counts as an unknown group.
@@ -94,7 +94,7 @@ function updateConsumerOffset(context: Context, request: Request): void {
   request.respond(ResponseCode.SUCCESS, null, {});
 }
 
-function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, request: Request): void {
+function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, request: HeaderRequest): void {
   const { beginnings, clock, config, consumers, offsets, store } = context;
   const { channel, header } = request;
   const topic = header.required('topic');
@@ -136,7 +136,7 @@ function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, r
   });
 }
 
-function searchOffset(context: Context, request: Request): void {
+function searchOffset(context: Context, request: HeaderRequest): void {
   const { header } = request;
   const parent = header.required('topic');
   const lite = header.get('liteTopic') ?? '';

@@ -4,6 +4,13 @@
 import { errorText, GantryError, reportBroken, toJsonBytes } from '../../common/index.ts';
 import { type Request, type RequestHandler, type Responder, ResponseCode } from '../../remoting/index.ts';
 
+/** A handler that reads no body, and answers with `respond`, needs only this part of a request. */
+export type HeaderRequest = Pick<Request, 'channel' | 'defer' | 'header' | 'logger' | 'respond'>;
+
+export interface HeaderHandlerRegistry {
+  register(code: number, handler: (request: HeaderRequest) => void): void;
+}
+
 export interface HandlerRegistry {
   /** Sets the handler of a request code. */
   register(code: number, handler: RequestHandler): void;
@@ -16,7 +23,7 @@ export const NO_REMARK_SET = 'not set any response code';
  * Answers a request asynchronously. `work` must not read the request after its first await. If it throws, the client
  * gets an error answer.
  */
-export function answerLater(request: Request, work: (responder: Responder) => Promise<void>): void {
+export function answerLater(request: HeaderRequest, work: (responder: Responder) => Promise<void>): void {
   const { logger } = request;
   const responder = request.defer();
   work(responder).catch((error: unknown) => {

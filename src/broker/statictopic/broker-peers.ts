@@ -13,6 +13,7 @@ import {
   type TopicRoute,
 } from '../../remoting/index.ts';
 import { askNameServers, type NameServers, topicRoute } from '../name-servers.ts';
+import { refuse } from '../requests/handler-registry.ts';
 
 export interface BrokerPeersDependencies extends NameServers {
   readonly clock: Clock;
@@ -59,10 +60,7 @@ export class BrokerPeers {
    */
   async route(topic: string, timeoutMs: number): Promise<TopicRoute> {
     const route = await topicRoute(this.#deps, topic, timeoutMs);
-    if (route !== undefined) return route;
-    throw new GantryError('RESPONSE', `no name server has a route of ${topic}`, {
-      responseCode: ResponseCode.SYSTEM_ERROR,
-    });
+    return route ?? refuse(ResponseCode.SYSTEM_ERROR, `no name server has a route of ${topic}`);
   }
 
   async #ask(brokerName: string, timeoutMs: number): Promise<string> {
@@ -73,10 +71,7 @@ export class BrokerPeers {
     }
     await this.#asking.current;
     const address = this.#addresses.get(brokerName);
-    if (address === undefined) {
-      throw new GantryError('RESPONSE', `cannot find addr for broker ${brokerName}`, { responseCode: 1 });
-    }
-    return address;
+    return address ?? refuse(ResponseCode.SYSTEM_ERROR, `cannot find addr for broker ${brokerName}`);
   }
 
   async #learn(timeoutMs: number): Promise<void> {

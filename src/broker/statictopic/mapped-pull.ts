@@ -87,43 +87,24 @@ export class MappedPull {
     let { nextBeginOffset, minOffset, maxOffset } = place;
     const { queueOffset } = this;
     if (code !== ResponseCode.SUCCESS) {
-      let isSentOn = false;
-      const earliest = findItem(items, 0)!;
-      const moveOn = (): void => {
+      if (queueOffset < minOffset) {
+        const isEarliest = findItem(items, 0)!.gen === item.gen;
+        code = isEarliest ? ResponseCode.PULL_OFFSET_MOVED : ResponseCode.PULL_RETRY_IMMEDIATELY;
+        nextBeginOffset = minOffset;
+      } else if (leader!.gen === item.gen) {
+        // Unlike Gantry, RocketMQ also tries to move on from the newest part, so a client beyond its end waits there
+        // instead of being sent back.
+        if (queueOffset > maxOffset && code === ResponseCode.PULL_OFFSET_MOVED) nextBeginOffset = maxOffset;
+      } else if (queueOffset >= maxOffset) {
         const next = findNext(items, item);
         // If there is no next part yet, its start isn't decided.
         code = next === undefined ? ResponseCode.PULL_NOT_FOUND : ResponseCode.PULL_RETRY_IMMEDIATELY;
-        if (next === undefined) return;
-        isSentOn = true;
-        item = next;
-        nextBeginOffset = next.startOffset;
-        minOffset = next.startOffset;
-        maxOffset = next.startOffset;
-      };
-      const isLeader = leader!.gen === item.gen;
-      if (isLeader) {
-        if (queueOffset > maxOffset) {
-          if (code === ResponseCode.PULL_OFFSET_MOVED) nextBeginOffset = maxOffset;
-        } else if (queueOffset < minOffset) {
-          nextBeginOffset = minOffset;
-          code = ResponseCode.PULL_RETRY_IMMEDIATELY;
+        if (next !== undefined) {
+          item = next;
+          nextBeginOffset = next.startOffset;
+          minOffset = next.startOffset;
+          maxOffset = next.startOffset;
         }
-      }
-      if (earliest.gen === item.gen) {
-        if (queueOffset < minOffset) {
-          code = ResponseCode.PULL_OFFSET_MOVED;
-          nextBeginOffset = minOffset;
-        } else if (queueOffset >= maxOffset && !isLeader) {
-          // Unlike Gantry, RocketMQ also tries to move on from the newest part, so a client beyond its end waits there
-          // instead of being sent back.
-          moveOn();
-        }
-      }
-      if (!isSentOn && !isLeader && earliest.gen !== item.gen) {
-        if (queueOffset < minOffset) {
-          nextBeginOffset = minOffset;
-          code = ResponseCode.PULL_RETRY_IMMEDIATELY;
-        } else if (queueOffset >= maxOffset) moveOn();
       }
     }
     if (hasEnd(item)) nextBeginOffset = Math.min(nextBeginOffset, roomOf(items, item));

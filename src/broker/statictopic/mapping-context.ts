@@ -2,8 +2,8 @@
 // topic-queue-mapping.ts.) RocketMQ has this in TopicQueueMappingContext and
 // TopicQueueMappingManager#buildTopicQueueMappingContext.
 
-import { GantryError } from '../../common/index.ts';
 import { type HeaderView, ResponseCode } from '../../remoting/index.ts';
+import { refuse } from '../requests/handler-registry.ts';
 import {
   findItem,
   isLeader,
@@ -63,9 +63,7 @@ export function notLeaderText({ detail, globalId }: LogicQueue): string {
 export function itemAt(queue: LogicQueue, logicOffset: number): LogicQueueMappingItem {
   const item = findItem(queue.items, logicOffset);
   if (item !== undefined) return item;
-  throw new GantryError('RESPONSE', `${queue.detail.topic}-${queue.globalId} is being mapped: it has no offsets yet`, {
-    responseCode: ResponseCode.SYSTEM_ERROR,
-  });
+  refuse(ResponseCode.SYSTEM_ERROR, `${queue.detail.topic}-${queue.globalId} is being mapped: it has no offsets yet`);
 }
 
 /** Translates a physical queue and offset to those that clients use. They differ only in static topics. */

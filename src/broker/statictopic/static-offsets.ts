@@ -7,13 +7,18 @@ import {
   type RemotingResponse,
   type Request,
   RequestCode,
-  type RequestHandler,
   ResponseCode,
 } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
+import {
+  answerLater,
+  type HandlerRegistry,
+  type HeaderHandlerRegistry,
+  type HeaderRequest,
+  refuse,
+} from '../requests/handler-registry.ts';
 import { unexpected } from './broker-peers.ts';
-import { type AnswerChange, MappedRequest } from './mapped-request.ts';
+import { type AnswerChange, mappedRequest } from './mapped-request.ts';
 import { itemAt, type LogicQueue, logicQueueOf, notLeaderText, staticTopicOf } from './mapping-context.ts';
 import {
   hasEnd,
@@ -35,7 +40,7 @@ const CODES: readonly number[] = [
 ];
 
 /** Returns a registry that translates such requests, so that the registered handlers see only physical queues. */
-export function withStaticOffsets(registry: HandlerRegistry, context: Context): HandlerRegistry {
+export function withStaticOffsets(registry: HandlerRegistry, context: Context): HeaderHandlerRegistry {
   const offsets = new StaticOffsets(context);
   return {
     register(code, handler) {
@@ -51,7 +56,7 @@ class StaticOffsets {
     this.#context = context;
   }
 
-  handle(request: Request, handler: RequestHandler): void {
+  handle(request: Request, handler: (request: HeaderRequest) => void): void {
     const { header } = request;
     const detail = staticTopicOf(this.#context.mappings, header);
     if (detail === undefined) {
@@ -60,8 +65,12 @@ class StaticOffsets {
     }
     const queue = logicQueueOf(detail, header.int('queueId'));
     if (queue.leader === undefined) refuse(ResponseCode.NOT_LEADER_FOR_QUEUE, notLeaderText(queue));
-    const pass = (item: LogicQueueMappingItem, change: AnswerChange, fields = {}): void =>
-      this.#pass(request, handler, queue, item, fields, change);
+    /** Passes the request to the ordinary handler, or forwards it to the broker that has the part. */
+    const pass = (item: LogicQueueMappingItem, change: AnswerChange, fields = {}): void => {
+      const physical = { ...fields, queueId: String(item.queueId), lo: 'false' };
+      if (item.bname === detail.bname) handler(mappedRequest(request, physical, change));
+      else this.#relay(request, item, physical, change);
+    };
     switch (request.code) {
       case RequestCode.QUERY_CONSUMER_OFFSET:
         if (queue.items.length > 1 || queue.leader.logicOffset !== 0) return this.#query(request, queue);
@@ -88,21 +97,8 @@ class StaticOffsets {
     }
   }
 
-  /** Passes a request to the ordinary handler, or forwards it to the broker that has the part. */
-  #pass(
-    request: Request,
-    handler: RequestHandler,
-    queue: LogicQueue,
-    item: LogicQueueMappingItem,
-    fields: Readonly<Record<string, string>>,
-    change: (ext: ExtFields) => ExtFields,
-  ): void {
-    const here = { ...fields, queueId: String(item.queueId), lo: 'false' };
-    if (item.bname === queue.detail.bname) {
-      handler(new MappedRequest(request, here, change));
-      return;
-    }
-    const forwarded = { ...request.header.toObject(), ...here, bname: item.bname };
+  #relay(request: Request, item: LogicQueueMappingItem, fields: ExtFields, change: AnswerChange): void {
+    const forwarded = { ...request.header.toObject(), ...fields, bname: item.bname };
     const { code } = request;
     answerLater(request, async (responder) => {
       const response = await this.#forward(item, code, forwarded);
@@ -125,7 +121,10 @@ class StaticOffsets {
         // The first offset of this part isn't decided yet, and is -1. Unlike Gantry, RocketMQ uses that -1 as if it
         // were an offset.
         if (item.logicOffset < 0) continue;
-        const offset = await this.#committed(queue, item, group, fields);
+        const offset =
+          item.bname === queue.detail.bname
+            ? this.#context.offsets.query(group, queue.detail.topic, item.queueId)
+            : await this.#committedThere(item, fields);
         if (offset < 0) continue;
         responder.respond(ResponseCode.SUCCESS, null, { offset: logicOffsetOf(item, offset) });
         return;
@@ -134,20 +133,9 @@ class StaticOffsets {
     });
   }
 
-  async #committed(
-    { detail }: LogicQueue,
-    item: LogicQueueMappingItem,
-    group: string,
-    fields: Readonly<Record<string, string>>,
-  ): Promise<number> {
-    if (item.bname === detail.bname) return this.#context.offsets.query(group, detail.topic, item.queueId);
-    const response = await this.#forward(item, RequestCode.QUERY_CONSUMER_OFFSET, {
-      ...fields,
-      bname: item.bname,
-      queueId: item.queueId,
-      lo: false,
-      setZeroIfNotFound: false,
-    });
+  async #committedThere(item: LogicQueueMappingItem, fields: ExtFields): Promise<number> {
+    const there = { ...fields, bname: item.bname, queueId: item.queueId, lo: false, setZeroIfNotFound: false };
+    const response = await this.#forward(item, RequestCode.QUERY_CONSUMER_OFFSET, there);
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return -1;
     if (response.code !== ResponseCode.SUCCESS) throw unexpected(response);
     return Number(response.ext['offset'] ?? -1);
