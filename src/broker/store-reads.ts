@@ -54,10 +54,25 @@ export async function copyLater(store: MessageStore, result: GetResult, target: 
   await repeated((ready) => store.copyRecords(result, target, 0, ready));
 }
 
+/** Returns the selected records, without damaged ones. Rejects if they can't be read. */
+export async function recordsOf(store: MessageStore, result: GetResult): Promise<Uint8Array> {
+  const bytes = new Uint8Array(result.totalBytes);
+  await repeated((ready) => store.copyRecords(result, bytes, 0, ready));
+  return bytes.subarray(0, result.totalBytes);
+}
+
 /** Decodes the selected messages. Rejects if they can't be read. */
 export async function messagesOf(store: MessageStore, result: GetResult): Promise<StoredMessage[]> {
   if (result.status !== GetMessageStatus.FOUND) return [];
-  const bytes = new Uint8Array(result.totalBytes);
-  await copyLater(store, result, bytes);
-  return decodeMessages(bytes.subarray(0, result.totalBytes));
+  return decodeMessages(await recordsOf(store, result));
+}
+
+/** Looks up a message id in the index, whenever its records were stored. */
+export async function recordsWithId(
+  store: MessageStore,
+  topic: string,
+  id: string,
+  max: number,
+): Promise<Uint8Array[]> {
+  return (await store.queryMessage(topic, id, max, 0, Number.MAX_SAFE_INTEGER, 'U')).records;
 }

@@ -13,6 +13,7 @@ import {
 import type { BrokerContext } from '../broker-context.ts';
 import type { ClientChannelInfo } from '../client/consumer-group-info.ts';
 import { answerJson, answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
+import { recordsWithId } from '../store-reads.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'consumers' | 'groups' | 'peerClock' | 'producers' | 'store' | 'topics'>;
 
@@ -141,9 +142,7 @@ async function messageWithId(context: Context, topic: string, msgId: string): Pr
   const { store } = context;
   const offset = unlessFailing(() => decodeOffsetMessageId(msgId).offset);
   const record = offset === undefined ? undefined : await store.recordAt(offset);
-  if (record !== undefined) return record;
-  const found = await store.queryMessage(topic, msgId, 1, 0, Number.MAX_SAFE_INTEGER, 'U');
-  return found.records[0];
+  return record ?? (await recordsWithId(store, topic, msgId, 1))[0];
 }
 
 /** Asks a client to consume one message now. The message is sent as the body. */

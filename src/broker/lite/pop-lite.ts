@@ -15,7 +15,7 @@ import { Polling, sentAt } from '../longpolling/waiting-request.ts';
 import { byBrokerPermission, byTopicPermission, suspendedGroup, tooManyWait } from '../refusal-remarks.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { TakenRequest } from '../requests/taken-request.ts';
-import { copyLater, isYoungQueue, selectLater } from '../store-reads.ts';
+import { isYoungQueue, recordsOf, selectLater } from '../store-reads.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import type { HeldPop } from './lite-hold.ts';
 import { bindTopicOf, isLiteTopic } from './lite-metadata.ts';
@@ -92,7 +92,7 @@ export class PopLiteProcessor {
       return;
     }
     const popTime = clock.now();
-    const taken = await this.#take(wants, popTime, pop);
+    const taken = await this.#take(pop, popTime);
     if (!pop.isWanted) {
       pop.forget();
       return;
@@ -160,8 +160,8 @@ export class PopLiteProcessor {
   }
 
   /** Reads messages from the queues that have news for the client. RocketMQ calls this popByClientId. */
-  async #take(wants: Wants, popTime: number, pop: Pop): Promise<Taken[]> {
-    const { clientId, group, maxMessages } = wants;
+  async #take(pop: Pop, popTime: number): Promise<Taken[]> {
+    const { clientId, group, maxMessages } = pop.wants;
     const taken: Taken[] = [];
     if (maxMessages <= 0) return taken;
     const done = new Set<string>();
@@ -179,7 +179,7 @@ export class PopLiteProcessor {
       this.#busy.set(key, false);
       let got: Taken | undefined;
       try {
-        got = await this.#takeFrom(queue, wants, popTime, left, room, pop);
+        got = await this.#takeFrom(queue, pop, popTime, left, room);
       } catch (error) {
         if (reportBroken(this.#context.logger, error)) throw error;
         this.#context.logger.error(`lite pop of ${key}: ${errorText(error)}`);
@@ -216,12 +216,12 @@ export class PopLiteProcessor {
 
   async #takeFrom(
     queue: string,
-    { attemptId, group, invisibleTime, topic }: Wants,
+    pop: Pop,
     popTime: number,
     maxMessages: number,
     room: number,
-    pop: Pop,
   ): Promise<Taken | undefined> {
+    const { attemptId, group, invisibleTime, topic } = pop.wants;
     const { lite, offsets, stats, store, traffic } = this.#context;
     // The queue may have been deleted since the event.
     if (lite.endOf(queue) <= 0 || lite.order.isBlocked(attemptId, queue, group, invisibleTime)) return undefined;
@@ -232,9 +232,7 @@ export class PopLiteProcessor {
       result = await selectLater(store, queue, 0, result.nextBeginOffset, maxMessages, room);
     }
     if (result.status !== GetMessageStatus.FOUND) return undefined;
-    const bytes = new Uint8Array(result.totalBytes);
-    await copyLater(store, result, bytes);
-    const body = bytes.subarray(0, result.totalBytes);
+    const body = await recordsOf(store, result);
     const got = [...result.queueOffsets.subarray(0, result.count)];
     // The queue was deleted during the read, and perhaps created again.
     if (lite.endOf(queue) < result.nextBeginOffset) return undefined;

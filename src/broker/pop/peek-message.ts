@@ -6,7 +6,7 @@ import { type ExtFields, RequestCode, ResponseCode } from '../../remoting/index.
 import { GetMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HandlerRegistry } from '../requests/handler-registry.ts';
-import { copyLater, selectLater } from '../store-reads.ts';
+import { recordsOf, selectLater } from '../store-reads.ts';
 import { ownRetries } from '../subscription/shared-retry-topics.ts';
 import type { PopWants } from './pop.ts';
 import { PopChecks } from './pop-checks.ts';
@@ -84,9 +84,7 @@ async function look(context: Context, peek: Peek): Promise<{ body: Uint8Array; r
       result = await selectLater(store, topic, queueId, offset, wanted, room, filter);
     }
     if (result.count === 0) continue;
-    const bytes = new Uint8Array(result.totalBytes);
-    await copyLater(store, result, bytes);
-    bodies.push(bytes.subarray(0, result.totalBytes));
+    bodies.push(await recordsOf(store, result));
     room -= result.totalBytes;
     count += result.count;
   }

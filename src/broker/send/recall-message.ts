@@ -21,6 +21,7 @@ import { isStored, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { type InternalMessage, putInternal } from '../internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
+import { recordsWithId } from '../store-reads.ts';
 import { deleteKey, toTimerTopic } from '../timer/timer-put.ts';
 import { isWriteable } from '../topic/topic-config.ts';
 import type { Refusal } from './send-outcome.ts';
@@ -49,14 +50,13 @@ function recall(context: Context, request: Request): void {
   const refusal = refusalOf(context, topic);
   if (refusal !== undefined) return request.respond(refusal.code, refusal.remark, common);
   const handle = decodeRecallHandle(request.header.get('recallHandle') ?? '');
+  if (handle === undefined) return request.respond(ResponseCode.ILLEGAL_OPERATION, 'recall handle is invalid', common);
   // The time in the broker's own handles is the start of the slot plus 1 ms, hence the `- 1` below. Any later time
   // within the slot maps to the same slot.
   const { precisionMs } = context.timer;
-  const slotMs = handle === undefined ? 0 : Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
+  const slotMs = Math.floor((Number(handle.timestamp) - 1) / precisionMs) * precisionMs;
   const wrong = wrongHandle(context, topic, handle, slotMs);
-  if (wrong !== undefined || handle === undefined) {
-    return request.respond(ResponseCode.ILLEGAL_OPERATION, wrong ?? 'recall handle is invalid', common);
-  }
+  if (wrong !== undefined) return request.respond(ResponseCode.ILLEGAL_OPERATION, wrong, common);
   const bornHost = request.channel.remoteHost;
   answerLater(request, async (responder) => {
     const fate = await fateOf(context, handle, slotMs);
@@ -118,10 +118,9 @@ function refusalOf({ config, topics, clock, timer }: Context, topic: string): Re
 function wrongHandle(
   { config, clock }: Context,
   topic: string,
-  handle: RecallHandle | undefined,
+  handle: RecallHandle,
   slotMs: number,
 ): string | undefined {
-  if (handle === undefined) return 'recall handle is invalid';
   if (topic !== handle.topic) return 'recall failed, topic not match';
   if (config.brokerName !== handle.brokerName) return 'recall failed, broker service not available';
   const valid = /^\d{1,15}$/.test(handle.timestamp);
@@ -141,14 +140,7 @@ async function fateOf(
   // The send may have been answered before its message was indexed, so this waits for dispatch to catch up.
   await endsWithin(clock, MAX_INDEX_WAIT_MS, store.whenDispatched(store.watermarks.wrote));
   if (!(store.rows?.answersQueries ? await store.rows.caughtUp() : hasFiles)) return 'there';
-  const { records } = await store.queryMessage(
-    TIMER_TOPIC,
-    handle.messageId,
-    MAX_RECORDS,
-    0,
-    Number.MAX_SAFE_INTEGER,
-    'U',
-  );
+  const records = await recordsWithId(store, TIMER_TOPIC, handle.messageId, MAX_RECORDS);
   const sameId = records.flatMap((record) => decodeMessages(record)).filter((message) => isOf(message, handle, slotMs));
   const waiting = sameId.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === handle.topic);
   // A message with this id and time may wait for another topic. Unless appendTopicForTimerDeleteKey is on, the key of a

@@ -8,7 +8,7 @@ import { isStored, PutMessageStatus, putStatusName } from '../../store/index.ts'
 import type { BrokerContext } from '../broker-context.ts';
 import { putInternal } from '../internal-put.ts';
 import { answerLater, NO_REMARK_SET } from '../requests/handler-registry.ts';
-import { messageAt } from '../store-reads.ts';
+import { messageAt, recordsWithId } from '../store-reads.ts';
 import { refusalOf } from './end-outcome.ts';
 import { isListedLater } from './half-listing.ts';
 import { committed, type HalfOrigin, immunityOf, nameOf, originOf } from './half-message.ts';
@@ -93,14 +93,7 @@ export class SlowEnds {
     const { store } = this.#context;
     const topic = half.properties.get(PropertyName.REAL_TOPIC);
     if (topic === undefined) return false;
-    const { records } = await store.queryMessage(
-      topic,
-      half.messageId,
-      MAX_CANDIDATES,
-      0,
-      Number.MAX_SAFE_INTEGER,
-      'U',
-    );
+    const records = await recordsWithId(store, topic, half.messageId, MAX_CANDIDATES);
     const identity = identityOf(half);
     return records.some((record) => {
       const [message] = decodeMessages(record);
