@@ -6,9 +6,9 @@ import { isOrderHandle, parseReceiptHandle } from '../../message/index.ts';
 import { lightQueueOf } from '../../protocol/index.ts';
 import { type HeaderView, type Request, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { Acknowledged } from '../offset/order-info.ts';
 import { refuse } from '../requests/handler-registry.ts';
 import { bindTopicOf } from './lite-metadata.ts';
-import { Acked } from './lite-order.ts';
 
 type Context = Pick<BrokerContext, 'clock' | 'groups' | 'lite' | 'offsets' | 'traffic'>;
 
@@ -38,7 +38,7 @@ export function ackLite(context: Context, request: Request): void {
     return;
   }
   const next = lite.order.ack(queue, group, offset, handle.popTime, committed);
-  if (next === Acked.ILLEGAL) refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
+  if (next === Acknowledged.ILLEGAL) refuse(ResponseCode.MESSAGE_ILLEGAL, 'ack offset illegal.');
   if (next >= 0) {
     if (!offsets.hasReset(group, queue, 0)) offsets.commit(request.channel.remoteAddress, group, queue, 0, next);
     if (!lite.order.isBlocked(undefined, queue, group, handle.invisibleTimeMs)) lite.events.dispatch(group, queue);

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FakeClock } from '../../common/index.ts';
-import { Acked, LiteOrder } from './lite-order.ts';
+import { Acknowledged } from '../offset/order-info.ts';
+import { LiteOrder } from './lite-order.ts';
 
 function setup(): { clock: FakeClock; freed: string[]; order: LiteOrder } {
   const clock = new FakeClock();
@@ -35,8 +36,8 @@ test('what was not acknowledged in time comes back, counted, and the old handles
   assert.ok(!order.isBlocked(undefined, 'q', 'g', 5000));
   const second = clock.now();
   assert.deepEqual(order.popped(undefined, 'q', 'g', second, 5000, [0, 1, 2]), [1, 1, 0]);
-  assert.equal(order.ack('q', 'g', 0, first, 0), Acked.STALE);
-  assert.equal(order.ack('q', 'g', 9, second, 0), Acked.ILLEGAL);
+  assert.equal(order.ack('q', 'g', 0, first, 0), Acknowledged.STALE);
+  assert.equal(order.ack('q', 'g', 9, second, 0), Acknowledged.ILLEGAL);
   assert.equal(order.ack('q', 'g', 0, second, 0), 1);
 });
 
@@ -78,9 +79,13 @@ test('after a restart an acknowledgement counts for the first message that is no
   const { clock, order } = setup();
   const before = clock.now() - 500;
   // Unlike in RocketMQ, none of them moves the offset behind itself.
-  assert.equal(order.ack('q', 'g', 7, before, 5), Acked.ILLEGAL);
+  assert.equal(order.ack('q', 'g', 7, before, 5), Acknowledged.ILLEGAL);
   assert.equal(order.ack('q', 'g', 5, before, 5), 6);
-  assert.equal(order.ack('q', 'g', 6, clock.now(), 6), Acked.ILLEGAL, 'a pop of this run that nobody knows is forged');
+  assert.equal(
+    order.ack('q', 'g', 6, clock.now(), 6),
+    Acknowledged.ILLEGAL,
+    'a pop of this run that nobody knows is forged',
+  );
 });
 
 test('an invisible time that no timer takes is waited for, and what is out for a day is forgotten', () => {

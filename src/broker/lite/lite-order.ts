@@ -9,35 +9,17 @@
 // QueueLevelConsumerOrderInfoLockManager.
 
 import type { Clock, Timer } from '../../common/index.ts';
-
-/** `ack` returns one of these instead of an offset if the acknowledgement has no effect. */
-export const Acked = { ILLEGAL: -1, STALE: -2 } as const;
+import { Acknowledged, OrderInfo } from '../offset/order-info.ts';
 
 /** After this time, old state is removed. The messages became visible again long before. */
 const FORGOTTEN_MS = 24 * 3600 * 1000;
 /** No timer is set for longer than this, although clients may request longer times. */
 const MAX_TIMER_MS = 3600 * 1000;
 
-interface Popped {
-  readonly attemptId: string | undefined;
-  readonly popTime: number;
-  /** How long the messages stay invisible, in ms. */
-  invisibleTime: number;
-  /** The queue offsets, ascending. */
-  readonly offsets: readonly number[];
-  readonly acked: Set<number>;
-  /** The wall-clock time in ms at which a message becomes visible again, if it has its own time. */
-  visibleAt: Map<number, number> | undefined;
-  /**
-   * How often each message was popped before, by queue offset. A message without an entry is popped for the first time.
-   */
-  counts: ReadonlyMap<number, number>;
-  readonly at: number;
+class Popped extends OrderInfo {
   /** This timer fires when the queue is free again. */
   timer: Timer | undefined;
 }
-
-const NO_COUNTS: ReadonlyMap<number, number> = new Map();
 
 export class LiteOrder {
   readonly #clock: Clock;
@@ -66,11 +48,7 @@ export class LiteOrder {
    * blocked.
    */
   isBlocked(attemptId: string | undefined, queue: string, group: string, invisibleTime: number): boolean {
-    const popped = this.#table.get(keyOf(queue, group));
-    if (popped === undefined) return false;
-    if (popped.attemptId !== undefined && popped.attemptId === attemptId) return false;
-    if (popped.invisibleTime <= 0) popped.invisibleTime = invisibleTime;
-    return this.#freeAt(popped) > this.#clock.now();
+    return this.#table.get(keyOf(queue, group))?.blocks(attemptId, invisibleTime, this.#clock.now()) ?? false;
   }
 
   /** Records a pop. Returns for each message how often it was popped before. */
@@ -84,31 +62,12 @@ export class LiteOrder {
   ): number[] {
     const key = keyOf(queue, group);
     const before = this.#table.get(key);
-    let counts = NO_COUNTS;
-    if (before !== undefined) {
-      before.timer?.cancel();
-      if (before.attemptId !== undefined && before.attemptId === attemptId) counts = before.counts;
-      else {
-        const known = new Set(before.offsets);
-        counts = new Map(
-          offsets.filter((offset) => known.has(offset)).map((offset) => [offset, (before.counts.get(offset) ?? 0) + 1]),
-        );
-      }
-    }
-    const popped: Popped = {
-      attemptId,
-      popTime,
-      invisibleTime,
-      offsets,
-      acked: new Set(),
-      visibleAt: undefined,
-      counts,
-      at: this.#clock.now(),
-      timer: undefined,
-    };
+    const popped = new Popped(attemptId, popTime, invisibleTime, offsets, this.#clock.now());
+    before?.timer?.cancel();
+    if (before !== undefined) popped.follow(before);
     this.#table.set(key, popped);
     this.#setTimer(popped, queue, group);
-    return offsets.map((offset) => counts.get(offset) ?? 0);
+    return offsets.map((offset) => popped.consumed?.get(offset) ?? 0);
   }
 
   /**
@@ -119,22 +78,18 @@ export class LiteOrder {
    */
   ack(queue: string, group: string, offset: number, popTime: number, committed: number): number {
     const popped = this.#table.get(keyOf(queue, group));
-    if (popped === undefined) return offset === committed && popTime < this.#since ? offset + 1 : Acked.ILLEGAL;
-    if (popped.popTime !== popTime) return Acked.STALE;
-    if (!popped.offsets.includes(offset)) return Acked.ILLEGAL;
-    popped.acked.add(offset);
-    const next = popped.offsets.find((other) => !popped.acked.has(other));
-    if (next === undefined) this.remove(queue, group);
-    else this.#setTimer(popped, queue, group);
-    return next ?? popped.offsets.at(-1)! + 1;
+    if (popped === undefined) return offset === committed && popTime < this.#since ? offset + 1 : Acknowledged.ILLEGAL;
+    const next = popped.acknowledge(offset, popTime);
+    if (next > popped.offsets.at(-1)!) this.remove(queue, group);
+    else if (next >= 0) this.#setTimer(popped, queue, group);
+    return next;
   }
 
   /** Changes when one message becomes visible again. */
   changeVisible(queue: string, group: string, offset: number, popTime: number, visibleAt: number): void {
     const popped = this.#table.get(keyOf(queue, group));
     if (popped === undefined || popped.popTime !== popTime || !popped.offsets.includes(offset)) return;
-    popped.visibleAt ??= new Map();
-    popped.visibleAt.set(offset, visibleAt);
+    popped.nextVisible.set(offset, visibleAt);
     this.#timeChanged(popped, queue, group);
   }
 
@@ -142,8 +97,8 @@ export class LiteOrder {
   suspend(queue: string, group: string, popTime: number, visibleAt: number): void {
     const popped = this.#table.get(keyOf(queue, group));
     if (popped === undefined || popped.popTime !== popTime) return;
-    popped.counts = new Map([...popped.counts].map(([offset, count]) => [offset, Math.max(0, count - 1)]));
-    popped.visibleAt = undefined;
+    popped.consumed &&= new Map([...popped.consumed].map(([offset, count]) => [offset, Math.max(0, count - 1)]));
+    popped.nextVisible.clear();
     // `isBlocked` would mistake a value of 0 or less for a time that was never set.
     popped.invisibleTime = Math.max(1, visibleAt - popTime);
     this.#timeChanged(popped, queue, group);
@@ -166,7 +121,7 @@ export class LiteOrder {
   clean(): void {
     const oldest = this.#clock.now() - FORGOTTEN_MS;
     for (const [key, popped] of this.#table) {
-      if (popped.at >= oldest) continue;
+      if (popped.lastConsumeMs >= oldest) continue;
       popped.timer?.cancel();
       this.#table.delete(key);
     }
@@ -182,12 +137,7 @@ export class LiteOrder {
    * none. RocketMQ calls this getMaxLockFreeTimestamp.
    */
   #freeAt(popped: Popped): number {
-    let latest = 0;
-    for (const offset of popped.offsets) {
-      if (popped.acked.has(offset)) continue;
-      latest = Math.max(latest, popped.visibleAt?.get(offset) ?? popped.popTime + popped.invisibleTime);
-    }
-    return latest;
+    return popped.offsets.reduce((latest, offset) => Math.max(latest, popped.hiddenUntil(offset) ?? 0), 0);
   }
 
   /**

@@ -3,7 +3,7 @@
 
 import { popQueueKey } from '../../message/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
-import { Acknowledged } from './order-info.ts';
+import { Acknowledged } from '../offset/order-info.ts';
 
 type Context = Pick<BrokerContext, 'offsets' | 'pop'>;
 

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { CollectingLogger, FakeClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
-import { Acknowledged } from './order-info.ts';
+import { Acknowledged } from '../offset/order-info.ts';
 import { QueueLevelConsumerManager } from './queue-level-consumer-manager.ts';
 
 const root = import.meta.dirname.replace(/\/(dist|\.build\/[^/]+)\/src\/.*$/, '');

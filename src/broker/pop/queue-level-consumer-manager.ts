@@ -10,7 +10,7 @@ import { addItem, offsetOrderCountItem, queueOrderCountItem } from '../../messag
 import type { ConfigDependencies } from '../config-manager.ts';
 import { KeyedManager } from '../entry-table.ts';
 import { readObject, toInteger } from '../json-fields.ts';
-import { Acknowledged, OrderInfo } from './order-info.ts';
+import { Acknowledged, OrderInfo } from '../offset/order-info.ts';
 
 /** The state of a queue is kept this long after its last pop. RocketMQ calls this CLEAN_SPAN_FROM_LAST. */
 const KEPT_MS = 24 * 3600 * 1000;
@@ -119,8 +119,7 @@ export class QueueLevelConsumerManager extends KeyedManager {
     queueId: number,
     invisibleTime: number,
   ): boolean {
-    const info = this.#find(topic, group, queueId)?.info;
-    return info?.blocks(attemptId, invisibleTime, this.deps.clock.now()) ?? false;
+    return this.lastPop(topic, group, queueId)?.blocks(attemptId, invisibleTime, this.deps.clock.now()) ?? false;
   }
 
   lastPop(topic: string, group: string, queueId: number): OrderInfo | undefined {
