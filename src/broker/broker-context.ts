@@ -189,44 +189,27 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     isSystemTopic: (topic) => topics.systemTopics.isSystem(topic),
     hasOffsets: (key) => offsets.has(key) || isBound(groups, key),
   });
-  const schedule = new ScheduleMessageService(deps, { config, store, storeHost, stats, traffic });
+  const shared = { config, clock, peerClock, logger, random, store, storeHost, topics, groups, offsets, reach, stats };
+  const schedule = new ScheduleMessageService(deps, { ...shared, traffic });
   const producers = new ProducerManager(config, peerClock, logger);
   const brokerAddress = hostText(storeHost);
-  const transactions = new TransactionService(deps, {
-    config,
-    store,
-    offsets,
-    producers,
-    topics,
-    storeHost,
-    brokerAddress,
-  });
+  const transactions = new TransactionService(deps, { ...shared, producers, brokerAddress });
   const unread = new UnreadRemoved(offsets, clock, logger);
   store.retention.onRemoval((removal) => unread.note(removal));
-  const timer = new TimerMessageService(deps, { config, store, storeHost, stats });
+  const timer = new TimerMessageService(deps, shared);
   const arrivals = new Arrivals(store);
-  const shared = { config, clock, peerClock, logger, random, store, topics, groups, offsets, reach, stats };
-  const pop = new PopState({ ...shared, fs, timer, storeHost, arrivals, orders });
-  const revive = new PopReviveService({ ...shared, timer, storeHost, checkPoints: pop.revive, queues: pop.queues });
+  const pop = new PopState({ ...shared, fs, timer, arrivals, orders });
+  const revive = new PopReviveService({ ...shared, timer, checkPoints: pop.revive, queues: pop.queues });
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
   const context = {
-    reach,
-    config,
+    ...shared,
     fs,
-    clock,
-    peerClock,
-    random,
-    logger,
-    store,
-    topics,
-    keeping: new TopicKeeping({ config, clock, logger, store, topics }),
+    keeping: new TopicKeeping(shared),
     mappings,
     peers,
     mappingCleaner: new MappingCleanService({ config, clock, logger, mappings, peers, deleteWhen: store.config }),
-    groups,
-    offsets,
     filters,
     requestModes: new MessageRequestModeManager(deps),
     orders,
@@ -239,7 +222,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       locks,
       noteFilters: (...names) => noteFilters({ config, consumers, offsets }, ...names),
     }),
-    beginnings: new Beginnings({ config, clock, logger, store, reach, topics, mappings, consumers, offsets }),
+    beginnings: new Beginnings({ ...shared, mappings, consumers }),
     unordered: new UnorderedReaders({ clock: peerClock, logger, consumers, locks }),
     schedule,
     transactions,
@@ -254,7 +237,6 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     coldData: new ColdDataControl(clock, config, store.config, coldLimits),
     lite: new LiteService(shared),
     drain: new DrainMark({ fs, logger, config, root: store.config.storePathRootDir, changed: () => topics.touchAll() }),
-    stats,
     traffic,
     watch: new Watch(peerClock, store, stats, options.serverState),
     settings: new RuntimeConfig({
@@ -272,7 +254,6 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
         ![role, store.config.brokerRole].includes('SLAVE'),
     }),
     brokerAddress,
-    storeHost,
   };
   const { access } = options;
   const accounts = access?.accounts instanceof AccountStore ? access.accounts : undefined;

@@ -1,14 +1,13 @@
 // Opens a broker's store, and reads the tables in its folder `config`.
 
-import { type Clock, silentLogger } from '../common/index.ts';
-import type { FileSystem } from '../io/index.ts';
+import { silentLogger } from '../common/index.ts';
 import { checkTimerFiles, type FilterBits, MessageStore, type StoreDependencies } from '../store/index.ts';
 import { layoutOf, OpenTables } from '../tables/index.ts';
 import { MessageRequestModeManager } from './assignment/message-request-mode-manager.ts';
 import type { BrokerConfig } from './broker-config.ts';
 import type { BrokerContext } from './broker-context.ts';
 import type { BrokerOptions, ResolvedDependencies } from './broker-options.ts';
-import type { ConfigManager } from './config-manager.ts';
+import type { ConfigDependencies, ConfigManager } from './config-manager.ts';
 import { ConsumerFilterManager } from './filter/consumer-filter-manager.ts';
 import { ConsumerOffsetManager } from './offset/consumer-offset-manager.ts';
 import { NO_ORDER_TABLES, QueueLevelConsumerManager } from './pop/queue-level-consumer-manager.ts';
@@ -36,11 +35,10 @@ export async function openStore(
   const { fs, clock, logger } = deps;
   const { storePathRootDir: root, enableLmq = false } = storeConfig;
   const tables = new OpenTables(deps, root, { layout: layoutOf({ ...storeConfig, ...config }), enableLmq });
-  let topics = checkTables(storeConfig, config, fs, clock, tables);
-  const filters = new ConsumerFilterManager(
-    { fs, clock, logger, folder: `${storeConfig.storePathRootDir}/config` },
-    config,
-  );
+  const files = { fs, clock, logger, folder: `${root}/config` };
+  let topics = checkTables({ ...files, logger: silentLogger, tables }, config, enableLmq);
+  if (config.timerWheelEnable) checkTimerFiles(fs, root, config.mappedFileSizeTimerLog);
+  const filters = new ConsumerFilterManager(files, config);
   filters.check();
   const filterBits: FilterBits = (topic, bytes, start, end) => filters.bitsOf(topic, bytes, start, end);
   const store = await MessageStore.open(storeConfig, {
@@ -89,21 +87,13 @@ function missingText(tables: readonly ConfigManager[]): string {
  * changed.
  * @throws GantryError CONFIG_FILE.
  */
-function checkTables(
-  storeConfig: BrokerOptions['storeConfig'],
-  config: BrokerConfig,
-  fs: FileSystem,
-  clock: Clock,
-  tables: OpenTables,
-): TopicConfigManager {
-  const deps = { fs, clock, logger: silentLogger, tables, folder: `${storeConfig.storePathRootDir}/config` };
+function checkTables(deps: ConfigDependencies, config: BrokerConfig, enableLmq: boolean): TopicConfigManager {
   const topics = new TopicConfigManager(deps, config, () => {});
   const groups = new SubscriptionGroupManager(deps, config);
-  const offsets = new ConsumerOffsetManager(deps, config, storeConfig.enableLmq);
+  const offsets = new ConsumerOffsetManager(deps, config, enableLmq);
   const mappings = new TopicQueueMappingManager(deps, config.brokerName);
   const modes = new MessageRequestModeManager(deps);
   const orders = new QueueLevelConsumerManager(deps, NO_ORDER_TABLES);
   for (const table of [topics, mappings, groups, offsets, modes, orders]) table.check();
-  if (config.timerWheelEnable) checkTimerFiles(fs, storeConfig.storePathRootDir, config.mappedFileSizeTimerLog);
   return topics;
 }

@@ -12,6 +12,7 @@
 // ones every liteEventCheckInterval.
 
 import type { BaseDependencies, Random, Timer } from '../../common/index.ts';
+import type { MessageStore } from '../../store/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { SubscriptionGroupManager } from '../subscription/subscription-group-manager.ts';
 import { bindTopicOf, isWildcardGroup, maxEvents } from './lite-metadata.ts';
@@ -52,8 +53,7 @@ export interface LiteEventsOptions extends BaseDependencies {
   readonly offsets: ConsumerOffsetManager;
   readonly subscriptions: LiteSubscriptions;
   readonly endOf: (queue: string) => number;
-  /** The names of all queues in the store. */
-  readonly queues: () => Iterable<string>;
+  readonly store: MessageStore;
   /** Wakes a waiting pop of a client. */
   readonly wake: (clientId: string) => void;
 }
@@ -196,16 +196,16 @@ export class LiteEvents implements SubscriptionListener {
   }
 
   #fullForWildcard(group: string): void {
-    const { clock, config, groups, queues } = this.#options;
+    const { clock, config, groups, store } = this.#options;
     const parent = bindTopicOf(groups.find(group));
     if (!config.enableLiteEventMode || parent === undefined) return;
-    const names = queues()[Symbol.iterator]();
+    const queues = store.queues()[Symbol.iterator]();
     const step = (): void => {
       if (this.#stopped) return;
       for (let i = 0; i < SLICE; i++) {
-        const { done, value } = names.next();
+        const { done, value } = queues.next();
         if (done) return;
-        if (isLiteQueueOf(value, parent) && !this.#giveToWildcard(group, parent, value)) return;
+        if (isLiteQueueOf(value.topic, parent) && !this.#giveToWildcard(group, parent, value.topic)) return;
       }
       clock.soon(step);
     };

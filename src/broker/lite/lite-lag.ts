@@ -2,6 +2,7 @@
 // oldest unread message comes from pops that left messages in a queue. RocketMQ calls this LiteConsumerLagCalculator.
 
 import { innerMap, removeInner } from '../../common/index.ts';
+import type { MessageStore } from '../../store/index.ts';
 import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import { isLiteQueue, liteParts } from './lite-names.ts';
 import type { LiteSettings } from './lite-settings.ts';
@@ -19,7 +20,7 @@ export interface LiteLagOptions {
   readonly config: LiteSettings;
   readonly offsets: ConsumerOffsetManager;
   readonly endOf: (queue: string) => number;
-  readonly storeTimeOf: (queue: string, offset: number) => Promise<number>;
+  readonly store: MessageStore;
 }
 
 export class LiteLags {
@@ -49,7 +50,7 @@ export class LiteLags {
 
   /** Returns the lite topics of a group with the most unread messages, and the sum over all of them. */
   async byCount(group: string, maxCount: number): Promise<{ lags: LiteLag[]; total: number }> {
-    const { endOf, offsets, storeTimeOf } = this.#options;
+    const { endOf, offsets, store } = this.#options;
     const behind: Array<{ queue: string; offset: number; lagCount: number }> = [];
     let total = 0;
     for (const queue of offsets.topicsOf(group)) {
@@ -62,7 +63,7 @@ export class LiteLags {
     behind.sort((a, b) => b.lagCount - a.lagCount);
     const lags: LiteLag[] = [];
     for (const { queue, offset, lagCount } of behind.slice(0, Math.max(0, maxCount))) {
-      const earliestUnconsumedTimestamp = await storeTimeOf(queue, offset);
+      const earliestUnconsumedTimestamp = await store.messageStoreTimestamp(queue, 0, offset);
       lags.push({ liteTopic: liteParts(queue)?.lite ?? queue, lagCount, earliestUnconsumedTimestamp });
     }
     return { lags, total };

@@ -47,7 +47,7 @@ export class LiteService {
   readonly #timers: Timer[] = [];
 
   constructor(options: LiteServiceOptions) {
-    const { config, clock, logger, store, offsets } = options;
+    const { config, clock, logger } = options;
     this.#options = options;
     const endOf = (queue: string): number => this.endOf(queue);
     this.sharding = new LiteSharding(config.brokerName, clock, logger, writeQueues(options.reach));
@@ -64,15 +64,9 @@ export class LiteService {
       ...options,
       subscriptions: this.subscriptions,
       endOf,
-      queues: () => topicsOf(store),
       wake: (clientId) => this.hold.wake(clientId),
     });
-    this.lags = new LiteLags({
-      config,
-      offsets,
-      endOf,
-      storeTimeOf: (queue, offset) => store.messageStoreTimestamp(queue, 0, offset),
-    });
+    this.lags = new LiteLags({ ...options, endOf });
     const { order, subscriptions, lags } = this;
     this.lifecycle = new LiteLifecycle({ ...options, order, subscriptions, lags });
   }
@@ -88,22 +82,12 @@ export class LiteService {
       // Checks first whether there are subscribers, since looking at the names of very many queues is slow.
       if (!this.subscriptions.isEmpty && isLiteQueue(queue)) this.events.arrived(queue);
     });
+    const every = (setting: keyof LiteSettings & `${string}Interval`, work: () => void): Timer =>
+      everyLive(clock, () => config[setting], work);
     this.#timers.push(
-      everyLive(
-        clock,
-        () => config.liteEventCheckInterval,
-        () => this.events.scan(),
-      ),
-      everyLive(
-        clock,
-        () => config.liteSubscriptionCheckInterval,
-        () => this.subscriptions.clean(),
-      ),
-      everyLive(
-        clock,
-        () => config.liteTtlCheckInterval,
-        () => void this.lifecycle.clean(),
-      ),
+      every('liteEventCheckInterval', () => this.events.scan()),
+      every('liteSubscriptionCheckInterval', () => this.subscriptions.clean()),
+      every('liteTtlCheckInterval', () => void this.lifecycle.clean()),
       clock.every(ORDER_CLEAN_MS, () => this.order.clean()),
     );
   }
@@ -115,8 +99,4 @@ export class LiteService {
     this.order.stop();
     await this.lifecycle.stop();
   }
-}
-
-function* topicsOf(store: MessageStore): Generator<string> {
-  for (const { topic } of store.queues()) yield topic;
 }

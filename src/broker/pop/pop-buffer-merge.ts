@@ -21,16 +21,16 @@ import {
 } from '../../message/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { BrokerStats } from '../broker-stats.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
 import type { PoppedRange, PopQueue } from './pop-queue.ts';
 import type { PopQueues } from './pop-queues.ts';
 import type { RevivePut } from './revive-put.ts';
 
-export interface PopBufferMergeDependencies extends BaseDependencies {
+export interface PopBufferMergeDependencies extends BaseDependencies, Pick<ConsumptionTables, 'groups'> {
   readonly config: BrokerConfig;
   readonly queues: PopQueues;
   readonly revive: RevivePut;
   readonly stats: BrokerStats;
-  readonly hasGroup: (group: string) => boolean;
 }
 
 /** As in RocketMQ, an entry stops accepting acknowledgements this long before it must be stored. */
@@ -168,7 +168,7 @@ export class PopBufferMerge {
   #leave(entry: Entry): boolean {
     const { config, logger, revive } = this.#deps;
     const { ck, queue, range, reviveQueueId } = entry;
-    if (!this.#deps.hasGroup(ck.group)) {
+    if (!this.#deps.groups.has(ck.group)) {
       logger.warn(`${entry.key} is dropped, since the group is not there`);
       this.#done(entry);
       return true;

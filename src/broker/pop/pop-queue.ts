@@ -11,7 +11,7 @@
 //
 // RocketMQ has this in PopBufferMergeService and QueueLockManager, which save offsets without checking what is synced.
 
-import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import type { ConsumerOffsetManager, GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import { OpenPops } from './open-pops.ts';
 
 /** `#joinFinished` runs each time the number of uncommitted pops has grown by this much. */
@@ -24,13 +24,6 @@ export interface PoppedRange {
   readonly next: number;
   /** The end of the check point in the log; 0 if none is needed, -1 if it isn't stored yet. */
   logEnd: number;
-}
-
-/** Gives access to the consumer offsets. */
-export interface PopOffsets {
-  /** Returns the group's offsets in the topic; a new entry if they were removed. */
-  of(group: string, topic: string): GroupOffsets;
-  commit(offsets: GroupOffsets, queueId: number, offset: number): void;
 }
 
 export class PopQueue {
@@ -62,13 +55,13 @@ export class PopQueue {
   #generation = 0;
   #isLocked = false;
   #waiting: Array<() => void> = [];
-  readonly #positions: PopOffsets;
+  readonly #positions: ConsumerOffsetManager;
   #offsets: GroupOffsets | undefined;
   /** Holds the pops in order. The first `#committed` of them are included in the group's offset. */
   #ranges: PoppedRange[] = [];
   #committed = 0;
 
-  constructor(topic: string, group: string, queueId: number, positions: PopOffsets) {
+  constructor(topic: string, group: string, queueId: number, positions: ConsumerOffsetManager) {
     this.topic = topic;
     this.group = group;
     this.queueId = queueId;
@@ -151,7 +144,7 @@ export class PopQueue {
   }
 
   commit(offset: number): void {
-    this.#positions.commit(this.#groupOffsets, this.queueId, offset);
+    this.#positions.commitTo(this.#groupOffsets, 'pop', this.queueId, offset);
   }
 
   /**
@@ -192,7 +185,7 @@ export class PopQueue {
     if (offsets.unsaved === undefined) offsets.unsaved = new Map();
     if (!offsets.unsaved.has(this.queueId)) offsets.unsaved.set(this.queueId, ranges[this.#committed]!.start);
     this.#committed = at;
-    this.#positions.commit(offsets, this.queueId, ranges[at - 1]!.next);
+    this.#positions.commitTo(offsets, 'pop', this.queueId, ranges[at - 1]!.next);
   }
 
   /** Lets the saved offset pass the pops whose check points end at or before `flushed` in the log. */
@@ -221,7 +214,7 @@ export class PopQueue {
     this.forgetInFlight();
     if (at >= this.#committed) return;
     this.#committed = at;
-    this.#positions.commit(offsets, this.queueId, start);
+    this.#positions.commitTo(offsets, 'pop', this.queueId, start);
     if (at === 0) offsets.unsaved?.delete(this.queueId);
   }
 

@@ -4,11 +4,11 @@
 import { assert, type BaseDependencies, type Clock, innerList, innerMap, type Timer } from '../../common/index.ts';
 import type { PopCheckPoint } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
+import type { ConsumptionTables } from '../dependencies.ts';
 import { InTurns } from '../in-turns.ts';
-import type { ConsumerOffsetManager } from '../offset/consumer-offset-manager.ts';
 import type { OwnLog } from '../own-log.ts';
 import { FailingGroups } from './failing-groups.ts';
-import { type PopOffsets, type PoppedRange, PopQueue } from './pop-queue.ts';
+import { type PoppedRange, PopQueue } from './pop-queue.ts';
 
 /** As in RocketMQ, the state of a queue is removed when no pop has used it for this long. */
 const UNUSED_MS = 300_000;
@@ -17,13 +17,10 @@ const SWEEP_MS = 30_000;
 /** Each time a queue's number of unsaved pops reaches a multiple of this, it forgets those that are already synced. */
 const MANY_PENDING = 256;
 
-export interface PopQueuesOptions extends BaseDependencies {
+export interface PopQueuesOptions extends BaseDependencies, ConsumptionTables {
   readonly store: MessageStore;
   /** Where check points are stored. */
   readonly log: OwnLog;
-  readonly offsets: ConsumerOffsetManager;
-  readonly hasTopic: (topic: string) => boolean;
-  readonly hasGroup: (group: string) => boolean;
   /** If a queue has more delivered but unacknowledged messages than this, nothing is popped from it. */
   readonly threshold: () => number;
   /** Called when a queue's number of unacknowledged messages has dropped back to the threshold. */
@@ -35,7 +32,6 @@ export class PopQueues {
   readonly #clock: Clock;
   readonly #log: OwnLog;
   readonly #options: PopQueuesOptions;
-  readonly #positions: PopOffsets;
   readonly #topics = new Map<string, Map<string, PopQueue[]>>();
   /** Queues with pops whose offset may not be saved yet. */
   readonly #pending = new Set<PopQueue>();
@@ -55,10 +51,6 @@ export class PopQueues {
     this.#log = options.log;
     this.#options = options;
     this.#startMs = clock.now();
-    this.#positions = {
-      of: (group, topic) => offsets.of(group, topic),
-      commit: (entry, queueId, offset) => offsets.commitTo(entry, 'pop', queueId, offset),
-    };
     offsets.beforeEachSave(() => this.#synced());
     store.watchLog({
       cut: (end) => this.cut(end),
@@ -85,7 +77,7 @@ export class PopQueues {
     const queues = innerList(groups, group);
     let queue = queues[queueId];
     if (queue === undefined) {
-      queue = new PopQueue(topic, group, queueId, this.#positions);
+      queue = new PopQueue(topic, group, queueId, this.#options.offsets);
       queues[queueId] = queue;
     }
     return queue;
@@ -236,7 +228,7 @@ export class PopQueues {
         // The queues were removed, and perhaps created again, during the pause.
         if (groups.get(group) !== queues) continue;
         for (const queue of queues) queue?.open.dropStale(this.#clock.now());
-        if (this.#options.hasTopic(topic) && this.#options.hasGroup(group)) {
+        if (this.#options.topics.has(topic) && this.#options.groups.has(group)) {
           const isUsed = (queue: PopQueue): boolean =>
             queue !== undefined && (queue.isLocked || queue.usedMs > before || queue.inFlight > 0 || queue.pending > 0);
           if (queues.some(isUsed)) continue;

@@ -85,9 +85,8 @@ export class PopState {
 
   constructor(deps: PopStateDependencies) {
     this.#deps = deps;
-    const { arrivals, clock, config, groups, logger, offsets, orders, peerClock, stats, store, topics } = deps;
+    const { arrivals, clock, config, orders, peerClock, topics } = deps;
     const queuesOf = (topic: string): number => topics.select(topic)?.readQueueNums ?? 0;
-    const hasGroup = (group: string): boolean => groups.has(group);
     this.waiting = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf });
     this.notifications = new PopLongPolling({ clock: peerClock, config, arrivals, queuesOf, notifications: true });
     this.order = orders;
@@ -96,19 +95,14 @@ export class PopState {
     this.rows = this.#kv?.rows;
     this.revive = this.#kv ?? new RevivePut(deps);
     this.queues = new PopQueues({
-      clock,
-      logger,
-      store,
+      ...deps,
       log: this.revive.log,
-      offsets,
-      hasTopic: (topic) => topics.has(topic),
-      hasGroup,
       threshold: () =>
         config.enablePopMessageThreshold ? config.popInflightMessageThreshold : Number.POSITIVE_INFINITY,
       onRelief: ({ topic, group, queueId }) => this.wakeIfAny(topic, group, queueId),
     });
     const { queues, revive } = this;
-    this.buffer = new PopBufferMerge({ config, clock, logger, queues, revive, stats, hasGroup });
+    this.buffer = new PopBufferMerge({ ...deps, queues, revive });
     this.unstored = new UnstoredPops(clock, queues, ({ topic, group, queueId }) => {
       const asked = normalTopicOf(topic, group);
       if (!this.waiting.notify(asked, group, queueId)) this.waiting.notify(asked, group, -1);

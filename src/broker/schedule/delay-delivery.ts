@@ -21,8 +21,6 @@ const MAX_LOGGED = 1000;
 
 /** The parts of the broker that the delay levels use. */
 export interface ScheduleDependencies extends PutDependencies {
-  /** The address of this broker, as records store it. */
-  readonly storeHost: Uint8Array;
   readonly stats: BrokerStats;
   readonly traffic: TrafficStats;
 }

@@ -64,17 +64,13 @@ export class DueUnits {
 
   #grow(): void {
     const length = this.positions.length * 4;
-    const [positions, offsets, writeTimes, sizes, magics] = this.#columns();
+    const sources = this.#columns();
     this.positions = new Float64Array(length);
     this.offsets = new Float64Array(length);
     this.writeTimes = new Float64Array(length);
     this.sizes = new Int32Array(length);
     this.magics = new Int32Array(length);
-    this.positions.set(positions);
-    this.offsets.set(offsets);
-    this.writeTimes.set(writeTimes);
-    this.sizes.set(sizes);
-    this.magics.set(magics);
+    for (const [i, column] of this.#columns().entries()) column.set(sources[i]!);
   }
 }
 

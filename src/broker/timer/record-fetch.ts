@@ -32,15 +32,16 @@ export interface Missing {
 
 /** Holds the result of one read, in the order of the units. It is valid until the next read. */
 export class Fetched {
-  readonly #due: DueUnits;
-  readonly #from: number;
+  readonly due: DueUnits;
+  /** The index of the first unit in `due`. */
+  readonly from: number;
   readonly #missing: Array<Missing | undefined> = [];
   readonly #bytes: Uint8Array[] = [];
   readonly #starts: number[] = [];
 
   constructor(due: DueUnits, from: number) {
-    this.#due = due;
-    this.#from = from;
+    this.due = due;
+    this.from = from;
   }
 
   get length(): number {
@@ -69,13 +70,13 @@ export class Fetched {
   open(k: number, message: TimerRecord): Missing | undefined {
     const missing = this.#missing[k];
     if (missing !== undefined) return missing;
-    const i = this.#from + k;
+    const i = this.from + k;
     const start = this.#starts[k]!;
-    const size = this.#due.sizes[i]!;
+    const size = this.due.sizes[i]!;
     const isThere =
       message.open(this.#bytes[k]!, start, start + size) &&
       message.storeSize === size &&
-      message.physicalOffset === this.#due.offsets[i];
+      message.physicalOffset === this.due.offsets[i];
     if (!isThere) return gone('what lies there is not its record');
     return message.isOfTimer ? undefined : gone('a message of another topic lies there');
   }
@@ -125,12 +126,12 @@ export class RecordFetch {
     if (this.#bytes.length < bytes || this.#bytes.length > KEPT_BYTES) {
       this.#bytes = new Uint8Array(Math.max(bytes, MAX_BYTES));
     }
-    const failure = await this.#fetch(due, wanted, fetched, from, this.#bytes, bytes);
+    const failure = await this.#fetch(wanted, fetched, this.#bytes, bytes);
     if (failure === undefined) return fetched;
     // At least one record is unreadable. Each is now read alone, so that the others can be delivered.
     for (const i of wanted) {
       const size = due.sizes[i]!;
-      const alone = await this.#fetch(due, [i], fetched, from, new Uint8Array(size), size);
+      const alone = await this.#fetch([i], fetched, new Uint8Array(size), size);
       if (alone === undefined) continue;
       // Retention may have removed the file meanwhile. A postponed round could separate a message from its recall.
       if (due.offsets[i]! < this.#store.watermarks.minimum && this.#store.older.isUsed)
@@ -164,14 +165,8 @@ export class RecordFetch {
   }
 
   /** Reads the wanted records. Returns the reason if that fails. */
-  async #fetch(
-    due: DueUnits,
-    wanted: readonly number[],
-    fetched: Fetched,
-    from: number,
-    target: Uint8Array,
-    bytes: number,
-  ): Promise<string | undefined> {
+  async #fetch(wanted: number[], fetched: Fetched, target: Uint8Array, bytes: number): Promise<string | undefined> {
+    const { due, from } = fetched;
     const result = this.#result;
     result.count = wanted.length;
     result.totalBytes = bytes;

@@ -12,7 +12,6 @@ import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { deleteKey } from './timer-put.ts';
 import type { TimerQueue } from './timer-queue.ts';
 import { TimerRecord } from './timer-record.ts';
-import type { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerState } from './timer-state.ts';
 
 /** A stop waits this long for the slot in progress. */
@@ -24,7 +23,6 @@ const MAY_BE_RECALLED: Missing = { isLater: true, reason: 'an order to recall it
 
 export interface SlotDependencies {
   readonly state: TimerState;
-  readonly slots: TimerSlots;
   readonly queue: TimerQueue;
   readonly delivery: TimerDelivery;
   readonly orders: RecallOrders;
@@ -67,7 +65,7 @@ export class SlotDelivery {
     const ordered = await orders.keysOf(due);
     if (ordered?.hasUnreadRoll) {
       this.#unreadRollMs ??= slotMs;
-      this.#laterMs ??= this.#deps.slots.laterSlot();
+      this.#laterMs ??= state.slots.laterSlot();
     } else if (this.#laterMs === undefined) this.#unreadRollMs = undefined;
     const { keys: deletes, unreadAt = -1 } = ordered ?? {};
     const cancelled = orders.cancelledIn(slotMs);
@@ -114,9 +112,9 @@ export class SlotDelivery {
 
   /** Delete orders apply only within their slot, so they follow the messages that were postponed, here or earlier. */
   #finishOrders(due: DueUnits, { topics, units }: SlotOrders): void {
-    const { slots, state } = this.#deps;
+    const { state } = this.#deps;
     if (this.#laterMs !== undefined) {
-      for (const i of units) slots.postpone(due, i, this.#laterMs, -1);
+      for (const i of units) state.slots.postpone(due, i, this.#laterMs, -1);
       return;
     }
     // An order reduced the count of waiting messages when it arrived. That is undone here, because each message that it
@@ -145,8 +143,8 @@ export class SlotDelivery {
     cancelled: ReadonlySet<string> | undefined,
     lateFrom: number,
   ): number {
-    const { state, slots, queue, delivery } = this.#deps;
-    const { metrics, figures } = state;
+    const { state, queue, delivery } = this.#deps;
+    const { metrics, figures, slots } = state;
     if (missing !== undefined) {
       if (missing.isLater) {
         const place = `the message at ${due.offsets[i]} of the log`;

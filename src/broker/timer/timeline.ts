@@ -11,7 +11,6 @@ import { type MessageRows, type RecoveredTimer, TimerMagic, TimerUnit } from '..
 import { DueUnits } from './due-units.ts';
 import { firstFrom, RowSlots } from './row-slots.ts';
 import type { TimerRecord } from './timer-record.ts';
-import type { TimerSlots } from './timer-slots.ts';
 import type { TimerState } from './timer-state.ts';
 
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
@@ -26,7 +25,6 @@ export class Timeline {
   /** Whether a delivery waits for the database. */
   isReading = false;
   readonly #state: TimerState;
-  readonly #wheel: TimerSlots;
   /**
    * Rows before this time are delivered. A Java broker runs two separate timers, so in a store that was last used by a
    * Java broker, this time can differ from the wheel's.
@@ -55,7 +53,6 @@ export class Timeline {
     const { counts, doneMs, queueOffset: saved = 0 } = rows.timer;
     this.rows = rows;
     this.#state = state;
-    this.#wheel = state.slots;
     for (const [timeMs, count] of counts) this.slots.at(state.tick(timeMs)).count += count;
     counts.clear();
     this.#fromMs = doneMs ?? Math.min(this.slots.next(0), state.readMs);
@@ -120,7 +117,7 @@ export class Timeline {
     this.rows.timer.put(dueMs, id, message);
     if (present >= 0) return true;
     this.slots.at(slotMs).count++;
-    this.#wheel.count(message.realTopic.name, slotMs, isKnown ? 0 : 1);
+    state.slots.count(message.realTopic.name, slotMs, isKnown ? 0 : 1);
     state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
     return true;
   }
@@ -140,7 +137,7 @@ export class Timeline {
     state.figures.deleted++;
     if (!isKnown && !state.follows) state.metrics.add(order.realTopic.name, -1);
     // If the message was sent twice, the second copy is in the wheel: in its own slot, or in an intermediate one.
-    return !this.#wheel.has(state.tick(dueMs)) && dueMs - state.writeMs < this.#wheel.windowMs;
+    return !state.slots.has(state.tick(dueMs)) && dueMs - state.writeMs < state.slots.windowMs;
   }
 
   #fail(error: unknown): never {

@@ -128,7 +128,7 @@ export class TimerMessageService implements RetentionFloor {
 
   /** Returns the number of messages that are due in the tick starting at `timeMs`. */
   pendingAt(timeMs: number): number {
-    return this.#work?.slots.pendingAt(timeMs) ?? 0;
+    return this.#work?.state.slots.pendingAt(timeMs) ?? 0;
   }
 
   /**
@@ -223,13 +223,13 @@ export class TimerMessageService implements RetentionFloor {
         if (timeMs < this.#wakeMs) this.#sleepUntil(state, timeMs);
       },
     });
-    const { slots, timeline } = state;
+    const { timeline } = state;
     // A full disk does not prevent the start. The failure is logged, and the next save tries again.
     await timeline?.save(timeline.doneMs, state.queueOffset).catch(() => {});
     const delivery = new TimerDelivery(state);
-    const queue = new TimerQueue(state, slots, delivery, recovered, () => this.#wake());
+    const queue = new TimerQueue(state, delivery, recovered, () => this.#wake());
     const fetch = new RecordFetch(store, clock);
-    const deps = { state, slots, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
+    const deps = { state, queue, delivery, fetch, orders: new RecallOrders(state, fetch) };
     const revision = new MetricsRevision(state);
     const saving = new TimerSaving(state, queue, recovered, () => {
       this.metrics.persistInSlices();

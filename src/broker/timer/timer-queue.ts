@@ -7,7 +7,6 @@ import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../store/index.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, type SlotMessage, TimerRecord } from './timer-record.ts';
-import type { TimerSlots } from './timer-slots.ts';
 import { RETRY_MS, type TimerState } from './timer-state.ts';
 
 /** The time in ms between a put and the next read. */
@@ -30,7 +29,6 @@ interface Held extends SlotMessage {
 
 export class TimerQueue {
   readonly #state: TimerState;
-  readonly #slots: TimerSlots;
   readonly #delivery: TimerDelivery;
   readonly #wake: () => void;
   readonly #result = new GetResult();
@@ -58,15 +56,8 @@ export class TimerQueue {
   #lateEnds: number[] = [];
 
   /** `wake` is called when slots may be delivered. */
-  constructor(
-    state: TimerState,
-    slots: TimerSlots,
-    delivery: TimerDelivery,
-    { knownOffset, readMs }: RecoveredTimer,
-    wake: () => void,
-  ) {
+  constructor(state: TimerState, delivery: TimerDelivery, { knownOffset, readMs }: RecoveredTimer, wake: () => void) {
     this.#state = state;
-    this.#slots = slots;
     this.#delivery = delivery;
     this.#knownOffset = knownOffset;
     this.#handledMs = readMs;
@@ -213,7 +204,7 @@ export class TimerQueue {
     if (this.#held === undefined) return;
     const held = this.#held;
     this.#held = undefined;
-    for (const message of held.values()) this.#slots.link(message, message.dueMs);
+    for (const message of held.values()) this.#state.slots.link(message, message.dueMs);
   }
 
   /**
@@ -256,15 +247,15 @@ export class TimerQueue {
       if (message.isOrder) return true;
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
       // Its slot is being delivered, so the message goes into the next one.
-      this.#slots.link(message, slotMs + state.precisionMs);
+      state.slots.link(message, slotMs + state.precisionMs);
       state.noteMove(slotMs + state.precisionMs, true);
       return true;
     }
-    if (this.#slots.isOccupied(message, slotMs)) {
+    if (state.slots.isOccupied(message, slotMs)) {
       state.catchUpTo = 0;
       return false;
     }
-    this.#slots.link(message, slotMs);
+    state.slots.link(message, slotMs);
     state.stats.events?.timerEnqueued(message.realTopic.name, dueMs - message.record.bornTimestamp);
     return true;
   }
@@ -307,14 +298,13 @@ export class TimerQueue {
    * Returns true if the message can go into the wheel now. Otherwise it is added to `held`; see `#held` for the reason.
    */
   #holds(held: Map<string, Held>, message: TimerRecord, dueMs: number): boolean {
-    const { catchUpTo, precisionMs } = this.#state;
+    const { catchUpTo, precisionMs, slots } = this.#state;
     const key = message.properties.get(UNIQ_KEY);
     if (key === undefined) return true;
     const identity = `${message.isOrder ? '-' : '+'}${key}`;
     // This is the copy for the next round; it comes later in the queue than the original.
     if (message.properties.find(TIMER_ROLL_TIMES) >= 0) held.delete(identity);
-    if (message.queueOffset >= catchUpTo || dueMs - message.storeTimestamp < this.#slots.windowMs - precisionMs)
-      return true;
+    if (message.queueOffset >= catchUpTo || dueMs - message.storeTimestamp < slots.windowMs - precisionMs) return true;
     const { isOrder, physicalOffset, realTopic, storeSize, storeTimestamp } = message;
     held.set(identity, { isOrder, physicalOffset, realTopic, storeSize, storeTimestamp, dueMs });
     return false;

@@ -5,12 +5,10 @@ import { viewOf } from '../../common/index.ts';
 import { PropertyName, propertiesBytes, recordBytes, sysFlagWithHosts, writeRecord } from '../../message/index.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 
+export type HalfPlace = { wroteOffset: number; queueOffset: number; storeTimestamp: number };
+
 /** Returns the body of CHECK_TRANSACTION_STATE. `place` says where the half message is stored. */
-export function checkBody(
-  half: InternalMessage,
-  storeHost: Uint8Array,
-  place: { wroteOffset: number; queueOffset: number; storeTimestamp: number },
-): Uint8Array {
+export function checkBody(half: InternalMessage, storeHost: Uint8Array, place: HalfPlace): Uint8Array {
   const topic = half.properties.get(PropertyName.REAL_TOPIC) ?? half.topic;
   const queueId = Number(half.properties.get(PropertyName.REAL_QID) ?? half.queueId);
   const source = toPutRequest({ ...half, topic, queueId }, storeHost);

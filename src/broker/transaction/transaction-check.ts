@@ -27,7 +27,7 @@ import { GetMessageStatus, isStored, PutMessageStatus, PutResult, putStatusName 
 import type { ProducerManager } from '../client/producer-manager.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
-import { checkBody } from './check-body.ts';
+import { checkBody, type HalfPlace } from './check-body.ts';
 import { checkTimesOf, immunityOf, nameOf, originOf, parked, renewed } from './half-message.ts';
 import type { HalfQueue } from './half-queue.ts';
 import { type OpBatches, type OpDependencies, offsetsIn, REMOVE_TAG } from './op-batches.ts';
@@ -147,15 +147,12 @@ export class TransactionCheck {
         }
         queue.read(record.queueOffset, offsets ?? []);
       }
-      const next = Math.max(result.nextBeginOffset, queue.opRead);
-      if (next > queue.opRead || result.status !== GetMessageStatus.FOUND) {
-        if (next <= from) return;
-        if (next > queue.opRead) {
-          logger.error(`records ${queue.opRead} to ${next - 1} of ended transactions cannot be read: passed over`);
-          this.counts.setAside += next - queue.opRead;
-        }
+      const next = result.nextBeginOffset;
+      if (next > queue.opRead) {
+        logger.error(`records ${queue.opRead} to ${next - 1} of ended transactions cannot be read: passed over`);
+        this.counts.setAside += next - queue.opRead;
         queue.opRead = next;
-      }
+      } else if (result.status !== GetMessageStatus.FOUND && queue.opRead <= from) return;
     }
   }
 
@@ -300,21 +297,16 @@ export class TransactionCheck {
     if (copy === undefined) return this.#giveUp(queue, half, 'the copy that a check needs is too long to be stored');
     const { result, message } = copy;
     const { store } = this.#deps;
-    const { wroteOffset, wroteBytes, queueOffset, storeTimestamp } = result;
+    const { wroteOffset, wroteBytes } = result;
     this.noteAsked(wroteOffset);
     store.whenDurable(wroteOffset + wroteBytes, false, (status) => {
       if (status === PutMessageStatus.PUT_OK) {
-        this.ask(half, message, group, { wroteOffset, queueOffset, storeTimestamp });
+        this.ask(half, message, group, result);
       }
     });
   }
 
-  ask(
-    half: StoredMessage,
-    copy: InternalMessage,
-    group: string,
-    place: { wroteOffset: number; queueOffset: number; storeTimestamp: number },
-  ): void {
+  ask(half: StoredMessage, copy: InternalMessage, group: string, place: HalfPlace): void {
     const { config, storeHost, logger } = this.#deps;
     const channel = this.#channelOf(group);
     const uniqKey = copy.properties.get(PropertyName.UNIQ_KEY);

@@ -84,7 +84,8 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
 
   constructor(configDeps: ConfigDependencies, deps: TransactionDependencies) {
     const { clock, logger } = configDeps;
-    const { config, store, storeHost, producers, topics } = deps;
+    const { config, store, topics } = deps;
+    const shared = { ...deps, clock, logger };
     this.#configDeps = configDeps;
     this.#deps = deps;
     this.#log = new OwnLog(store);
@@ -92,15 +93,10 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     this.metrics = new TransactionMetrics(configDeps, config);
     this.outcomes = new Outcomes(configDeps);
     store.watchLog({ cut: () => this.outcomes.forgetCommits() });
-    this.ops = new OpBatches({ config, store, clock, logger, storeHost });
+    this.ops = new OpBatches(shared);
     this.pending = new PendingEnds({ store, clock, logger, transactions: this });
     this.#check = new TransactionCheck({
-      config,
-      store,
-      clock,
-      logger,
-      storeHost,
-      producers,
+      ...shared,
       metrics: this.metrics,
       ops: this.ops,
       outcomes: this.outcomes,
@@ -113,8 +109,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
       stopped: () => !this.#running,
       reopen: (queueId, offset) => this.reopen(queueId, offset),
     });
-    this.rows =
-      store.rows && new RowTransactions({ config, store, clock, logger, storeHost }, store.rows.trans, this.#check);
+    this.rows = store.rows && new RowTransactions(shared, store.rows.trans, this.#check);
   }
 
   get counts(): Readonly<CheckCounts> {

@@ -16,7 +16,7 @@
 
 import { errorText, type Timer } from '../../../common/index.ts';
 import { reviveTopic } from '../../../message/index.ts';
-import { REVIVE_GROUP, TIMER_TOPIC } from '../../../protocol/index.ts';
+import { REVIVE_GROUP } from '../../../protocol/index.ts';
 import type { Removal, RetentionFloor } from '../../../store/index.ts';
 import { KvPut } from '../kv/kv-put.ts';
 import { KvRevive } from '../kv/kv-revive.ts';
@@ -49,11 +49,7 @@ export class PopReviveService implements RetentionFloor {
     this.#state = new ReviveState(deps, reviveTopic(deps.config.brokerClusterName));
     this.#put = new RetryPut(this.#state);
     if (deps.checkPoints instanceof KvPut) this.kv = new KvRevive(this.#state, this.#put, deps.checkPoints);
-    this.#frontier = new ReviveFrontier({
-      clock: deps.clock,
-      timer: deps.timer,
-      timerEnd: () => deps.store.maxOffsetInQueue(TIMER_TOPIC, 0, false),
-    });
+    this.#frontier = new ReviveFrontier(deps);
   }
 
   get counts(): Readonly<ReviveCounts> {

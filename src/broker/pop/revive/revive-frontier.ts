@@ -9,22 +9,16 @@
 // This is unlike RocketMQ's PopReviveService, which estimates the time from due times with a margin of 2 s, or from a
 // queue that stays empty for 3 s. A broker that was down for a while then revives messages that had been acknowledged.
 
-import type { TimerPosition } from '../../timer/timer-message-service.ts';
-
-export interface FrontierDependencies {
-  readonly clock: { now(): number };
-  readonly timer: { readonly position: TimerPosition | undefined };
-  /** Returns the next offset of the timer's topic, including messages that are not dispatched yet. */
-  timerEnd(): number;
-}
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import type { ReviveDependencies } from './revive-dependencies.ts';
 
 export class ReviveFrontier {
-  readonly #deps: FrontierDependencies;
+  readonly #deps: ReviveDependencies;
   /** If a record was both due and stored by this time (ms since 1970), it is in the revive topic. */
   storedMs = 0;
   #mark: { readonly timeMs: number; readonly timerEnd: number; neededMs: number } | undefined;
 
-  constructor(deps: FrontierDependencies) {
+  constructor(deps: ReviveDependencies) {
     this.#deps = deps;
   }
 
@@ -35,7 +29,7 @@ export class ReviveFrontier {
 
   /** Checks how far the timer has progressed, and sets a new mark if none is pending. */
   look(): void {
-    const { clock, timer } = this.#deps;
+    const { clock, store, timer } = this.#deps;
     const { position } = timer;
     if (position === undefined) return;
     const mark = this.#mark;
@@ -52,7 +46,9 @@ export class ReviveFrontier {
       if (mark.neededMs < 0 || readMs < mark.neededMs) return;
       this.storedMs = Math.max(this.storedMs, mark.timeMs);
     }
+    // This includes messages that are not dispatched yet.
+    const timerEnd = store.maxOffsetInQueue(TIMER_TOPIC, 0, false);
     // The clock may be set back, but the timer's time never decreases.
-    this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd: this.#deps.timerEnd(), neededMs: -1 };
+    this.#mark = { timeMs: Math.max(clock.now(), position.readMs), timerEnd, neededMs: -1 };
   }
 }
