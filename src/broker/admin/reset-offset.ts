@@ -63,28 +63,23 @@ interface ResetWish {
   readonly queues: number;
 }
 
-/** Returns each queue's target offset, or an error text. */
-async function resetTargets(context: Context, wish: ResetWish): Promise<Map<number, number> | string> {
+/** Returns each queue's target offset. */
+async function resetTargets(context: Context, wish: ResetWish): Promise<Map<number, number>> {
   const { store } = context;
   const { topic, queueId, offset } = wish;
-  const targets = new Map<number, number>();
-  if (queueId < 0) {
-    for (let queue = 0; queue < wish.queues; queue++)
-      targets.set(queue, await offsetByTime(context, topic, queue, wish.timestamp));
-    return targets;
-  }
-  if (offset === -1) {
-    targets.set(queueId, await offsetByTime(context, topic, queueId, wish.timestamp));
+  if (queueId < 0 || offset === -1) {
+    const targets = new Map<number, number>();
+    const queueIds = queueId < 0 ? Array.from({ length: wish.queues }, (_, id) => id) : [queueId];
+    for (const id of queueIds) targets.set(id, await offsetByTime(context, topic, id, wish.timestamp));
     return targets;
   }
   const min = store.minOffsetInQueue(topic, queueId);
   const max = store.maxOffsetInQueue(topic, queueId);
   if (offset < min || offset > max + 1) {
-    return `Target offset ${offset} not in consume queue range [${min}-${max}]`;
+    refuse(ResponseCode.SYSTEM_ERROR, `Target offset ${offset} not in consume queue range [${min}-${max}]`);
   }
   // Unlike Gantry, RocketMQ stores max + 1 unchanged, and the next pull finds that offset outside the queue.
-  targets.set(queueId, Math.min(offset, max));
-  return targets;
+  return new Map([[queueId, Math.min(offset, max)]]);
 }
 
 function offsetByTime({ store }: Context, topic: string, queueId: number, timestamp: number): Promise<number> {
@@ -114,9 +109,7 @@ function resetHere(context: Context, request: Request): void {
   };
   answerLater(request, async (responder) => {
     const targets = await resetTargets(context, wish);
-    if (typeof targets === 'string' || targets.size === 0) {
-      refuse(ResponseCode.SYSTEM_ERROR, typeof targets === 'string' ? targets : 'No queues to reset.');
-    }
+    if (targets.size === 0) refuse(ResponseCode.SYSTEM_ERROR, 'No queues to reset.');
     const online = context.consumers.find(group);
     const members = [...(online?.channels.values() ?? [])];
     // Each member of a broadcasting group has offsets of its own. RocketMQ stores one reset, which only the first to
@@ -195,8 +188,7 @@ function resetAtClients(context: Context, request: Request): void {
       refuse(ResponseCode.CONSUMER_NOT_ONLINE, remark);
     }
     // If any client is too old, no client is notified. RocketMQ still notifies the clients that precede it in the list.
-    const old = clients.find(isTooOld);
-    if (old !== undefined) refuse(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
+    refuseOldClients(clients);
     noteReset(context, group, topic, new Map(Array.from(offsetTable, ([{ queueId }, offset]) => [queueId, offset])));
     const body = toJsonBytes({ offsetTable: asList ? listOf(offsetTable) : offsetTable });
     const ext = { topic, group, timestamp, isForce: false, queueId: -1 };
@@ -213,12 +205,11 @@ function listOf(offsetTable: ReadonlyMap<MessageQueue, number>): object[] {
   return [...offsetTable].map(([queue, offset]) => ({ ...queue, offset }));
 }
 
-function isTooOld(client: ClientChannelInfo): boolean {
-  return client.version < PeerVersion.V3_0_7_SNAPSHOT;
-}
-
-function tooOldRemark(client: ClientChannelInfo): string {
-  return `the client does not support this feature. version=${client.version} (${client.clientId})`;
+function refuseOldClients(clients: readonly ClientChannelInfo[]): void {
+  const old = clients.find(({ version }) => version < PeerVersion.V3_0_7_SNAPSHOT);
+  if (old === undefined) return;
+  const remark = `the client does not support this feature. version=${old.version} (${old.clientId})`;
+  refuse(ResponseCode.SYSTEM_ERROR, remark);
 }
 
 /** Asks a group's clients for their offsets. RocketMQ calls this Broker2Client#getConsumeStatus. */
@@ -234,8 +225,7 @@ function consumerStatus(context: Context, request: Request): void {
     refuse(ResponseCode.SYSTEM_ERROR, remark);
   }
   const clients = wanted.trim() === '' ? all : all.filter((client) => client.clientId === wanted);
-  const old = clients.find(isTooOld);
-  if (old !== undefined) refuse(ResponseCode.SYSTEM_ERROR, tooOldRemark(old));
+  refuseOldClients(clients);
   answerLater(request, async (responder) => {
     const consumerTable = new Map<string, JsonValue>();
     const tables = await Promise.all(clients.map((client) => statusOf(context, client, topic, group)));

@@ -11,10 +11,7 @@ import { readDetail, type TopicQueueMappingDetail } from '../statictopic/topic-q
 import { TopicConfig } from '../topic/topic-config.ts';
 import { filterTypeIn, queueFieldsIn, queuesFault, topicFault } from './topic-admin.ts';
 
-type Context = Pick<
-  BrokerContext,
-  'clock' | 'config' | 'consumers' | 'lite' | 'mappings' | 'offsets' | 'orders' | 'store' | 'timer' | 'topics'
->;
+type Context = Pick<BrokerContext, 'config' | 'mappings' | 'topics'>;
 
 export function registerStaticTopicAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, (request) => updateStaticTopic(context, request));

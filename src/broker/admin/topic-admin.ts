@@ -36,13 +36,11 @@ export function topicFault(
   topic: string,
   beside: readonly string[] = [],
 ): string | undefined {
-  const fault = topicNameFault(topic) ?? context.topics.diskFault(topic, beside);
-  if (fault !== undefined) return fault;
-  const ours = context.config.validateSystemTopicWhenUpdateTopic && context.topics.systemTopics.isSystem(topic);
-  return ours ? systemTopicRemark(topic) : undefined;
+  return topicNameFault(topic) ?? context.topics.diskFault(topic, beside) ?? systemTopicFault(context, topic);
 }
 
-function systemTopicRemark(topic: string): string {
+function systemTopicFault({ config, topics }: Pick<Context, 'config' | 'topics'>, topic: string): string | undefined {
+  if (!config.validateSystemTopicWhenUpdateTopic || !topics.systemTopics.isSystem(topic)) return undefined;
   return `The topic[${topic}] is conflict with system topic. (validateSystemTopicWhenUpdateTopic is true)`;
 }
 
@@ -124,13 +122,9 @@ function updateTopicList(context: Context, request: Request): void {
 }
 
 /** Returns why an administrator may not delete a topic of this name, or undefined. */
-export function deletionFault(
-  { config, topics }: Pick<Context, 'config' | 'topics'>,
-  topic: string,
-): string | undefined {
+export function deletionFault(context: Pick<Context, 'config' | 'topics'>, topic: string): string | undefined {
   if (topic.trim() === '') return 'The specified topic is blank.';
-  const isProtected = config.validateSystemTopicWhenUpdateTopic && topics.systemTopics.isSystem(topic);
-  return isProtected ? systemTopicRemark(topic) : undefined;
+  return systemTopicFault(context, topic);
 }
 
 function deleteTopic(context: Context, request: Request): void {

@@ -11,22 +11,23 @@ import { NOT_SUBSCRIBED, type Variant } from './subscription-difference.ts';
 /** A finding is kept for three heartbeat intervals. */
 const FINDING_MS = 90_000;
 
-/** The names of these three types, and their values, are RocketMQ's. */
-export type ConsumeType = 'CONSUME_ACTIVELY' | 'CONSUME_PASSIVELY' | 'CONSUME_POP';
-export type MessageModel = 'BROADCASTING' | 'CLUSTERING' | 'LITE_SELECTIVE';
-export type ConsumeFromWhere =
-  | 'CONSUME_FROM_LAST_OFFSET'
-  | 'CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST'
-  | 'CONSUME_FROM_MIN_OFFSET'
-  | 'CONSUME_FROM_MAX_OFFSET'
-  | 'CONSUME_FROM_FIRST_OFFSET'
-  | 'CONSUME_FROM_TIMESTAMP';
+/** The values are RocketMQ's, and so is their order, since some clients send the index instead of the name. */
+export const CONSUME_TYPES = ['CONSUME_ACTIVELY', 'CONSUME_PASSIVELY', 'CONSUME_POP'] as const;
+export const MESSAGE_MODELS = ['BROADCASTING', 'CLUSTERING', 'LITE_SELECTIVE'] as const;
+export const CONSUME_FROM = [
+  'CONSUME_FROM_LAST_OFFSET',
+  'CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST',
+  'CONSUME_FROM_MIN_OFFSET',
+  'CONSUME_FROM_MAX_OFFSET',
+  'CONSUME_FROM_FIRST_OFFSET',
+  'CONSUME_FROM_TIMESTAMP',
+] as const;
 
 /** How a group's clients consume. A field is undefined if the client sent an unknown name. */
 export interface ConsumeBehaviour {
-  readonly consumeType: ConsumeType | undefined;
-  readonly messageModel: MessageModel | undefined;
-  readonly consumeFromWhere: ConsumeFromWhere | undefined;
+  readonly consumeType: (typeof CONSUME_TYPES)[number] | undefined;
+  readonly messageModel: (typeof MESSAGE_MODELS)[number] | undefined;
+  readonly consumeFromWhere: (typeof CONSUME_FROM)[number] | undefined;
 }
 
 /** A client on one connection. The name is RocketMQ's. */

@@ -5,7 +5,7 @@ import { GantryError, isJsonObject } from '../../common/index.ts';
 import { buildSubscription, isTagType, type SubscriptionData } from '../../filter/index.ts';
 import { type JsonObject, parseJson } from '../../remoting/index.ts';
 import { readBoolean, readInteger, readList, readObject, readStringMap, readText } from '../json-fields.ts';
-import type { ConsumeBehaviour, ConsumeFromWhere, ConsumeType, MessageModel } from './consumer-group-info.ts';
+import { CONSUME_FROM, CONSUME_TYPES, type ConsumeBehaviour, MESSAGE_MODELS } from './consumer-group-info.ts';
 
 export interface ConsumerData {
   readonly groupName: string;
@@ -30,17 +30,6 @@ export interface HeartbeatData {
   readonly producerGroups: readonly string[];
   readonly consumers: readonly ConsumerData[];
 }
-
-const CONSUME_TYPES: readonly ConsumeType[] = ['CONSUME_ACTIVELY', 'CONSUME_PASSIVELY', 'CONSUME_POP'];
-const MESSAGE_MODELS: readonly MessageModel[] = ['BROADCASTING', 'CLUSTERING', 'LITE_SELECTIVE'];
-const CONSUME_FROM: readonly ConsumeFromWhere[] = [
-  'CONSUME_FROM_LAST_OFFSET',
-  'CONSUME_FROM_LAST_OFFSET_AND_FROM_MIN_WHEN_BOOT_FIRST',
-  'CONSUME_FROM_MIN_OFFSET',
-  'CONSUME_FROM_MAX_OFFSET',
-  'CONSUME_FROM_FIRST_OFFSET',
-  'CONSUME_FROM_TIMESTAMP',
-];
 
 /** Reads a name, a number, or a number as text. Anything else gives undefined. */
 function readEnum<T extends string>(json: JsonObject, field: string, names: readonly T[]): T | undefined {

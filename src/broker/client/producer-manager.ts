@@ -1,7 +1,7 @@
 // Keeps the connected producers, by group. Transaction checks, replies and tools find their connections here. The name
 // is RocketMQ's.
 
-import { type Clock, innerMap, type Logger, type Timer } from '../../common/index.ts';
+import { type Clock, innerMap, type Logger, removeInner, type Timer } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 import { type ChannelGroupSettings, ChannelGroups, CLIENT_SCAN_INTERVAL_MS } from './channel-groups.ts';
 import type { ClientChannelInfo } from './consumer-group-info.ts';
@@ -110,11 +110,9 @@ export class ProducerManager {
   }
 
   #remove(group: string, channel: Channel, how: string): void {
-    const channels = this.#groups.get(group);
-    const client = channels?.get(channel);
-    if (channels === undefined || client === undefined) return;
-    channels.delete(channel);
-    if (channels.size === 0) this.#groups.delete(group);
+    const client = this.#groups.get(group)?.get(channel);
+    if (client === undefined) return;
+    removeInner(this.#groups, group, channel);
     // Unlike Gantry, RocketMQ forgets the client id even if it still has another group or connection. Replies to that
     // client then fail.
     if (this.#channelOfClient.get(client.clientId) === channel && !this.#channelGroups.hasAny(channel)) {

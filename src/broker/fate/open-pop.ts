@@ -2,7 +2,6 @@
 // only check points and acknowledgements can tell. They are read from the store, which a new master has too.
 
 import { nextTurn } from '../../common/index.ts';
-import { MATCH_ALL } from '../../filter/index.ts';
 import {
   type BatchAckMsg,
   CK_TAG,
@@ -18,6 +17,7 @@ import {
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import type { TagFilter } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
+import { byProperties } from '../filter/member-filters.ts';
 import { checkPointOf, decodeRow } from '../pop/kv/pop-row.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
 import { type SearchContext, usedQueues } from './copies.ts';
@@ -98,9 +98,8 @@ function offsetsOf({ ackOffset, ackOffsets }: BatchAckMsg): readonly number[] {
 
 /** The ids of check points and acknowledgements begin with topic and queue. */
 function withIdPrefix(prefix: string): TagFilter {
-  const matches = (bytes: Uint8Array, start: number, end: number): boolean => {
+  return byProperties((bytes, start, end) => {
     properties.read(bytes, start, end);
     return properties.get(UNIQ_KEY)?.startsWith(prefix) ?? false;
-  };
-  return { ...MATCH_ALL, record: { mayMatch: () => true, matches } };
+  });
 }

@@ -108,10 +108,7 @@ export class ConsumerFilterManager extends ConfigManager {
 
   /** Called when the last client of a group has disconnected. */
   unregister(group: string): void {
-    for (const groups of this.#topics.values()) {
-      const data = groups.get(group);
-      if (data !== undefined && !isDead(data)) this.#die(data);
-    }
+    this.register(group, []);
   }
 
   removeGroup(group: string): void {

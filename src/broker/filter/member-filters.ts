@@ -60,7 +60,7 @@ export function splitRetries(filtersOf: (topic: string) => { ofGroup: TagFilter;
   };
 }
 
-function byProperties(matches: PropertyTest): TagFilter {
+export function byProperties(matches: PropertyTest): TagFilter {
   return { ...MATCH_ALL, record: { mayMatch: () => true, matches } };
 }
 

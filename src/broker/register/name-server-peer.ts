@@ -117,25 +117,22 @@ export class NameServerPeer {
    */
   heartbeat(isOld: boolean): void {
     if (!this.isRegistered || this.#closed) return;
-    const { clusterName, brokerName, brokerAddr, brokerId } = this.#options.identity;
     const code = isOld ? RequestCode.QUERY_DATA_VERSION : RequestCode.BROKER_HEARTBEAT;
     const body = isOld ? Buffer.from(this.#options.bodies.dataVersion()) : null;
-    this.#channel?.sendOneway(code, { brokerAddr, brokerId, brokerName, clusterName }, body);
+    this.#channel?.sendOneway(code, this.#names(), body);
   }
 
   /** Unregisters the broker within 3 s, and closes the connection. Never rejects. */
   async stop(): Promise<void> {
     this.#closed = true;
     this.#retry?.cancel();
-    const { clock, logger, identity } = this.#options;
+    const { clock, logger } = this.#options;
     // A registration in progress must finish first, so that it can't arrive after the unregistration.
     await endsWithin(clock, UNDER_WAY_MS, this.#running ?? Promise.resolve());
     const channel = this.#channel;
     if (channel === undefined) return;
-    const { clusterName, brokerName, brokerAddr, brokerId } = identity;
-    const ext: ExtFields = { brokerAddr, brokerId, brokerName, clusterName };
     try {
-      const response = await channel.invoke(RequestCode.UNREGISTER_BROKER, ext, null, UNREGISTER_TIMEOUT_MS);
+      const response = await channel.invoke(RequestCode.UNREGISTER_BROKER, this.#names(), null, UNREGISTER_TIMEOUT_MS);
       if (response.code !== ResponseCode.SUCCESS) throw refused(response);
       logger.info(`unregistered from the name server ${this.address}`);
     } catch (error) {
@@ -152,6 +149,12 @@ export class NameServerPeer {
     const channel = this.#channel;
     this.#channel = undefined;
     channel?.close('this name server is no longer in the list');
+  }
+
+  /** Returns the header fields by which a request names this broker. */
+  #names(): ExtFields {
+    const { brokerAddr, brokerId, brokerName, clusterName } = this.#options.identity;
+    return { brokerAddr, brokerId, brokerName, clusterName };
   }
 
   #workAndWait(): Promise<void> {
@@ -287,15 +290,11 @@ export class NameServerPeer {
   }
 
   async #register(channel: Channel, body: RegistrationBody): Promise<RemotingResponse> {
-    const { clusterName, brokerName, brokerAddr, brokerId, haServerAddr, heartbeatTimeoutMillis, zone } =
-      this.#options.identity;
+    const { haServerAddr, heartbeatTimeoutMillis, zone } = this.#options.identity;
     const gantryTerm = this.#options.term();
     const ext: ExtFields = {
       bodyCrc32: body.crc,
-      brokerAddr,
-      brokerId,
-      brokerName,
-      clusterName,
+      ...this.#names(),
       compressed: body.compressed,
       enableActingMaster: heartbeatTimeoutMillis !== undefined,
       haServerAddr,
@@ -320,8 +319,7 @@ export class NameServerPeer {
   }
 
   async #isChanged(channel: Channel): Promise<boolean> {
-    const { clusterName, brokerName, brokerAddr, brokerId } = this.#options.identity;
-    const ext: ExtFields = { brokerAddr, brokerId, brokerName, clusterName };
+    const ext = this.#names();
     const mine = this.#options.bodies.dataVersion();
     const body = Buffer.from(mine, 'utf8');
     const response = await channel.invoke(RequestCode.QUERY_DATA_VERSION, ext, body, this.#options.requestTimeoutMs);

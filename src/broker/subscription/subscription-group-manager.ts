@@ -6,11 +6,13 @@
 
 import {
   clearFinding,
+  innerMap,
   type JsonObject,
   type PrettyBean,
   type PrettyDocument,
   PrettyTable,
   raiseFinding,
+  removeInner,
   toJson,
 } from '../../common/index.ts';
 import { ANY_NAME, holdsAnyName, nameFault } from '../../io/index.ts';
@@ -196,16 +198,13 @@ export class SubscriptionGroupManager extends KeyedManager {
    * @throws GantryError IO or DISK_FULL if saving fails.
    */
   setForbidden(group: string, topic: string, bit: number, set: boolean): void {
-    const topics = this.#forbidden.get(group) ?? new Map<string, number>();
-    const old = topics.get(topic) ?? 0;
+    const old = this.#forbidden.get(group)?.get(topic) ?? 0;
     const bits = set ? old | (1 << bit) : old & ~(1 << bit);
     this.entryNamed(group);
     if (bits === old) return;
     // Unlike Gantry, RocketMQ clears all other topics of the group too when the last bit of one topic is cleared.
-    if (bits > 0) topics.set(topic, bits);
-    else topics.delete(topic);
-    if (topics.size > 0) this.#forbidden.set(group, topics);
-    else this.#forbidden.delete(group);
+    if (bits > 0) innerMap(this.#forbidden, group).set(topic, bits);
+    else removeInner(this.#forbidden, group, topic);
     this.#moveOn();
     this.persist();
   }
