@@ -30,6 +30,10 @@ export class IndexFile {
     this.header = header;
   }
 
+  get isFull(): boolean {
+    return this.header.indexCount >= this.layout.units;
+  }
+
   /** Returns whether a query for [begin, end] must look into this file, because their time ranges overlap. */
   matches(begin: number, end: number): boolean {
     const { beginTimestamp, endTimestamp } = this.header;

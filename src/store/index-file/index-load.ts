@@ -80,7 +80,7 @@ export function loadIndex(options: IndexOptions): LoadedIndex {
   const { indexMsgTimestamp: claimed } = options;
   // If no full file ends at the checkpoint's time, that time is reset. Otherwise a file that is built again could end
   // at exactly that time, and would count as durable before it is synced.
-  if (claimed > 0 && !files.some((file) => isFull(file) && file.header.endTimestamp === claimed))
+  if (claimed > 0 && !files.some((file) => file.isFull && file.header.endTimestamp === claimed))
     options.onUnsealed?.(0, rethrow);
   return options.lastExitClean ? trust(options, files, faults) : verify(options, files, faults);
 }
@@ -253,13 +253,9 @@ function verify(options: IndexOptions, files: IndexFile[], faults: Array<string 
  * may end in the same millisecond without being synced. RocketMQ trusts such a file too; Gantry does not.
  */
 function durableFiles(files: readonly IndexFile[], faults: readonly unknown[], indexMsgTimestamp: number): number {
-  const named = files.findIndex((file) => isFull(file) && file.header.endTimestamp === indexMsgTimestamp);
-  const doubtful = files.findIndex((file, i) => i > named || faults[i] !== undefined || !isFull(file));
+  const named = files.findIndex((file) => file.isFull && file.header.endTimestamp === indexMsgTimestamp);
+  const doubtful = files.findIndex((file, i) => i > named || faults[i] !== undefined || !file.isFull);
   return doubtful < 0 ? files.length : doubtful;
-}
-
-function isFull(file: IndexFile): boolean {
-  return file.header.indexCount >= file.layout.units;
 }
 
 /**
@@ -276,7 +272,7 @@ function settleEnd(options: IndexOptions, loaded: LoadedIndex, durable: number, 
     loaded.durableOffset = progress.durableOffset;
     while (files.at(-1)?.header.unitCount === 0) removeNewestFirst(fs, path, files.splice(-1));
     const last = files.at(-1);
-    if (last === undefined || isFull(last)) return;
+    if (last === undefined || last.isFull) return;
     last.slots ??= withFile(fs, last.path, 'read', (file) => loadSlots(file, layout, last.header.indexCount));
     return cutFile(fs, last.path, layout, last.header);
   }

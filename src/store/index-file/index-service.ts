@@ -4,14 +4,13 @@
 // Dispatch calls `beginMessage` for every record, then `putKey` for each key. Both touch only memory. A full file is
 // sealed in the background: its slots and header are written, and it is synced.
 
-import { attempt, type Clock, errorText, GantryError, type Logger, promised } from '../../common/index.ts';
-import { type Done, type FileSystem, withFile } from '../../io/index.ts';
-import type { DerivedStore } from './derived-store.ts';
+import { attempt, errorText, GantryError, promised } from '../../common/index.ts';
+import { type Done, withFile } from '../../io/index.ts';
 import { IndexFile, type IndexUnit, walkChain } from './index-file.ts';
-import { IndexHeader, type IndexLayout, indexFileName } from './index-format.ts';
+import { IndexHeader, indexFileName } from './index-format.ts';
 import { type IndexType, queryHash } from './index-key.ts';
 import { type IndexOptions, type IndexProgress, type LoadedIndex, loadIndex } from './index-load.ts';
-import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst, type StoreTimeOf } from './index-scan.ts';
+import { compareSlots, cutFile, loadSlots, popUnits, removeNewestFirst } from './index-scan.ts';
 import { indexSum } from './index-sum.ts';
 import { IndexWriter } from './index-writer.ts';
 import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
@@ -19,16 +18,8 @@ import { type ExpectedKey, keysNotIn, LostKeys } from './lost-keys.ts';
 /** The limit for units that wait while disk writes fail. Above it, indexing stops until the next start. */
 const MAX_BACKLOG_BYTES = 64 * 1024 * 1024;
 
-export class IndexService implements DerivedStore {
-  readonly name = 'index';
-  readonly #fs: FileSystem;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #path: string;
-  readonly #layout: IndexLayout;
-  readonly #storeTimeOf: StoreTimeOf | undefined;
-  readonly #onSealed: ((endTimestamp: number) => void) | undefined;
-  readonly #onUnsealed: IndexOptions['onUnsealed'];
+export class IndexService {
+  readonly #options: IndexOptions;
 
   /** The files, oldest first. */
   #files: IndexFile[];
@@ -40,20 +31,14 @@ export class IndexService implements DerivedStore {
   #durable: IndexProgress | undefined;
   /** The files that are full and not yet durable, oldest first. */
   #sealing: Array<{ file: IndexFile; writer: IndexWriter; done: boolean }> = [];
-  #whenSealed: Array<() => void> = [];
+  readonly #whenSealed: Array<() => void> = [];
   /** Why no more keys are taken until the next start, or undefined while all is well. */
   #standstill: string | undefined;
   readonly #lost = new LostKeys();
 
   private constructor(options: IndexOptions, loaded: LoadedIndex) {
-    this.#fs = options.fs;
-    this.#clock = options.clock;
-    this.#logger = options.logger;
-    this.#path = options.path;
-    this.#layout = options.layout;
-    this.#storeTimeOf = options.storeTimeOf;
-    this.#onSealed = options.onSealed;
-    this.#onUnsealed = options.onUnsealed;
+    // The scan's slot table must not stay in memory after its file is sealed.
+    this.#options = { ...options, scanned: undefined };
     this.#files = loaded.files;
     this.#durableOffset = loaded.durableOffset;
     this.#durable = this.#progressTo(loaded.durableOffset);
@@ -90,7 +75,7 @@ export class IndexService implements DerivedStore {
   #summed(progress: IndexProgress): IndexProgress {
     const file = this.#files.find(({ name }) => name === progress.file);
     if (file === undefined || file.damaged) return progress;
-    const crc = attempt(() => indexSum(this.#fs, file.path, this.#layout, progress.units));
+    const crc = attempt(() => indexSum(this.#options.fs, file.path, this.#options.layout, progress.units));
     return crc === undefined ? progress : { ...progress, crc };
   }
 
@@ -163,6 +148,7 @@ export class IndexService implements DerivedStore {
     end: number,
     type: IndexType = 'K',
   ): AsyncGenerator<IndexUnit, void, void> {
+    const { fs, logger } = this.#options;
     const hash = queryHash(topic, key, type);
     const seen = new Set<number>();
     const files = this.#files.slice();
@@ -175,7 +161,7 @@ export class IndexService implements DerivedStore {
       const file = files[i]!;
       if (file.damaged || file.matches(begin, end)) {
         try {
-          for await (const unit of walkChain(this.#fs, file, hash, begin, end, (what) => this.#damaged(file, what))) {
+          for await (const unit of walkChain(fs, file, hash, begin, end, (what) => this.#damaged(file, what))) {
             if (seen.has(unit.physicalOffset)) continue;
             seen.add(unit.physicalOffset);
             yield unit;
@@ -183,7 +169,7 @@ export class IndexService implements DerivedStore {
         } catch (error) {
           if (!(error instanceof GantryError)) throw error;
           // A file that retention removed meanwhile holds nothing that is still in the log.
-          if (this.#files.includes(file)) this.#logger.error(`index file ${file.path}: ${errorText(error)}`);
+          if (this.#files.includes(file)) logger.error(`index file ${file.path}: ${errorText(error)}`);
         }
       }
       if (!file.damaged && file.header.beginTimestamp < begin) return;
@@ -198,7 +184,7 @@ export class IndexService implements DerivedStore {
       const [from, to] = [file.header.beginPhyOffset, Math.min(file.header.endPhyOffset, this.#durableOffset)];
       if (to <= keys[0]!.physicalOffset || from >= keys.at(-1)!.physicalOffset || !this.#files.includes(file)) continue;
       const own = keys.filter((key) => key.physicalOffset > from && key.physicalOffset < to && !this.#lost.has(key));
-      if (own.length > 0) for (const key of await keysNotIn(this.#fs, file, own)) lost.push(key);
+      if (own.length > 0) for (const key of await keysNotIn(this.#options.fs, file, own)) lost.push(key);
     }
     return lost;
   }
@@ -242,9 +228,9 @@ export class IndexService implements DerivedStore {
     this.#durable = bad < 0 ? this.#summed(this.#progressTo(this.#lastMessage + 1)) : undefined;
     if (bad < 0) return;
     try {
-      removeNewestFirst(this.#fs, this.#path, this.#files.splice(bad));
+      removeNewestFirst(this.#options.fs, this.#options.path, this.#files.splice(bad));
     } catch (error) {
-      this.#logger.error(`index files that are incomplete could not be removed: ${errorText(error)}`);
+      this.#options.logger.error(`index files that are incomplete could not be removed: ${errorText(error)}`);
     }
   }
 
@@ -272,7 +258,7 @@ export class IndexService implements DerivedStore {
         break;
       }
       this.#files.pop();
-      removeNewestFirst(this.#fs, this.#path, [file]);
+      removeNewestFirst(this.#options.fs, this.#options.path, [file]);
     }
     if (physicalOffset < this.#durableOffset) this.#durable = undefined;
     this.#durableOffset = Math.min(this.#durableOffset, physicalOffset);
@@ -281,12 +267,12 @@ export class IndexService implements DerivedStore {
 
   /** Returns the sum of the lengths of all files. */
   get storedBytes(): number {
-    return this.#files.length * this.#layout.fileBytes;
+    return this.#files.length * this.#options.layout.fileBytes;
   }
 
   /** The bytes of the units in use, each with its part of its file's slots. */
   get usedBytes(): number {
-    const { fileBytes, units } = this.#layout;
+    const { fileBytes, units } = this.#options.layout;
     return this.#files.reduce((sum, { header }) => sum + (header.unitCount * fileBytes) / units, 0);
   }
 
@@ -295,12 +281,13 @@ export class IndexService implements DerivedStore {
    * @throws GantryError IO.
    */
   async deleteExpired(minPhysicalOffset: number): Promise<number> {
+    const { fs } = this.#options;
     let count = 0;
     while (this.#files.length > 1) {
       const file = this.#files[0]!;
       if (file.header.endPhyOffset >= minPhysicalOffset || file.writer !== undefined) break;
       this.#files.shift();
-      const error = await new Promise<GantryError | undefined>((resolve) => this.#fs.removeLater(file.path, resolve));
+      const error = await new Promise<GantryError | undefined>((resolve) => fs.removeLater(file.path, resolve));
       if (error !== undefined) {
         this.#files.unshift(file);
         throw error;
@@ -318,7 +305,7 @@ export class IndexService implements DerivedStore {
     if (writer !== undefined) await new Promise<void>((resolve) => writer.abandon(resolve));
     this.#writer = undefined;
     await this.#unseal(0);
-    for (const file of this.#files) this.#fs.remove(file.path);
+    for (const file of this.#files) this.#options.fs.remove(file.path);
     this.#files = [];
     this.#durable = undefined;
     this.#durableOffset = 0;
@@ -340,20 +327,19 @@ export class IndexService implements DerivedStore {
     const last = this.#files.at(-1);
     if (last !== undefined && this.#writer !== undefined) this.#seal(last, this.#writer);
     else if (last !== undefined && !last.damaged) {
-      const full = last.header.indexCount >= this.#layout.units;
       // A full file whose slots are only in memory is not whole yet; it is sealed before the next one begins.
-      const writer = full && last.slots === undefined ? undefined : this.#continue(last);
-      if (writer !== undefined && full) this.#seal(last, writer);
+      const writer = last.isFull && last.slots === undefined ? undefined : this.#continue(last);
+      if (writer !== undefined && last.isFull) this.#seal(last, writer);
       else if (writer !== undefined) {
         this.#writer = writer;
         return;
       }
     }
-    const name = indexFileName(this.#clock.now(), last?.name);
+    const name = indexFileName(this.#options.clock.now(), last?.name);
     const header = last === undefined ? new IndexHeader() : IndexHeader.following(last.header);
-    const file = new IndexFile(this.#path, name, this.#layout, header);
+    const file = new IndexFile(this.#options.path, name, this.#options.layout, header);
     this.#files.push(file);
-    this.#writer = this.#newWriter(file, new Int32Array(this.#layout.slots), false);
+    this.#writer = this.#newWriter(file, new Int32Array(this.#options.layout.slots), false);
   }
 
   /** Returns a writer that appends to a file. If the file is unreadable, reports it and returns undefined. */
@@ -361,10 +347,10 @@ export class IndexService implements DerivedStore {
     const known = file.slots;
     file.slots = undefined;
     try {
-      return withFile(this.#fs, file.path, 'read', (handle) => {
-        const slots = known ?? loadSlots(handle, this.#layout, file.header.indexCount);
+      return withFile(this.#options.fs, file.path, 'read', (handle) => {
+        const slots = known ?? loadSlots(handle, this.#options.layout, file.header.indexCount);
         const writer = this.#newWriter(file, slots, true);
-        if (known !== undefined) compareSlots(handle, this.#layout, slots, (slot) => writer.slotChanged(slot));
+        if (known !== undefined) compareSlots(handle, this.#options.layout, slots, (slot) => writer.slotChanged(slot));
         return writer;
       });
     } catch (error) {
@@ -377,15 +363,12 @@ export class IndexService implements DerivedStore {
 
   #newWriter(file: IndexFile, slots: Int32Array, exists: boolean): IndexWriter {
     file.writer = new IndexWriter({
-      fs: this.#fs,
-      clock: this.#clock,
+      ...this.#options,
       path: file.path,
-      layout: this.#layout,
       header: file.header,
       slots,
       exists,
       previous: exists ? undefined : this.#sealing.at(-1)?.writer,
-      logger: this.#logger,
     });
     return file.writer;
   }
@@ -409,12 +392,10 @@ export class IndexService implements DerivedStore {
       if (first.writer.fault !== undefined || this.#standsBehindFault(first.file)) continue;
       // The file's last message may go on in the next file.
       this.#durableOffset = Math.max(this.#durableOffset, first.file.header.endPhyOffset);
-      if (first.file.header.indexCount >= this.#layout.units) this.#onSealed?.(first.file.header.endTimestamp);
+      if (first.file.isFull) this.#options.onSealed?.(first.file.header.endTimestamp);
     }
     if (this.#sealing.length > 0) return;
-    const waiting = this.#whenSealed;
-    this.#whenSealed = [];
-    for (const fn of waiting) fn();
+    for (const fn of this.#whenSealed.splice(0)) fn();
   }
 
   #standsBehindFault(file: IndexFile): boolean {
@@ -445,22 +426,22 @@ export class IndexService implements DerivedStore {
    * will change.
    */
   async #unseal(physicalOffset: number): Promise<void> {
-    const isFull = ({ header }: IndexFile): boolean => header.indexCount >= this.#layout.units;
-    const first = this.#files.findIndex((file) => isFull(file) && file.header.endPhyOffset >= physicalOffset);
-    if (first < 0 || this.#onUnsealed === undefined) return;
-    const kept = this.#files.slice(0, first).filter(isFull);
+    const first = this.#files.findIndex((file) => file.isFull && file.header.endPhyOffset >= physicalOffset);
+    if (first < 0 || this.#options.onUnsealed === undefined) return;
+    const kept = this.#files.slice(0, first).filter((file) => file.isFull);
     const sound = kept.every((file) => file.writer === undefined);
     const end = sound ? (kept.at(-1)?.header.endTimestamp ?? 0) : 0;
-    await promised((done) => this.#onUnsealed!(end, done));
+    await promised((done) => this.#options.onUnsealed!(end, done));
   }
 
   #cut(file: IndexFile, physicalOffset: number): void {
-    const { header } = file;
-    withFile(this.#fs, file.path, 'read', (handle) => {
-      file.slots ??= loadSlots(handle, this.#layout, header.indexCount);
-      popUnits(handle, this.#layout, file.slots, header, (offset) => offset >= physicalOffset, this.#storeTimeOf);
+    const { fs, storeTimeOf } = this.#options;
+    const { header, layout, path } = file;
+    withFile(fs, path, 'read', (handle) => {
+      file.slots ??= loadSlots(handle, layout, header.indexCount);
+      popUnits(handle, layout, file.slots, header, (offset) => offset >= physicalOffset, storeTimeOf);
     });
-    cutFile(this.#fs, file.path, this.#layout, header);
+    cutFile(fs, path, layout, header);
   }
 
   // --- Trouble
@@ -469,7 +450,7 @@ export class IndexService implements DerivedStore {
   #damaged(file: IndexFile, what: string): void {
     if (file.damaged) return;
     file.damaged = true;
-    this.#logger.warn(`index file ${file.path} is corrupt: ${what}; new keys go to another file`);
+    this.#options.logger.warn(`index file ${file.path} is corrupt: ${what}; new keys go to another file`);
     if (file === this.#files.at(-1)) this.#writer?.stopFilling();
   }
 
@@ -480,7 +461,7 @@ export class IndexService implements DerivedStore {
   #stop(reason: string): false {
     if (this.#standstill === undefined) {
       const from = this.#durableOffset;
-      this.#logger.error(
+      this.#options.logger.error(
         `the index takes no more keys until the next start, which adds them from offset ${from} on: ${reason}`,
       );
       this.#standstill = reason;

@@ -90,7 +90,7 @@ export class IndexWriter {
   #exists: boolean;
   #previous: IndexWriter | undefined;
   /** The callbacks that run when this file is created, or its creation has failed for good. */
-  #afterCreation: Array<() => void> = [];
+  readonly #afterCreation: Array<() => void> = [];
   #steps: Step[] = [];
   #busy = false;
   #draining = false;
@@ -355,9 +355,7 @@ export class IndexWriter {
   }
 
   #creationSettled(): void {
-    const waiting = this.#afterCreation;
-    this.#afterCreation = [];
-    for (const fn of waiting) fn();
+    for (const fn of this.#afterCreation.splice(0)) fn();
   }
 
   #makeFolder(): void {
