@@ -7,7 +7,7 @@ import type { QueueKinds } from '../consume-queue/index.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { scanLog } from '../scan/scan-log.ts';
-import { type SegmentFile, segmentAt } from '../segment/index.ts';
+import type { SegmentFile } from '../segment/index.ts';
 
 /** Returns the confirm offset at a start. The checkpoint may be old, but whatever is in a queue was confirmed. */
 export function savedConfirmOffset(checkpoint: StoreCheckpoint, kinds: QueueKinds): number {
@@ -28,7 +28,6 @@ export async function reserveOffsets(
   const offsets = new ReservedOffsets(kinds, (topic) => deleted.endOf(topic));
   await scanLog({
     files: files.filter((file) => file.base < to),
-    first: files.indexOf(segmentAt(files, from)!),
     from,
     to,
     verify: Verify.STRUCTURE,

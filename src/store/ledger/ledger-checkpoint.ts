@@ -51,7 +51,6 @@ export class LedgerCheckpoint {
     index.end = start.index - 1;
     const scan = await scanLog({
       files,
-      first: files.indexOf(segmentAt(files, start.pos)!),
       from: start.pos,
       to,
       verify: Verify.STRUCTURE,

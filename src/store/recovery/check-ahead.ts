@@ -2,8 +2,7 @@
 // pass. The result is left in the note of an interrupted check (checked-ranges.ts), so the store's first start checks
 // only the records that this pass has not found intact. What a damaged record means is still decided by that start.
 
-import type { Clock, Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { StoreCheckpoint } from '../checkpoint/index.ts';
 import { writeFirstSums } from '../repair/index.ts';
 import { scanProgress } from '../scan/scan-log.ts';
@@ -16,7 +15,7 @@ import { verifyOf } from './damage.ts';
  * @throws GantryError IO, DISK_FULL
  */
 export async function checkAhead(
-  { fs, clock, logger }: { fs: FileSystem; clock: Clock; logger: Logger },
+  { fs, clock, logger }: DiskDependencies,
   config: MessageStoreConfig,
   log: Parameters<typeof writeFirstSums>[2],
 ): Promise<number> {

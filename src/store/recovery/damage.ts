@@ -188,7 +188,6 @@ export class DamageCheck {
     let isSlow = this.#noted.isResumed;
     const scan = await scanLog({
       files,
-      first: files.indexOf(segmentAt(files, at)!),
       from: at,
       to,
       verify,
@@ -319,8 +318,7 @@ export class DamageCheck {
     let at = from;
     const flushed = durable?.flushed ?? Number.POSITIVE_INFINITY;
     for (;;) {
-      const index = files.indexOf(segmentAt(files, at) ?? files.at(-1)!);
-      const scan = await scanLog({ files, first: index, from: at, verify, visit });
+      const scan = await scanLog({ files, from: at, verify, visit });
       const offset = scan.end;
       const isDurable =
         durable !== undefined

@@ -1,6 +1,7 @@
 // Decides what a start does. Every function here is pure: it reads a survey (survey.ts) or the result of the scan, and
 // returns a plain value that start.ts carries out. All positions are physical offsets.
 
+import { queueName } from '../consume-queue/index.ts';
 import type { QueueName, Survey } from './survey.ts';
 
 export interface StartPlan {
@@ -68,11 +69,11 @@ export function planScan(survey: Survey): ScanPlan {
   if (!clean && !database?.isAlone) lower(checkpoint.claim, CLAIM_REASONS[checkpoint.basis]);
   for (const queue of survey.shortQueues) {
     const position = Math.max(minimum, queue.maxPhysicalEnd);
-    if (position <= offset) [offset, reason] = [position, `${nameOf(queue)} has lost units`];
+    if (position <= offset) [offset, reason] = [position, `${queueName(queue)} has lost units`];
   }
   if (bounds.lost) lower(minimum, 'what was saved of the queues is lost');
   for (const { queue, position } of survey.cutQueues) {
-    lower(Math.max(minimum, position), `${nameOf(queue)} has lost units`);
+    lower(Math.max(minimum, position), `${queueName(queue)} has lost units`);
   }
   if (survey.indexEnd !== undefined) lower(Math.max(minimum, survey.indexEnd), 'the index ends here');
   offset = Math.max(minimum, offset);
@@ -107,7 +108,7 @@ export function planAfterReplacing(plan: ScanPlan, files: Survey['files'], repla
  * bounds showed that gap, so neither can be trusted.
  */
 export function planAfterGap(files: Survey['files'], queue: QueueName): ScanPlan {
-  return scanOf(files[0]!.base, files[0]!.base, `${nameOf(queue)} lacks units`);
+  return scanOf(files[0]!.base, files[0]!.base, `${queueName(queue)} lacks units`);
 }
 
 function scanOf(scanFrom: number, dispatchFrom: number, reason: string): ScanPlan {
@@ -155,7 +156,7 @@ export function describeStart({ onDamage, sharedBecause, rebuild, scan }: StartP
   if (scan === undefined) return 'remove all queues and the index, since the log has no files';
   const skip = sharedBecause === undefined ? 'replace the record' : `refuse the start (${sharedBecause})`;
   const action = { refuse: 'refuse the start', cut: 'truncate the log there', skip }[onDamage];
-  const queues = rebuild.map((queue) => `build ${nameOf(queue)} again; `).join('');
+  const queues = rebuild.map((queue) => `build ${queueName(queue)} again; `).join('');
   return `${queues}${describeScan(scan)}; if a durable record is corrupt, ${action}`;
 }
 
@@ -167,8 +168,4 @@ export function describeCut({ end, remove, lowersConfirm, takeBack }: CutPlan): 
   const confirm = lowersConfirm ? '; lower the confirm offset' : '';
   const claims = takeBack === 'nothing' ? '' : `; take back what was saved of the ${takeBack}`;
   return `end the log at offset ${end} and remove ${remove === 'nothing' ? '' : 'the '}${remove} after it${confirm}${claims}`;
-}
-
-export function nameOf({ topic, queueId }: QueueName): string {
-  return `${topic} queue ${queueId}`;
 }

@@ -2,10 +2,12 @@
 // one another, so a jump reveals the missing offsets and the part of the log that held their records. If a jump began
 // before the part of the log that was read, the queue's own units show where.
 
+import { bufferOf } from '../../common/index.ts';
 import { isCounted, type RecordView } from '../../message/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
 import { type ConsumeQueue, FILLER_SIZE, type QueueStore } from '../consume-queue/index.ts';
 import { readUnit } from '../cut/cut-queues.ts';
+import type { Lost } from '../scan/placeholder-bytes.ts';
 
 /** A wider jump does not mean lost messages: the topic was deleted and created again, or the queue was moved. */
 const MAX_GAP = 1_000_000;
@@ -106,9 +108,7 @@ export class GapFinder {
    * Adds the damaged records whose queue and queue offset are still known, in log order. If one comes after the last
    * intact record of its queue, the offsets between the two become a gap.
    */
-  follow(
-    placed: ReadonlyArray<{ start: number; topic: string; queueId: number; queueOffset: number; sysFlag: number }>,
-  ): void {
+  follow(placed: ReadonlyArray<Lost & { start: number }>): void {
     for (const { start, topic, queueId, queueOffset, sysFlag } of placed) {
       if (!isCounted(sysFlag)) continue;
       const key = keyOf(topic, queueId);
@@ -174,9 +174,7 @@ export class GapFinder {
 }
 
 export function topicOf(bytes: Uint8Array, record: RecordView): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset + record.topicStart, record.topicEnd - record.topicStart).toString(
-    'utf8',
-  );
+  return bufferOf(bytes).toString('utf8', record.topicStart, record.topicEnd);
 }
 
 export function keyOf(topic: string, queueId: number): string {

@@ -1,7 +1,7 @@
 // Finds and checks the files of batch queues and of extended units at the start.
 
-import { type Clock, GantryError, type Logger } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
+import { GantryError, type Logger } from '../../common/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import {
   type AnyQueue,
   BATCH_UNIT_BYTES,
@@ -18,6 +18,8 @@ import type { ReadCache } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import { changedUnitsText } from './recover-queues.ts';
 
+type QueueDependencies = DiskDependencies & { cache: ReadCache };
+
 /**
  * Finds the files of batch queues and extended units. Changes nothing on disk.
  * @throws GantryError STORE_FILE_SIZE, and CONFIG_VALUE for a file length that is no multiple of the unit's.
@@ -25,7 +27,7 @@ import { changedUnitsText } from './recover-queues.ts';
 export function openQueueKinds(
   queues: QueueStore,
   config: MessageStoreConfig,
-  common: { fs: FileSystem; clock: Clock; logger: Logger; cache: ReadCache },
+  common: QueueDependencies,
   isBatchTopic: (topic: string) => boolean | undefined = () => undefined,
   isBlocked: (topic: string) => boolean = () => false,
 ): QueueKinds {
@@ -48,10 +50,7 @@ export function openQueueKinds(
   return new QueueKinds(queues, batch, ext, isBatchTopic, isBlocked);
 }
 
-function openExt(
-  config: MessageStoreConfig,
-  common: { fs: FileSystem; clock: Clock; logger: Logger; cache: ReadCache },
-): ConsumeQueueExt | undefined {
+function openExt(config: MessageStoreConfig, common: QueueDependencies): ConsumeQueueExt | undefined {
   if (!config.enableConsumeQueueExt) return undefined;
   const fileSize = config.mappedFileSizeConsumeQueueExt;
   if (fileSize < EXT_FILE_MIN_BYTES) {

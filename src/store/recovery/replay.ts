@@ -47,8 +47,7 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   const { clock, logger, config, files, kinds, index, dispatcher, damage, clean, rebuilt, bounds } = input;
   const indexFrom = index?.durableOffset ?? 0;
   const { dispatchFrom } = plan;
-  const first = files.findLastIndex((file) => file.base <= plan.scanFrom);
-  input.syncs?.also(first);
+  input.syncs?.also(files.findLastIndex((file) => file.base <= plan.scanFrom));
   const { at, records, last } = behindChecked(input, plan);
   const total = files.at(-1)!.end - at;
   // The units from `dispatchFrom` on are about to be rewritten, and won't be durable until the next flush, so the
@@ -90,7 +89,6 @@ export async function replay(input: Recovery, plan: ScanPlan): Promise<Replayed>
   let isTorn = false;
   const scan = await scanLog({
     files,
-    first,
     from: at,
     verify: damage.verify,
     parser: input.parser,

@@ -29,7 +29,7 @@ export async function scanSince(options: ScanSinceOptions): Promise<void> {
   const from = startByTime(files, since - 1);
   await scanLog({
     files,
-    first: files.findIndex((file) => file.base === from),
+    from,
     to: end,
     verify: Verify.STRUCTURE,
     visit: (bytes, record) => {

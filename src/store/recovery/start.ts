@@ -46,6 +46,7 @@
 
 import { assert } from '../../common/index.ts';
 import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
+import { queueName } from '../consume-queue/index.ts';
 import { assertFitsLog } from '../cut/invariants.ts';
 import { reserveOffsets, savedConfirmOffset } from '../cut/unconfirmed.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
@@ -61,7 +62,6 @@ import { LogSyncs } from './log-syncs.ts';
 import {
   describeScan,
   describeStart,
-  nameOf,
   planAfterGap,
   planAfterReplacing,
   planScan,
@@ -139,7 +139,7 @@ async function recover(
   const { logger, files, kinds, dispatcher, damage } = store;
   for (const queue of survey.shortQueues) {
     logger.warn(
-      `${nameOf(queue)} ends at ${queue.maxOffset}, but had ${queue.bound} durable units: it is built again from the log`,
+      `${queueName(queue)} ends at ${queue.maxOffset}, but had ${queue.bound} durable units: it is built again from the log`,
     );
   }
   let plan = await checkBeforeScan(store, withRecordAtStart(store, survey, planScan(survey)));
@@ -152,7 +152,7 @@ async function recover(
   watch.restart();
   let scan = await replay(recovery, plan);
   if (scan.gap !== undefined) {
-    logger.warn(`${nameOf(scan.gap)} lacks units: all queues are checked against the whole log`);
+    logger.warn(`${queueName(scan.gap)} lacks units: all queues are checked against the whole log`);
     recovery.rebuilt.clear();
     plan = await checkBeforeScan(store, planAfterGap(files, scan.gap));
     scan = await replay(recovery, plan);

@@ -1,11 +1,10 @@
 // Compares the queues in files with those in RocksDB, to find out which of these two sides is complete. That is needed
 // after a Java broker has run, because it does not update queue-sides.json.
 
-import { innerMap } from '../../common/index.ts';
 import { type ConsumeQueue, highestEnd, isLightQueue, type QueueStore } from '../consume-queue/index.ts';
 import { readUnit } from '../cut/cut-queues.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
-import type { QueueBounds } from '../notes/queue-bounds.ts';
+import { type QueueBounds, raiseBound } from '../notes/queue-bounds.ts';
 import { belongsToDeletedTopic, recoverQueueStart } from './recover-queues.ts';
 import { differ } from './recover-second-side.ts';
 
@@ -57,9 +56,8 @@ export class SurveyedSide {
         .filter((queue) => !belongsToDeletedTopic(side.#store, queue, deleted.endOf(queue.topic), side.#logMinimum));
     for (const queue of sides.flatMap(present)) {
       const { topic, queueId, maxOffset: bound, maxPhysicalEnd, minOffset, minPhysicalOffset } = queue;
-      const ofTopic = innerMap(ends, topic);
-      if (bound <= (ofTopic.get(queueId)?.bound ?? 0)) continue;
-      ofTopic.set(queueId, { bound, physicalEnd: Math.max(0, maxPhysicalEnd), minOffset, minPhysicalOffset });
+      const physicalEnd = Math.max(0, maxPhysicalEnd);
+      raiseBound(ends, topic, queueId, { bound, physicalEnd, minOffset, minPhysicalOffset });
     }
   }
 

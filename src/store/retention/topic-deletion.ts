@@ -13,7 +13,6 @@ import type { Turns } from '../flush/turns.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
 import { type MessageAppender, PutMessageStatus } from '../put/index.ts';
 import { scanLog } from '../scan/scan-log.ts';
-import { segmentAt } from '../segment/index.ts';
 
 /** A position of a deletion that hides every record of the topic from dispatch. */
 const EVERYTHING = Number.MAX_SAFE_INTEGER;
@@ -120,9 +119,8 @@ export class TopicDeletion {
       for (from = Math.max(log.minimum, from - (from % log.fileSize)); from < dispatcher.dispatched; ) {
         const to = dispatcher.dispatched;
         const files = log.files.filter(({ base }) => base < to);
-        const first = files.indexOf(segmentAt(files, from)!);
         const { damage, end } = await scanLog({
-          ...{ files, first, from, to, verify: Verify.STRUCTURE },
+          ...{ files, from, to, verify: Verify.STRUCTURE },
           visit: (bytes, record) => builder.dispatchRecord(bytes, record, false),
         });
         if (damage !== undefined && end < to) throw new GantryError('STORE_DAMAGED', `the log at ${end}: ${damage}`);

@@ -39,10 +39,8 @@ export interface ScanResult {
 
 export interface ScanOptions {
   files: readonly SegmentFile[];
-  /** The index of the file to begin with. */
-  first: number;
-  /** The physical offset in that file to begin at, where a record starts; by default its first byte. */
-  from?: number;
+  /** The physical offset to begin at. It lies in one of the files, where a record starts. */
+  from: number;
   /** The scan ends at the first record that starts at or after this offset. */
   to?: number;
   verify: Verify;
@@ -97,9 +95,9 @@ function mib(bytes: number): string {
 
 /** Reads records up to the end of the log. The next window is read while the present one is checked. */
 export async function scanLog(options: ScanOptions): Promise<ScanResult> {
-  const { parser, files, first, from, to } = options;
+  const { parser, files, from, to } = options;
   const end = Math.min(to ?? Number.POSITIVE_INFINITY, files.at(-1)?.end ?? 0);
-  if (parser === undefined || end - (from ?? files[first]?.base ?? end) < parser.minBytes) {
+  if (parser === undefined || end - from < parser.minBytes) {
     return await new LogScan(options).run();
   }
   const shares = await new SharesScan(options, parser).run();
@@ -108,16 +106,12 @@ export async function scanLog(options: ScanOptions): Promise<ScanResult> {
     return { ...before, end: shares.at, lastRecord: shares.lastRecord, fillerEnd: shares.at, damage: undefined };
   }
   // `LogScan` continues with the first thing that is not a plain intact record, and judges it.
-  const progress = options.progress === undefined ? {} : { progress: addTo(options.progress, before.scannedBytes) };
-  const rest = await new LogScan({ ...options, first: shares.first, from: shares.at, ...progress }).run();
+  const progress = (scanned: number) => options.progress?.(before.scannedBytes + scanned);
+  const rest = await new LogScan({ ...options, from: shares.at, progress }).run();
   rest.records += before.records;
   rest.scannedBytes += before.scannedBytes;
   if (rest.lastRecord < 0) rest.lastRecord = shares.lastRecord;
   return rest;
-}
-
-function addTo(progress: NonNullable<ScanOptions['progress']>, bytes: number): NonNullable<ScanOptions['progress']> {
-  return (scanned) => progress(bytes + scanned);
 }
 
 /** Why the loop over a window stops. */
@@ -141,10 +135,10 @@ class LogScan {
 
   constructor(options: ScanOptions) {
     this.#options = options;
-    this.#fileIndex = options.first;
-    this.#file = options.files[options.first]!;
+    this.#fileIndex = options.files.findLastIndex(({ base }) => base <= options.from);
+    this.#file = options.files[this.#fileIndex]!;
     this.#result = {
-      end: options.from ?? this.#file?.base ?? 0,
+      end: options.from,
       lastRecord: -1,
       records: 0,
       scannedBytes: 0,
@@ -155,7 +149,7 @@ class LogScan {
 
   async run(): Promise<ScanResult> {
     const { files, progress } = this.#options;
-    for (const { first } = this.#options; this.#fileIndex < files.length; this.#fileIndex++) {
+    for (const first = this.#fileIndex; this.#fileIndex < files.length; this.#fileIndex++) {
       this.#file = files[this.#fileIndex]!;
       this.#fill(this.#fileIndex === first ? this.#result.end : this.#file.base, 0);
       for (;;) {

@@ -17,8 +17,7 @@ const AHEAD = 3;
 
 /** How far the scan has come. */
 export interface SharesResult {
-  /** These name the first record that was not visited: the index of its file, and its physical offset. */
-  first: number;
+  /** The physical offset of the first record that was not visited. */
   at: number;
   records: number;
   scannedBytes: number;
@@ -29,7 +28,6 @@ export interface SharesResult {
 
 interface Ahead {
   share: Share;
-  file: number;
   parsed: Promise<void>;
 }
 
@@ -46,11 +44,10 @@ export class SharesScan {
   constructor(options: ScanOptions, parser: ShareParser) {
     this.#options = options;
     this.#parser = parser;
-    const file = options.files[options.first]!;
-    const at = options.from ?? file.base;
-    this.#file = options.first;
-    this.#position = at - file.base;
-    this.#result = { first: options.first, at, records: 0, scannedBytes: 0, lastRecord: -1, ended: false };
+    const { files, from } = options;
+    this.#file = files.findLastIndex(({ base }) => base <= from);
+    this.#position = from - files[this.#file]!.base;
+    this.#result = { at: from, records: 0, scannedBytes: 0, lastRecord: -1, ended: false };
   }
 
   async run(): Promise<SharesResult> {
@@ -62,7 +59,7 @@ export class SharesScan {
       while (ahead.length < AHEAD) {
         const next = this.#plan();
         if (next === undefined) break;
-        ahead.push({ ...next, parsed: this.#parser.parse(next.share) });
+        ahead.push({ share: next, parsed: this.#parser.parse(next) });
       }
       const now = ahead.shift();
       if (now === undefined) break;
@@ -73,7 +70,6 @@ export class SharesScan {
       if (before !== undefined) this.#free.push(before.share);
       before = now;
       result.scannedBytes += share.length;
-      result.first = now.file;
       if (!this.#visitAll(share)) break;
       result.at = share.base + share.startOf(share.count - 1);
       if (!share.isSound) break;
@@ -104,7 +100,7 @@ export class SharesScan {
   }
 
   /** Reads the next share, which holds whole records according to their size fields. */
-  #plan(): { share: Share; file: number } | undefined {
+  #plan(): Share | undefined {
     const { files, verify, checkedTo = 0, to = Number.POSITIVE_INFINITY } = this.#options;
     while (this.#file !== undefined) {
       const index = this.#file;
@@ -130,7 +126,7 @@ export class SharesScan {
       share.base = file.base + from;
       share.length = length;
       share.verify = share.base + length <= checkedTo ? Verify.STRUCTURE : verify;
-      return { share, file: index };
+      return share;
     }
     return undefined;
   }
