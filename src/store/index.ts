@@ -11,7 +11,7 @@ export {
   seedCompactionLog,
   verifyCompaction,
 } from './compaction/index.ts';
-export { basesIn, logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
+export { logFolderOf, queueFolderOf } from './compaction/load-pairs.ts';
 export { KeyLook } from './compaction/record-copy.ts';
 export * from './consume-queue/index.ts';
 export { delayLevel, deliveryTime, parseDelayLevels } from './dispatch/delay-levels.ts';
@@ -32,7 +32,7 @@ export {
   UNIT_BYTES as INDEX_UNIT_BYTES,
 } from './index-file/index-format.ts';
 export { compareSlots, headerFault, readHeader, scanUnits, UnitBlocks } from './index-file/index-scan.ts';
-export { RESTORE_STATE, refuseHalfChangedStore } from './interrupted-tool.ts';
+export { lastJournalNumber, RESTORE_STATE, refuseHalfChangedStore } from './interrupted-tool.ts';
 export { MAX_ENTRY_BYTES } from './ledger/entry-writer.ts';
 export { checkEntry, type Entries, type Ledger } from './ledger/ledger.ts';
 export { logFoldersOf } from './ledger/ledger-folders.ts';
@@ -67,7 +67,7 @@ export { openRowDatabase } from './rows/row-database.ts';
 export { openTimedInRows } from './rows/timed-in-rows.ts';
 export { Found, LogReader, RECORD_HEAD_BYTES, recordStarts, ZEROS } from './scan/log-reader.ts';
 export type { DamagedRun } from './scan/resync.ts';
-export { ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
+export { basesIn, ReadCache, ReadLane, type Ready, SegmentFile, segmentName } from './segment/index.ts';
 export {
   type BrokerRole,
   type DamagedRecordPolicy,

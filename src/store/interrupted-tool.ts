@@ -16,10 +16,9 @@ export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
   if (fs.stat(`${root}/${RESTORE_STATE}`) !== undefined) {
     throw new GantryError('STORE_DAMAGED', `${root} is only half restored; run the same gantry restore again`);
   }
-  const journals = `${root}/gantry/journal`;
-  const names = fs.list(journals).filter((name) => /^[1-9]\d{0,8}$/.test(name));
-  if (names.length === 0) return;
-  const folder = `${journals}/${Math.max(...names.map(Number))}`;
+  const number = lastJournalNumber(fs, root);
+  if (number === 0) return;
+  const folder = `${root}/gantry/journal/${number}`;
   const text = Buffer.from(readWhole(fs, `${folder}/journal.jsonl`) ?? []).toString();
   const hasSteps = text.includes('"path":');
   if (!hasSteps || text.includes('"op":"end"')) return;
@@ -29,4 +28,10 @@ export function refuseHalfChangedStore(fs: FileSystem, root: string): void {
   }
   const advice = `run gantry store undo ${root} --yes, or move ${folder} away to keep the store as it is`;
   throw new GantryError('STORE_DAMAGED', `a command was interrupted while it changed the store; ${advice}`);
+}
+
+/** Returns the number of the store's newest journal, or 0 if it has none. */
+export function lastJournalNumber(fs: FileSystem, root: string): number {
+  const names = fs.list(`${root}/gantry/journal`).filter((name) => /^[1-9]\d{0,8}$/.test(name));
+  return Math.max(0, ...names.map(Number));
 }

@@ -125,12 +125,9 @@ export class CompactionLog {
     this.host = host;
     this.#topicBytes = Buffer.from(topic, 'utf8');
     this.#seldom = new SeldomWarning(host.clock, host.logger);
-    const { cache, config, inMemoryBytes } = host;
     this.reads = new CompactionReads({
+      ...host,
       list,
-      cache,
-      config,
-      inMemoryBytes,
       onDamage: (pair, position, reason) => this.reportDamage(pair, position, reason),
     });
     this.reads.maxOffset = list.maxOffset;

@@ -9,6 +9,7 @@
 // CompactionLog#compactAndReplace and #shouldRetainMsg.
 
 import { nextTurn, SharedRun, sumBy } from '../../common/index.ts';
+import type { RecordView } from '../../message/index.ts';
 import { COMPACTING_FOLDER } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { mendRecord, mendUnits } from './mending.ts';
@@ -188,12 +189,7 @@ export class CompactionRun {
     const { clock, reads } = this.#log.host;
     const key = new KeyLook();
     let kept = 0;
-    const take = (
-      bytes: Uint8Array,
-      start: number,
-      record: Parameters<KeyLook['look']>[1],
-      queueOffset: number,
-    ): void => {
+    const take = (bytes: Uint8Array, start: number, record: RecordView, queueOffset: number): void => {
       if (!key.look(bytes, record)) return;
       const stays =
         queueOffset > map.lastOffset ||

@@ -244,13 +244,8 @@ export class CompactionStore implements RetentionFloor {
       this.#adopt(topic, queueId);
       return undefined;
     }
-    const log = new CompactionLog(
-      topic,
-      queueId,
-      new PairList(fs, logFolder, queueFolder, this.#sizes),
-      this.#options,
-      this.#owner,
-    );
+    const list = new PairList(fs, logFolder, queueFolder, this.#sizes);
+    const log = new CompactionLog(topic, queueId, list, this.#options, this.#owner);
     // The log is empty, so an old position is wrong.
     positions.set(log.name, -1);
     this.#add(log);

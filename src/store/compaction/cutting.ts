@@ -3,7 +3,7 @@
 
 import { firstReached, unlessFailing, viewOf } from '../../common/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, type RecordView, readRecord, Verify } from '../../message/index.ts';
-import { type ReadCache, type SegmentFile, zeroBytes } from '../segment/index.ts';
+import { type ReadCache, type SegmentFile, zeroTail } from '../segment/index.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { FilePair, PairList } from './pair-list.ts';
 
@@ -72,16 +72,8 @@ export function endAt(pair: FilePair, units: number, cache: ReadCache): void {
 }
 
 function zeroBehind(file: SegmentFile, from: number): void {
-  const handle = file.handle();
-  const step = new Uint8Array(Math.min(1024 * 1024, file.size - from));
-  let end = from;
-  for (let at = from; at < file.size; at += step.length) {
-    let last = handle.readSync(step, 0, Math.min(step.length, file.size - at), at);
-    while (last > 0 && step[last - 1] === 0) last--;
-    if (last > 0) end = at + last;
-  }
-  if (end > from) zeroBytes(handle, from, end - from);
-  handle.syncSync();
+  zeroTail(file, from, Number.POSITIVE_INFINITY);
+  file.handle().syncSync();
 }
 
 /** Reads a unit synchronously. Returns false if it is invalid. */

@@ -13,7 +13,7 @@
 import { firstReached, GantryError, type Logger, viewOf } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { type SegmentFile, segmentName } from '../segment/index.ts';
+import { basesIn, isBlank, type SegmentFile, segmentName } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import {
   COMPACTING_FOLDER,
@@ -23,7 +23,6 @@ import {
   compactionSizes,
   DELETE_SUFFIX,
   UNIT_BYTES,
-  writeUnit,
 } from './compaction-format.ts';
 import { readUnit, recordBytesAt, scanUnits } from './cutting.ts';
 import { FilePair, PairList } from './pair-list.ts';
@@ -50,15 +49,6 @@ export function* compactionFolders(fs: FileSystem, root: string): Generator<{ to
       }
     }
   }
-}
-
-/** Returns the start position of each file in a folder, in order. A file is named after its start position. */
-export function basesIn(fs: FileSystem, folder: string): number[] {
-  return fs
-    .list(folder)
-    .filter((name) => /^\d{20}$/.test(name))
-    .map(Number)
-    .sort((a, b) => a - b);
 }
 
 /**
@@ -95,20 +85,17 @@ export function checkCompactionFiles(fs: FileSystem, config: MessageStoreConfig)
 
 /** Completes or undoes unfinished replacements in the folders of one log. @throws GantryError IO. */
 export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string, queueFolder: string): void {
-  const dying = [logFolder, queueFolder].map((folder) =>
-    fs.list(folder).filter((name) => name.endsWith(DELETE_SUFFIX)),
-  );
-  const [made, madeQueues] = [logFolder, queueFolder].map((folder) => basesIn(fs, `${folder}/${COMPACTING_FOLDER}`));
-  const hasCompacting = [logFolder, queueFolder].some(
-    (folder) => fs.stat(`${folder}/${COMPACTING_FOLDER}`) !== undefined,
-  );
+  const folders = [logFolder, queueFolder];
+  const dying = folders.map((folder) => fs.list(folder).filter((name) => name.endsWith(DELETE_SUFFIX)));
+  const [made, madeQueues] = folders.map((folder) => basesIn(fs, `${folder}/${COMPACTING_FOLDER}`));
+  const hasCompacting = folders.some((folder) => fs.stat(`${folder}/${COMPACTING_FOLDER}`) !== undefined);
   const replacing = dying.some((names) => names.length > 0) || (made!.length === 0 && madeQueues!.length > 0);
   if (!replacing && !hasCompacting) return;
   if (!replacing) {
     logger.info(`${logFolder}/${COMPACTING_FOLDER} was left by an unfinished compaction; removing it`);
   } else if (made!.includes(0)) {
     logger.warn(`${logFolder}: an interrupted compaction had not replaced any file yet; keeping the old files`);
-    for (const [i, folder] of [logFolder, queueFolder].entries()) {
+    for (const [i, folder] of folders.entries()) {
       for (const name of dying[i]!) {
         const path = `${folder}/${name.slice(0, -DELETE_SUFFIX.length)}`;
         if (fs.stat(path) === undefined) fs.rename(`${folder}/${name}`, path);
@@ -131,7 +118,7 @@ export function settleFolders(fs: FileSystem, logger: Logger, logFolder: string,
       if (base !== last) fs.remove(`${queueFolder}/${segmentName(base)}`);
     }
   }
-  for (const folder of [logFolder, queueFolder]) {
+  for (const folder of folders) {
     for (const name of fs.list(folder)) if (name.endsWith(DELETE_SUFFIX)) fs.remove(`${folder}/${name}`);
     fs.removeTree(`${folder}/${COMPACTING_FOLDER}`);
     if (fs.stat(folder) !== undefined) fs.syncDirectory(folder);
@@ -184,11 +171,8 @@ function findPairs(place: LogPlace, sizes: CompactionSizes, clean: boolean, made
     made.push(pair);
     const hasLog = logs.has(base) && wholeLength(fs, logger, pair.log);
     const hasQueue = queues.has(base) && wholeLength(fs, logger, pair.queue);
-    if (
-      base === bases.at(-1) &&
-      (!hasLog || !hasQueue) &&
-      isBlank(hasLog ? pair.log : pair.queue, hasLog || hasQueue)
-    ) {
+    const present = hasLog ? pair.log : hasQueue ? pair.queue : undefined;
+    if (base === bases.at(-1) && (!hasLog || !hasQueue) && (present === undefined || isBlank(present))) {
       logger.warn(`${pair.log.path}: the last run ended while creating this file; removing it`);
       for (const file of [pair.log, pair.queue]) {
         file.close();
@@ -235,15 +219,13 @@ function setAside(list: PairList, pair: FilePair, root: string, name: string, lo
   const { fs } = list;
   const folder = `${root}/gantry/compaction-damaged`;
   makeDirectoryDurably(fs, folder);
-  for (const [file, kind, from] of [
-    [pair.queue, 'queue', list.queueFolder],
-    [pair.log, 'log', list.logFolder],
-  ] as const) {
+  for (const kind of ['queue', 'log'] as const) {
+    const file = pair[kind];
     const path = `${folder}/${name}-${kind}-${segmentName(pair.base)}`;
     file.close();
     fs.rename(file.path, path);
     fs.syncDirectory(folder);
-    fs.syncDirectory(from);
+    fs.syncDirectory(file.folder);
     logger.warn(`${file.path} was moved to ${path}`);
   }
   list.pairs = list.pairs.filter((other) => other !== pair);
@@ -265,13 +247,6 @@ function wholeLength(fs: FileSystem, logger: Logger, file: SegmentFile): boolean
   logger.warn(`${file.path} has ${length} bytes instead of ${file.size}; filling it up with zeros`);
   file.handle().truncateSync(file.size);
   return true;
-}
-
-function isBlank(file: SegmentFile, exists: boolean): boolean {
-  if (!exists) return true;
-  const head = new Uint8Array(8);
-  file.handle().readSync(head, 0, head.length, 0);
-  return head.every((byte) => byte === 0);
 }
 
 function makeFile(fs: FileSystem, file: SegmentFile): void {
@@ -319,15 +294,11 @@ function makeUnits(pair: FilePair): void {
   const view = viewOf(bytes);
   const record = new RecordView();
   const key = new KeyLook();
-  const unit = new Uint8Array(UNIT_BYTES);
   let units = 0;
   for (let at = 0; at < have; at += record.totalSize) {
     if (readRecord(bytes, view, at, have, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) break;
     if (record.physicalOffset !== pair.base + at || (units + 1) * UNIT_BYTES > pair.queue.size) break;
-    key.look(bytes, record);
-    const { totalSize, storeTimestamp, queueOffset } = record;
-    writeUnit(viewOf(unit), 0, pair.base + at, totalSize, key.tagsCode, storeTimestamp, queueOffset);
-    pair.queue.handle().writeSync(unit, 0, UNIT_BYTES, units * UNIT_BYTES);
+    pair.queue.handle().writeSync(key.unitOf(bytes, record), 0, UNIT_BYTES, units * UNIT_BYTES);
     units++;
   }
   pair.queue.handle().syncSync();

@@ -6,7 +6,7 @@ import { makeDirectoryDurably, writeWhole } from '../../io/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { QueueUnits } from '../read/queue-units.ts';
 import { settled } from '../read/select-rules.ts';
-import { CompactionUnit, UNIT_BYTES, writeUnit } from './compaction-format.ts';
+import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
 import { readUnit, recordBytesAt, scanUnits } from './cutting.ts';
 import type { FilePair } from './pair-list.ts';
@@ -117,17 +117,13 @@ export function mendUnits(log: CompactionLog, pair: FilePair): number {
     if (next >= pair.unitsWritten && (before < 0 || at === pair.logWritten)) break;
     // The unit at `next` doesn't point to where the previous record should end. Either that unit is damaged, or the
     // size in the previous unit is. The previous record's own size decides which.
-    const prior = before < 0 ? undefined : recordBytesAt(pair, before, pair.logWritten, new RecordView());
+    const prior = before < 0 ? undefined : recordBytesAt(pair, before, pair.logWritten, record);
     const isPrior = prior !== undefined && prior.length !== at - before;
     if (isPrior) at = before;
     const index = isPrior ? next - 1 : next;
-    const bytes = isPrior ? prior : recordBytesAt(pair, at, pair.logWritten, new RecordView());
+    const bytes = isPrior ? prior : recordBytesAt(pair, at, pair.logWritten, record);
     if (bytes === undefined || index >= pair.unitsWritten) break;
-    readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);
-    key.look(bytes, record);
-    const unit = new Uint8Array(UNIT_BYTES);
-    writeUnit(viewOf(unit), 0, pair.base + at, bytes.length, key.tagsCode, record.storeTimestamp, record.queueOffset);
-    pair.queue.handle().writeSync(unit, 0, UNIT_BYTES, index * UNIT_BYTES);
+    pair.queue.handle().writeSync(key.unitOf(bytes, record), 0, UNIT_BYTES, index * UNIT_BYTES);
     pair.dirty = true;
     mended++;
     at += bytes.length;

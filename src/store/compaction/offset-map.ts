@@ -3,7 +3,7 @@
 // again and again when the map is full, we leave the remaining messages for the next compaction.
 
 import { createHash } from 'node:crypto';
-import { peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import { peekI64, sameBytes, viewOf, writeI64 } from '../../common/index.ts';
 
 /** An entry has 16 bytes of MD5, then the queue offset + 1. A 0 there marks a free entry. */
 const ENTRY_BYTES = 24;
@@ -58,14 +58,9 @@ export class OffsetMap {
     let slot = viewOf(hash).getUint32(0) % this.#slots;
     for (;;) {
       const at = slot * ENTRY_BYTES;
-      if (peekI64(this.#view, at + HASH_BYTES) === 0 || this.#isAt(hash, at)) return at;
+      if (peekI64(this.#view, at + HASH_BYTES) === 0 || sameBytes(this.#bytes, at, hash, 0, HASH_BYTES)) return at;
       slot = slot + 1 === this.#slots ? 0 : slot + 1;
     }
-  }
-
-  #isAt(hash: Uint8Array, at: number): boolean {
-    for (let i = 0; i < HASH_BYTES; i++) if (this.#bytes[at + i] !== hash[i]) return false;
-    return true;
   }
 }
 

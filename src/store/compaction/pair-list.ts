@@ -6,12 +6,11 @@
 // Invariant: pairs are ordered by first position and by queue offset; all but the last are full or closed.
 
 import { viewOf } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, syncFolder, withFile } from '../../io/index.ts';
-import { BLANK_BYTES, MAGIC_BLANK } from '../../message/index.ts';
-import { SegmentFile, segmentName } from '../segment/index.ts';
+import { type FileSystem, makeDirectoryDurably, syncFile, syncFolder, withFile } from '../../io/index.ts';
+import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
+import { SegmentFile } from '../segment/index.ts';
 import { type CompactionSizes, END_UNIT, UNIT_BYTES, writeUnit } from './compaction-format.ts';
 import { copyWithPosition } from './record-copy.ts';
-import { syncSegment } from './waits.ts';
 
 const FIRST_BUFFER_BYTES = 16 * 1024;
 
@@ -137,8 +136,7 @@ export class PairList {
   #end(pair: FilePair): void {
     this.writeOut();
     const blank = new Uint8Array(BLANK_BYTES);
-    viewOf(blank).setInt32(0, this.sizes.log - pair.logEnd);
-    viewOf(blank).setInt32(4, MAGIC_BLANK);
+    writeFiller(viewOf(blank), 0, this.sizes.log - pair.logEnd, false);
     pair.queue.handle().writeSync(END_UNIT, 0, UNIT_BYTES, pair.units * UNIT_BYTES);
     pair.log.handle().writeSync(blank, 0, BLANK_BYTES, pair.logEnd);
     pair.dirty = true;
@@ -150,16 +148,13 @@ export class PairList {
     const base = last === undefined ? 0 : last.base + sizes.log;
     makeDirectoryDurably(fs, logFolder);
     makeDirectoryDurably(fs, queueFolder);
-    for (const [folder, size] of [
-      [logFolder, sizes.log],
-      [queueFolder, sizes.queue],
-    ] as const) {
-      withFile(fs, `${folder}/${segmentName(base)}`, 'create', (file) => {
+    const pair = new FilePair(fs, logFolder, queueFolder, base, sizes);
+    for (const { path, size } of [pair.log, pair.queue]) {
+      withFile(fs, path, 'create', (file) => {
         file.truncateSync(0);
         file.truncateSync(size);
       });
     }
-    const pair = new FilePair(fs, logFolder, queueFolder, base, sizes);
     this.pairs.push(pair);
     this.#freshNames = true;
     return pair;
@@ -248,4 +243,15 @@ function grown(buffer: Uint8Array, used: number, more: number): Uint8Array {
   const larger = new Uint8Array(Math.max(used + more, buffer.length * 2));
   larger.set(buffer.subarray(0, used));
   return larger;
+}
+
+/** Makes the written bytes of a file durable. @throws GantryError IO, DISK_FULL. */
+async function syncSegment(file: SegmentFile): Promise<void> {
+  const handle = file.handle();
+  file.pin();
+  try {
+    await syncFile(handle);
+  } finally {
+    file.unpin();
+  }
 }

@@ -3,6 +3,7 @@
 import { javaHashUtf8, viewOf, writeI64 } from '../../common/index.ts';
 import { PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';
 import { RecordProperties } from '../dispatch/record-properties.ts';
+import { UNIT_BYTES, writeUnit } from './compaction-format.ts';
 
 /** Copies a record, and replaces its position in the CommitLog by its position in the compaction log. */
 export function copyWithPosition(
@@ -25,6 +26,7 @@ export class KeyLook {
   /** Java's hash of the whole TAGS text, or 0 without tags. */
   tagsCode = 0;
   readonly #properties = new RecordProperties();
+  readonly #unit = new Uint8Array(UNIT_BYTES);
 
   /** Returns whether the record has a key. As in RocketMQ, it has one if the whole KEYS text is not blank. */
   look(bytes: Uint8Array, record: RecordView): boolean {
@@ -35,6 +37,14 @@ export class KeyLook {
     const { tagsStart, tagsEnd } = properties;
     this.tagsCode = tagsEnd > tagsStart ? javaHashUtf8(bytes, tagsStart, tagsEnd) : 0;
     return !isBlank(bytes, this.keyStart, this.keyEnd);
+  }
+
+  /** Returns the unit that belongs to a record of a compaction log. The next call overwrites it. */
+  unitOf(bytes: Uint8Array, record: RecordView): Uint8Array {
+    const { physicalOffset, totalSize, storeTimestamp, queueOffset } = record;
+    this.look(bytes, record);
+    writeUnit(viewOf(this.#unit), 0, physicalOffset, totalSize, this.tagsCode, storeTimestamp, queueOffset);
+    return this.#unit;
   }
 }
 

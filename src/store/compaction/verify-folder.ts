@@ -4,17 +4,16 @@
 import { viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { MIN_RECORD_BYTES, RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { segmentName } from '../segment/index.ts';
+import { basesIn, segmentName } from '../segment/index.ts';
 import {
   COMPACTING_FOLDER,
   COMPACTION_FOLDER,
   CompactionUnit,
   DELETE_SUFFIX,
   UNIT_BYTES,
-  writeUnit,
 } from './compaction-format.ts';
 import { CompactionPositions } from './compaction-positions.ts';
-import { basesIn, compactionFolders, logFolderOf, queueFolderOf } from './load-pairs.ts';
+import { compactionFolders, logFolderOf, queueFolderOf } from './load-pairs.ts';
 import { KeyLook } from './record-copy.ts';
 
 const STEP_UNITS = 1424;
@@ -116,8 +115,6 @@ function lookAt(
     const record = new RecordView();
     const key = new KeyLook();
     const window = new LogWindow(logFile);
-    const wanted = new Uint8Array(UNIT_BYTES);
-    const wantedView = viewOf(wanted);
     let unitsEnd = 0;
     let isTorn = false;
     const inQueue = (byte: number, reason: string): void => void faults.push({ file: queue, byte, reason });
@@ -138,9 +135,7 @@ function lookAt(
         if (start !== end) inQueue(at, `points to byte ${start} of the log file instead of ${end}`);
         else if (reason !== '') inLog(end, reason);
         else {
-          key.look(window.bytes, record);
-          const { totalSize, storeTimestamp } = record;
-          writeUnit(wantedView, 0, unit.position, totalSize, key.tagsCode, storeTimestamp, record.queueOffset);
+          const wanted = key.unitOf(window.bytes, record);
           const k = wanted.findIndex((value, n) => value !== units[i + n]);
           const isDetail = k >= TAGS_AT;
           const differs = `byte ${k} is ${units[i + k]}; the record at byte ${end} of ${log} requires ${wanted[k]}`;

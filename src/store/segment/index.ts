@@ -2,7 +2,9 @@ export type { Piece } from './piece-cache.ts';
 export { type Block, ReadCache, type Ready } from './read-cache.ts';
 export { ReadLane } from './read-lane.ts';
 export {
+  basesIn,
   cutSegments,
+  isBlank,
   loadSegments,
   SegmentFile,
   segmentAt,
@@ -10,6 +12,7 @@ export {
   segmentNames,
   shortRead,
   zeroBytes,
+  zeroTail,
 } from './segment-directory.ts';
 export { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
 export { planSegments, type SegmentPlan, segmentMemory, warmFiles } from './segment-settings.ts';

@@ -5,7 +5,7 @@
 //
 // A read above the limit runs alone. While messages are written, reads are also rate-limited (docs/design/load.md).
 
-import { type Clock, guarded, type Logger } from '../../common/index.ts';
+import { type Clock, Fifo, guarded, type Logger } from '../../common/index.ts';
 import type { DoneBytes } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 
@@ -44,8 +44,7 @@ export class ReadLane {
   #allowed = 0;
   #allowedAt = 0;
   #resting = false;
-  #waiting: WaitingRead[] = [];
-  #head = 0;
+  readonly #waiting = new Fifo<WaitingRead>();
   #yielding = false;
   #reads = 0;
   /** This many bytes are being read. */
@@ -67,7 +66,7 @@ export class ReadLane {
 
   /** Returns the number of reads that wait for their turn. */
   get waiting(): number {
-    return this.#waiting.length - this.#head;
+    return this.#waiting.length;
   }
 
   /** Tells whether a read-ahead can run without delaying a read that a caller waits for. */
@@ -111,15 +110,11 @@ export class ReadLane {
   }
 
   #pump(): void {
-    while (this.#head < this.#waiting.length && !this.#resting) {
-      const next = this.#waiting[this.#head]!;
+    while (this.#waiting.length > 0 && !this.#resting) {
+      const next = this.#waiting.peek()!;
       if (this.#reads > 0 && (this.#yielding || this.inFlight + next.cost > this.#maxBytes)) return;
       if (this.#mustRest(next.cost)) return;
-      this.#head++;
-      if (this.#head === this.#waiting.length || this.#head > 1024) {
-        this.#waiting = this.#waiting.slice(this.#head);
-        this.#head = 0;
-      }
+      this.#waiting.shift();
       this.#start(next);
     }
   }

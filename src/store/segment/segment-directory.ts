@@ -122,6 +122,11 @@ export function segmentNames(fs: FileSystem, folder: string): string[] {
   return fs.list(folder).filter((name) => SEGMENT_NAME.test(name));
 }
 
+/** Returns the first offsets of a folder's segment files, in ascending order. */
+export function basesIn(fs: FileSystem, folder: string): number[] {
+  return segmentNames(fs, folder).sort().map(Number);
+}
+
 /** Describes the files that `loadSegments` loads. */
 export interface SegmentFolder {
   fs: FileSystem;
@@ -275,27 +280,30 @@ export function cutSegments(
     fs.syncDirectory(file.folder);
   }
   const last = files.at(-1);
-  if (last !== undefined && offset < last.end) zeroTail(last, offset - last.base);
+  if (last !== undefined && offset < last.end && zeroTail(last, offset - last.base)) last.handle().syncSync();
 }
 
-/** Tells whether a file of the log was never written: its first record would begin with a length. */
-function isBlank(file: SegmentFile): boolean {
+/** Tells whether a file begins with zeros, where a first record would have its length. It closes the file. */
+export function isBlank(file: SegmentFile): boolean {
   const head = new Uint8Array(8);
   file.handle().readSync(head, 0, head.length, 0);
   file.close();
   return head.every((byte) => byte === 0);
 }
 
-function zeroTail(file: SegmentFile, position: number): void {
+/**
+ * Zeroes a file from `position` on, without a sync. After `maxZeros` zeros in a row, the rest counts as unwritten.
+ * Returns false if there was nothing to zero.
+ */
+export function zeroTail(file: SegmentFile, position: number, maxZeros: number = ZERO_RUN_BYTES): boolean {
   const handle = file.handle();
   const step = new Uint8Array(Math.min(ZEROS.length, file.size - position));
   let dirtyEnd = position;
-  for (let at = position; at < file.size && at - dirtyEnd < ZERO_RUN_BYTES; at += step.length) {
+  for (let at = position; at < file.size && at - dirtyEnd < maxZeros; at += step.length) {
     let last = handle.readSync(step, 0, Math.min(step.length, file.size - at), at);
     while (last > 0 && step[last - 1] === 0) last--;
     if (last > 0) dirtyEnd = at + last;
   }
-  if (dirtyEnd === position) return;
   zeroBytes(handle, position, dirtyEnd - position);
-  handle.syncSync();
+  return dirtyEnd > position;
 }

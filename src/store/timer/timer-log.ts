@@ -14,6 +14,7 @@ import {
   withFileAsync,
   writeAt,
 } from '../../io/index.ts';
+import { basesIn, segmentName } from '../segment/index.ts';
 import {
   FILLER_BYTES,
   FILLER_MAGIC,
@@ -25,13 +26,15 @@ import {
   writeUnit,
 } from './timer-format.ts';
 
-const NAME_DIGITS = 20;
 const ZERO_CHUNK = 64 * 1024;
 /** The block size for reading a unit. The block includes earlier units, since chains run backwards. */
 const BLOCK_BYTES = 4096;
 /** The number of units that a scan reads and visits before it yields to the event loop: about 0.3 ms. */
 const UNITS_PER_TURN = 4096;
 const FIRST_TAIL_BYTES = 64 * 1024;
+
+/** Returns false to end the scan. */
+type UnitVisitor = (position: number, unit: TimerUnit) => boolean;
 
 export class TimerLog {
   readonly folder: string;
@@ -75,11 +78,7 @@ export class TimerLog {
    * STORE_FILE_SIZE for a wrong length, STORE_DAMAGED for a missing file.
    */
   load(synced: number): void {
-    const starts = this.#fs
-      .list(this.folder)
-      .filter((name) => /^\d{20}$/.test(name))
-      .map(Number)
-      .sort((a, b) => a - b);
+    const starts = basesIn(this.#fs, this.folder);
     for (const [i, start] of starts.entries()) {
       const path = this.#path(start);
       const size = this.#fs.stat(path)?.size ?? 0;
@@ -160,12 +159,7 @@ export class TimerLog {
    * Calls `visit` for each unit, from the file that holds `from`, until it returns false. Stops at invalid bytes unless
    * `damaged` is given. Returns the position reached. @throws GantryError IO.
    */
-  scan(
-    from: number,
-    visit: (position: number, unit: TimerUnit) => boolean,
-    unit: TimerUnit,
-    damaged?: (position: number) => void,
-  ): number {
+  scan(from: number, visit: UnitVisitor, unit: TimerUnit, damaged?: (position: number) => void): number {
     return this.#scanFrom(this.#fileOf(from), visit, unit, damaged);
   }
 
@@ -174,11 +168,7 @@ export class TimerLog {
    * ends the scan. Returns the position for `scanOn`.
    * @throws GantryError IO.
    */
-  async scanInTurns(
-    from: number,
-    visit: (position: number, unit: TimerUnit) => boolean,
-    pause: () => Promise<boolean>,
-  ): Promise<number> {
+  async scanInTurns(from: number, visit: UnitVisitor, pause: () => Promise<boolean>): Promise<number> {
     const unit = new TimerUnit();
     for (let at = this.#fileOf(from); ; at = Math.max(at, this.#first)) {
       let left = UNITS_PER_TURN;
@@ -196,7 +186,7 @@ export class TimerLog {
   }
 
   /** Works like `scan`, but goes on from exactly where an earlier one has stopped. @throws GantryError IO. */
-  scanOn(from: number, visit: (position: number, unit: TimerUnit) => boolean, unit: TimerUnit): number {
+  scanOn(from: number, visit: UnitVisitor, unit: TimerUnit): number {
     return this.#scanFrom(Math.max(from, this.#first), visit, unit);
   }
 
@@ -205,12 +195,7 @@ export class TimerLog {
     return Math.max(this.#first, position - (position % this.fileSize));
   }
 
-  #scanFrom(
-    from: number,
-    visit: (position: number, unit: TimerUnit) => boolean,
-    unit: TimerUnit,
-    damaged?: (position: number) => void,
-  ): number {
+  #scanFrom(from: number, visit: UnitVisitor, unit: TimerUnit, damaged?: (position: number) => void): number {
     const { fileSize } = this;
     let base = from - (from % fileSize);
     let begin = from - base;
@@ -260,7 +245,7 @@ export class TimerLog {
    * @throws GantryError IO, DISK_FULL.
    */
   cut(position: number): void {
-    this.#closeReader();
+    this.close();
     this.#blockEnd = 0;
     const base = position - (position % this.fileSize);
     const keep = position === base ? base : base + this.fileSize;
@@ -269,7 +254,7 @@ export class TimerLog {
     for (let start = this.#last - this.fileSize; start >= from; start -= this.fileSize)
       this.#fs.remove(this.#path(start));
     if (from < this.#last) this.#fs.syncDirectory(this.folder);
-    this.#closeReader();
+    this.close();
     this.#last = Math.min(this.#last, from);
     if (!clean && position > base && position < this.#last) {
       withFile(this.#fs, this.#path(base), 'write', (file) => {
@@ -329,7 +314,7 @@ export class TimerLog {
       if (!isKnown || unit.offset >= minimum || this.#firstNames >= minimum) break;
       if ((unit.isPostponed || (unit.magic & TimerMagic.ROLL) !== 0) && this.#scanFirst(unit) >= minimum) break;
       this.#firstNames = -1;
-      this.#closeReader();
+      this.close();
       this.#fs.remove(this.#path(this.#first));
       this.#first += fileSize;
       count++;
@@ -372,7 +357,8 @@ export class TimerLog {
   }
 
   close(): void {
-    this.#closeReader();
+    this.#reader?.handle.close();
+    this.#reader = undefined;
   }
 
   /** Returns whether nothing was ever written where the next unit goes. */
@@ -393,18 +379,13 @@ export class TimerLog {
 
   #open(base: number): FileHandle {
     if (this.#reader?.start === base) return this.#reader.handle;
-    this.#closeReader();
+    this.close();
     this.#reader = { handle: this.#fs.open(this.#path(base), 'read'), start: base };
     return this.#reader.handle;
   }
 
-  #closeReader(): void {
-    this.#reader?.handle.close();
-    this.#reader = undefined;
-  }
-
   #path(start: number): string {
-    return `${this.folder}/${String(start).padStart(NAME_DIGITS, '0')}`;
+    return `${this.folder}/${segmentName(start)}`;
   }
 }
 

@@ -61,9 +61,7 @@ export interface RecoveredTimer {
  * @throws GantryError STORE_FILE_SIZE, STORE_DAMAGED.
  */
 export function checkTimerFiles(fs: FileSystem, root: string, logFileBytes: number): void {
-  const checkpoint = new TimerCheckpoint(fs, root);
-  checkpoint.load();
-  new TimerLog(fs, root, logFileBytes).load(checkpoint.lastTimerLogFlushPos);
+  readIdleTimer(fs, root, logFileBytes);
 }
 
 /** The waiting messages in the files of a disabled timer. Reading them changes nothing. */

@@ -42,6 +42,7 @@ export class TimerWheel {
   readonly path: string;
   readonly precisionMs: number;
   readonly #fs: FileSystem;
+  readonly #root: string;
   readonly #pages: Array<DataView | undefined> = new Array(PAGES);
   /** The timer log position that the loaded snapshot covers. */
   loadedTo: number | undefined;
@@ -50,6 +51,7 @@ export class TimerWheel {
 
   constructor(fs: FileSystem, root: string, precisionMs: number) {
     this.#fs = fs;
+    this.#root = root;
     this.path = `${root}/timerwheel`;
     this.precisionMs = precisionMs;
   }
@@ -86,12 +88,11 @@ export class TimerWheel {
 
   /** Returns the snapshots, newest first. RocketMQ does this in getMaxSnapshotFlag. */
   #snapshots(): Array<{ path: string; position: number }> {
-    const folder = folderOf(this.path);
     return this.#fs
-      .list(folder)
+      .list(this.#root)
       .flatMap((name) => {
         const position = /^timerwheel\.(\d{1,16})$/.exec(name)?.[1];
-        return position === undefined ? [] : [{ path: `${folder}/${name}`, position: Number(position) }];
+        return position === undefined ? [] : [{ path: `${this.#root}/${name}`, position: Number(position) }];
       })
       .sort((a, b) => b.position - a.position);
   }
@@ -229,7 +230,7 @@ export class TimerWheel {
   async flush(pages: WheelPages): Promise<void> {
     if (!this.#onDisk) {
       await this.#writeWhole(this.path, pages);
-      this.#fs.syncDirectory(folderOf(this.path));
+      this.#fs.syncDirectory(this.#root);
       this.#onDisk = true;
       return;
     }
@@ -267,17 +268,13 @@ export class TimerWheel {
   async snapshot(pages: WheelPages, position: number): Promise<void> {
     await this.#writeWhole(`${this.path}.${position}`, pages);
     for (const old of this.#snapshots().slice(KEPT_SNAPSHOTS)) this.#fs.remove(old.path);
-    this.#fs.syncDirectory(folderOf(this.path));
+    this.#fs.syncDirectory(this.#root);
   }
 
   /** Removes all snapshots, durably: the file itself is newer. */
   removeSnapshots(): void {
     const snapshots = this.#snapshots();
     for (const { path } of snapshots) this.#fs.remove(path);
-    if (snapshots.length > 0) this.#fs.syncDirectory(folderOf(this.path));
+    if (snapshots.length > 0) this.#fs.syncDirectory(this.#root);
   }
-}
-
-function folderOf(path: string): string {
-  return path.slice(0, path.lastIndexOf('/'));
 }
