@@ -224,11 +224,7 @@ async function load(start: StartDependencies, deps: StoreDependencies): Promise<
 }
 
 /** Makes the caches through which log and queues are read. */
-function makeCaches({ clock, config, logger }: StartDependencies): {
-  reads: ReadLane;
-  logCache: ReadCache;
-  queueCache: ReadCache;
-} {
+function makeCaches({ clock, config, logger }: StartDependencies) {
   const { gantryColdReadBytesInFlight: maxBytes, gantryColdReadBytesPerSecond: bytesPerSecond } = config;
   const reads = new ReadLane({ clock, logger, maxBytes, bytesPerSecond });
   const cacheBytes = config.gantryReadCacheBytes;

@@ -42,7 +42,6 @@ const SIGNATURES = {
   block_based_options_set_checksum: 'void ptr byte',
   block_based_options_set_format_version: 'void ptr int',
   cache_create_lru_opts: 'ptr ptr',
-  cancel_all_background_work: 'void ptr byte',
   close: 'void ptr',
   column_family_handle_destroy: 'void ptr',
   compact_range_cf: 'void ptr ptr mem size mem size',

@@ -40,7 +40,6 @@ export class StoreCheckpoint {
   readonly path: string;
   readonly #fs: FileSystem;
   readonly #page: Uint8Array;
-  readonly #view: DataView;
   #file: FileHandle | undefined;
   #fresh: boolean;
   #writing = false;
@@ -56,7 +55,6 @@ export class StoreCheckpoint {
     this.#fs = fs;
     this.path = path;
     this.#page = page;
-    this.#view = viewOf(page);
     this.#fresh = fresh;
     this.physicMsgTimestamp = this.#field(0);
     this.logicsMsgTimestamp = this.#field(8);
@@ -185,17 +183,12 @@ export class StoreCheckpoint {
   #encode(): Uint8Array {
     const page = this.#page.slice();
     const view = viewOf(page);
-    writeI64(view, 0, this.physicMsgTimestamp);
-    writeI64(view, 8, this.logicsMsgTimestamp);
-    writeI64(view, 16, this.indexMsgTimestamp);
-    writeI64(view, 24, this.masterFlushedOffset);
-    writeI64(view, 32, this.confirmPhyOffset);
-    writeI64(view, 40, this.logicsPhysicalOffset);
+    for (const [i, value] of this.values.entries()) writeI64(view, 8 * i, value);
     return page;
   }
 
   #field(position: number): number {
-    const value = peekI64(this.#view, position);
+    const value = peekI64(viewOf(this.#page), position);
     return Number.isSafeInteger(value) ? value : 0;
   }
 }

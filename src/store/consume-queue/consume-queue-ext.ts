@@ -212,13 +212,8 @@ export class ConsumeQueueExt {
    * before has an address.
    */
   #endBefore(queues: QueueStore, queue: ConsumeQueue, stream: Stream, queueOffset: number): number {
-    const unit = new Uint8Array(CQ_UNIT_BYTES);
-    const view = viewOf(unit);
-    const hasFirst = queueOffset > queue.firstKept;
-    if (hasFirst && queues.readUnitsSync(queue, queueOffset - 1, 1, unit) === 1 && isExtAddress(view, 0)) {
-      return this.#unitEnd(stream, extPosition(view, 0));
-    }
-    return queues.readUnitsSync(queue, queueOffset, 1, unit) === 1 && isExtAddress(view, 0) ? extPosition(view, 0) : -1;
+    const before = queueOffset > queue.firstKept ? addressAt(queues, queue, queueOffset - 1) : -1;
+    return before < 0 ? addressAt(queues, queue, queueOffset) : this.#unitEnd(stream, before);
   }
 
   /** Called when a queue is emptied and begins at 0 again. */
@@ -266,7 +261,7 @@ export class ConsumeQueueExt {
       `${queue.topic} queue ${queue.queueId}: its ext files lack units from queue offset ${first} on, of ${queue.maxOffset}; these are built again from the log`,
     );
     if (stream !== undefined) {
-      const position = this.#addressAt(queues, queue, first);
+      const position = addressAt(queues, queue, first);
       if (position < stream.start) this.#streams.clear(stream);
       else this.#streams.cut(stream, Math.min(position, Math.max(sound, stream.start)));
     }
@@ -285,9 +280,8 @@ export class ConsumeQueueExt {
   dropBelowMinimum(queues: QueueStore, queue: ConsumeQueue): void {
     const stream = queue.ext;
     if (stream === undefined || stream.files.length < 2 || queue.minOffset >= queue.maxOffset) return;
-    const unit = new Uint8Array(CQ_UNIT_BYTES);
-    if (queues.readUnitsSync(queue, queue.minOffset, 1, unit) === 0 || !isExtAddress(viewOf(unit), 0)) return;
-    this.#streams.removeFilesBelow(stream, extPosition(viewOf(unit), 0));
+    const position = addressAt(queues, queue, queue.minOffset);
+    if (position >= 0) this.#streams.removeFilesBelow(stream, position);
   }
 
   /**
@@ -391,11 +385,6 @@ export class ConsumeQueueExt {
     return -1;
   }
 
-  #addressAt(queues: QueueStore, queue: ConsumeQueue, queueOffset: number): number {
-    const unit = new Uint8Array(CQ_UNIT_BYTES);
-    return queues.readUnitsSync(queue, queueOffset, 1, unit) === 1 ? extPosition(viewOf(unit), 0) : 0;
-  }
-
   #physicalEndBefore(queues: QueueStore, queue: ConsumeQueue, queueOffset: number): number {
     const unit = new Uint8Array(CQ_UNIT_BYTES);
     const view = viewOf(unit);
@@ -404,4 +393,11 @@ export class ConsumeQueueExt {
     const size = view.getInt32(8);
     return size === 0x7fffffff ? -1 : unitOffset(view, 0) + size;
   }
+}
+
+/** Returns the position of the ext unit that a queue's unit names, or -1 if it names none. */
+function addressAt(queues: QueueStore, queue: ConsumeQueue, queueOffset: number): number {
+  const unit = new Uint8Array(CQ_UNIT_BYTES);
+  const view = viewOf(unit);
+  return queues.readUnitsSync(queue, queueOffset, 1, unit) === 1 && isExtAddress(view, 0) ? extPosition(view, 0) : -1;
 }

@@ -38,7 +38,7 @@ export class QueueFolders {
   readonly dirty: Set<string> = new Set();
   readonly #options: QueueFoldersOptions;
   /** The open files, least recently used first. */
-  readonly #open = new Map<SegmentFile, true>();
+  readonly #open = new Set<SegmentFile>();
   readonly #maxOpen: number;
 
   constructor(options: QueueFoldersOptions) {
@@ -155,13 +155,11 @@ export class QueueFolders {
   /** Notes that a file is in use. If too many are open, the least recently used one is closed. */
   opened(file: SegmentFile): void {
     this.#open.delete(file);
-    this.#open.set(file, true);
+    this.#open.add(file);
     if (this.#open.size <= this.#maxOpen) return;
-    for (const old of this.#open.keys()) {
-      this.#open.delete(old);
-      old.close();
-      return;
-    }
+    const [oldest] = this.#open;
+    this.#open.delete(oldest!);
+    oldest!.close();
   }
 
   /** Closes a file that is about to be removed, and drops its cached blocks. */
@@ -172,7 +170,7 @@ export class QueueFolders {
   }
 
   close(): void {
-    for (const file of this.#open.keys()) file.close();
+    for (const file of this.#open) file.close();
     this.#open.clear();
   }
 

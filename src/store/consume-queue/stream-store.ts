@@ -117,10 +117,6 @@ export class StreamStore {
     this.#unsynced = new UnsyncedFiles({ ...options, folders: this.#folders });
   }
 
-  find(topic: string, queueId: number): Stream | undefined {
-    return this.#topics.get(topic)?.[queueId];
-  }
-
   findOrCreate(topic: string, queueId: number): Stream {
     const streams = innerList(this.#topics, topic);
     streams[queueId] ??= new Stream(topic, queueId, `${this.#options.root}/${topic}/${queueId}`);

@@ -8,15 +8,14 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { BATCH_UNIT_BYTES, type BatchQueue, type BatchQueueStore, BatchUnit, vote } from '../consume-queue/index.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
+import type { DamageNotes } from './damage-notes.ts';
 import { GetMessageStatus, type GetRequest, type GetResult } from './get.ts';
+import type { QueueScanOptions } from './queue-scan.ts';
 import { Look, type RecordLook } from './record-look.ts';
 import { answer, isFull, MAX_SLACK, NOBODY_WAITS, settled } from './select-rules.ts';
 
 /** If the binary search finds a unit that may be damaged, the scan begins this many units earlier. */
 const DOUBTED_UNITS = 3;
-
-/** Called for a unit that leads to no record or to a wrong one. */
-export type TellUnit = (queue: BatchQueue, queueOffset: number, position: number) => void;
 
 type BatchRecord = Pick<BatchUnit, 'base' | 'physicalOffset' | 'storeTimestamp'>;
 
@@ -27,20 +26,13 @@ export class BatchReader {
   readonly #inMemoryBytes: () => number;
   readonly #unit = new BatchUnit();
   readonly #recordLook: RecordLook;
-  readonly #tellUnit: TellUnit;
+  readonly #notes: DamageNotes;
 
-  constructor(
-    log: CommitLog,
-    queues: BatchQueueStore,
-    config: MessageStoreConfig,
-    inMemoryBytes: () => number,
-    recordLook: RecordLook,
-    tellUnit: TellUnit,
-  ) {
-    this.#tellUnit = tellUnit;
+  constructor({ log, kinds, config, inMemoryBytes, recordLook, notes }: QueueScanOptions) {
+    this.#notes = notes;
     this.#recordLook = recordLook;
     this.#log = log;
-    this.#queues = queues;
+    this.#queues = kinds.batch;
     this.#config = config;
     this.#inMemoryBytes = inMemoryBytes;
   }
@@ -90,7 +82,7 @@ export class BatchReader {
         isDamaged = look === Look.FAILS;
       }
       if (isDamaged && !(unit.isSound && isInOrder)) {
-        this.#tellUnit(queue, next, physicalOffset);
+        this.#notes.unit(queue, next, physicalOffset);
         status = result.count === 0 ? GetMessageStatus.MESSAGE_WAS_REMOVING : status;
         continue;
       }
@@ -117,7 +109,7 @@ export class BatchReader {
       if (isDamaged || isGone || physicalOffset + size > logEnd) {
         if (result.count === 0) status = GetMessageStatus.MESSAGE_WAS_REMOVING;
         if (isGone) skipBelow = Math.floor(physicalOffset / this.#log.fileSize + 1) * this.#log.fileSize;
-        else this.#tellUnit(queue, base, physicalOffset);
+        else this.#notes.unit(queue, base, physicalOffset);
         continue;
       }
       result.positions[result.count] = physicalOffset;

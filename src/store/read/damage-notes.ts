@@ -18,8 +18,9 @@ export class DamageNotes {
   }
 
   /** Warns that a unit points to no record. `folder` holds the files of its queue. */
-  unit({ topic, queueId }: AnyQueue, folder: string, queueOffset: number, position: number): void {
+  unit(queue: AnyQueue, queueOffset: number, position: number): void {
     if (!this.#isNew(position)) return;
+    const { topic, queueId, folder } = queue.isBatch ? queue.stream : queue;
     this.#logger.warn(
       `${topic} queue ${queueId}: the unit of offset ${queueOffset} points to ${position}, where the log has no record, and is left out; ` +
         `remove ${folder} and restart, which builds it again`,

@@ -95,13 +95,11 @@ export class MessageReader {
     this.#memoryBytes = memoryBytes;
     const notes = new DamageNotes(logger);
     const inMemoryBytes = (): number => (memoryBytes * config.accessMessageInMemoryMaxRatio) / 100;
-    const recordLook = new RecordLook(log);
+    const parts = { clock, logger, log, kinds, config, recordLook: new RecordLook(log), notes, inMemoryBytes };
     this.#notes = notes;
-    this.#scan = new QueueScan({ logger, log, kinds, config, recordLook, notes, inMemoryBytes });
+    this.#scan = new QueueScan(parts);
     this.#copy = new RecordCopy(log, notes, inMemoryBytes);
-    this.#batch = new BatchReader(log, kinds.batch, config, inMemoryBytes, recordLook, (queue, offset, position) =>
-      notes.unit(queue, queue.stream.folder, offset, position),
-    );
+    this.#batch = new BatchReader(parts);
   }
 
   select(request: GetRequest, result: GetResult, ready: Ready): boolean {
@@ -202,9 +200,9 @@ export class MessageReader {
 
   /** Reads bytes of the log. Returns undefined unless all of them are appended and are in one file. */
   #bytes(offset: number, length: number): Promise<Uint8Array | undefined> {
-    const { fileSize, minimum, committed } = this.#log;
-    const inOneFile = Math.floor(offset / fileSize) === Math.floor((offset + length - 1) / fileSize);
-    if (!Number.isSafeInteger(offset) || offset < minimum || !inOneFile) return Promise.resolve(undefined);
+    const { minimum, committed } = this.#log;
+    if (!Number.isSafeInteger(offset) || offset < minimum || !this.#log.isInOneFile(offset, length))
+      return Promise.resolve(undefined);
     // A sender can have its answer before the record is in the file. Until then the record is in a chunk of memory.
     const chunk = this.#log.chunkAt(offset);
     const end = Math.max(committed, chunk === undefined ? 0 : chunk.start + chunk.used);

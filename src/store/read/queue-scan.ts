@@ -10,12 +10,12 @@ import {
   extPosition,
   FILLER_SIZE,
   isExtAddress,
-  type QueueKinds,
   type QueueStore,
   unitOffset,
   unitSize,
   unitTag,
 } from '../consume-queue/index.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import type { Ready } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
 import type { DamageNotes } from './damage-notes.ts';
@@ -37,11 +37,7 @@ const Step = {
 } as const;
 type Step = (typeof Step)[keyof typeof Step];
 
-export interface QueueScanOptions {
-  logger: Logger;
-  log: CommitLog;
-  kinds: QueueKinds;
-  config: MessageStoreConfig;
+export interface QueueScanOptions extends LogParts {
   recordLook: RecordLook;
   notes: DamageNotes;
   /** The distance from the log's end within which a record counts as "in memory". */
@@ -221,6 +217,6 @@ export class QueueScan {
     const isGone = size > 0 && !isFiller && position >= 0 && position < this.#log.minimum;
     const { fileSize } = this.#log;
     this.#skipBelow = isGone ? Math.floor(position / fileSize + 1) * fileSize : 0;
-    if (!isGone && !isFiller) this.#notes.unit(queue, queue.folder, this.#next - 1, position);
+    if (!isGone && !isFiller) this.#notes.unit(queue, this.#next - 1, position);
   }
 }

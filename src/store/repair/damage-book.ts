@@ -1,7 +1,15 @@
 // Remembers what was repaired and what could not be, and reports both: in the broker's log, as findings for `doctor`,
 // and as figures for the metrics.
 
-import { bytesText, type Clock, clearFinding, countOf, type Logger, raiseFinding } from '../../common/index.ts';
+import {
+  bytesText,
+  type Clock,
+  clearFinding,
+  countOf,
+  type Logger,
+  raiseFinding,
+  setNewest,
+} from '../../common/index.ts';
 
 /** `doctor` mentions a repair for this long. */
 const MENDED_FINDING_MS = 24 * 3_600_000;
@@ -85,9 +93,8 @@ export class DamageBook {
 
   /** Notes that a place could not be repaired. `why` says what each source has answered. */
   noteOpen(place: Place, why: string): void {
-    const isNew = !this.open.delete(keyOf(place));
-    if (this.open.size >= MAX_PLACES) this.open.delete(this.open.keys().next().value!);
-    this.open.set(keyOf(place), { ...place, why, triedAt: this.#clock.monotonic() });
+    const isNew = !this.open.has(keyOf(place));
+    setNewest(this.open, keyOf(place), { ...place, why, triedAt: this.#clock.monotonic() }, MAX_PLACES);
     if (isNew && this.open.size > 1 && this.open.size <= MAX_LINES) this.#logger.error(`${describe(place)}: ${why}`);
     if (isNew || this.open.size <= MAX_LINES) this.#tell();
   }

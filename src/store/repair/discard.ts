@@ -5,7 +5,7 @@
 // The queues were built before the damage, so they witness what each record was. A record in a corrupt block stays if
 // its body passes its CRC and its head agrees with its queue.
 
-import { countOf, crc32, firstReachedAsync, GantryError, type Logger, listText, viewOf } from '../../common/index.ts';
+import { countOf, crc32, firstReachedAsync, GantryError, listText, viewOf } from '../../common/index.ts';
 import {
   BLANK_BYTES,
   ENTRY_HEAD_BYTES,
@@ -17,12 +17,11 @@ import {
   writeFiller,
 } from '../../message/index.ts';
 import { isLightQueue } from '../../protocol/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
-import { CQ_UNIT_BYTES, FILLER_SIZE, type QueueKinds, unitOffset, unitSize } from '../consume-queue/index.ts';
+import { CQ_UNIT_BYTES, FILLER_SIZE, unitOffset, unitSize } from '../consume-queue/index.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import { isPlaceholder, placeholderBytes } from '../scan/placeholder-bytes.ts';
 import { bytesAt, frameAt, isFiller } from '../scan/resync.ts';
 import { type SegmentFile, segmentAt } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import { keyOf, type Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
 import type { Mender } from './mender.ts';
@@ -33,11 +32,7 @@ const LOOK_BACK_BYTES = 65_536;
 /** Bytes that held no known message become a rolled-back record, which belongs to no queue. */
 const NO_MESSAGE = { topic: '-', queueId: 0, queueOffset: 0, sysFlag: SysFlag.TRANSACTION_ROLLBACK };
 
-export interface DiscardDependencies {
-  readonly config: MessageStoreConfig;
-  readonly logger: Logger;
-  readonly log: CommitLog;
-  readonly kinds: QueueKinds;
+export interface DiscardDependencies extends LogParts {
   readonly mender: Mender;
   readonly check: LogCheck;
 }

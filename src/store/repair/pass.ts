@@ -3,9 +3,8 @@
 
 import { GantryError, unlessFailing } from '../../common/index.ts';
 import { type DiskDependencies, readWhole, writeWhole } from '../../io/index.ts';
-import type { CommitLog } from '../commit-log/commit-log.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import { segmentAt } from '../segment/index.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import type { Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
 import { sumsFolder } from './sum-table.ts';
@@ -24,9 +23,7 @@ const MAX_REVISITS = 1000;
 
 type Range = Pick<Place, 'start' | 'end'>;
 
-export interface PassDependencies extends DiskDependencies {
-  readonly config: MessageStoreConfig;
-  readonly log: CommitLog;
+export interface PassDependencies extends DiskDependencies, LogParts {
   readonly check: LogCheck;
   /** Returns the offset below which the log is durable and dispatched. */
   readonly limit: () => number;

@@ -7,9 +7,9 @@
 // An entry that is missing, torn or altered fails its own check, and its block simply has no sum. So the files need no
 // sync when they grow. Only a removal is synced, since the sum of bytes that were truncated must never be used again.
 
-import { crc32, crc32On, longCrc32, viewOf, writeI64 } from '../../common/index.ts';
+import { crc32, crc32On, longCrc32, setNewest, viewOf, writeI64 } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, withFile } from '../../io/index.ts';
-import { segmentName, segmentNames } from '../segment/index.ts';
+import { basesIn, segmentName } from '../segment/index.ts';
 
 export const BLOCK_BYTES: number = 64 * 1024;
 const ENTRY_BYTES = 16;
@@ -168,7 +168,7 @@ export class SumTable {
     if (!stays) this.#unsaved.delete(block);
     this.#pages.clear();
     const base = this.#baseOf(offset);
-    const later = this.#bases().filter((other) => other > base);
+    const later = basesIn(this.#fs, this.#folder).filter((other) => other > base);
     for (const other of later) this.#fs.remove(this.#pathOf(other));
     if (later.length > 0) this.#fs.syncDirectory(this.#folder);
     const length = this.#placeOf(block) + (stays ? ENTRY_BYTES : 0);
@@ -183,13 +183,13 @@ export class SumTable {
   dropBelow(minimum: number): void {
     for (const block of this.#unsaved.keys()) if (block < minimum) this.#unsaved.delete(block);
     this.#pages.clear();
-    for (const base of this.#bases()) if (base < minimum) this.#fs.remove(this.#pathOf(base));
+    for (const base of basesIn(this.#fs, this.#folder)) if (base < minimum) this.#fs.remove(this.#pathOf(base));
   }
 
   /** Returns the end of the last block that has a place in the files, or 0. */
   savedEnd(): number {
-    const base = this.#bases().reduce((a, b) => Math.max(a, b), -1);
-    if (base < 0) return 0;
+    const base = basesIn(this.#fs, this.#folder).at(-1);
+    if (base === undefined) return 0;
     const entries = Math.floor((this.#fs.stat(this.#pathOf(base))?.size ?? 0) / ENTRY_BYTES);
     return base + Math.min(this.#fileSize, entries * BLOCK_BYTES);
   }
@@ -223,9 +223,8 @@ export class SumTable {
     if (this.#fs.stat(path) !== undefined) {
       withFile(this.#fs, path, 'read', (file) => file.readSync(bytes, 0, PAGE_BYTES, this.#placeOf(first)));
     }
-    if (this.#pages.size >= MAX_PAGES) this.#pages.delete(this.#pages.keys().next().value!);
     page = viewOf(bytes);
-    this.#pages.set(first, page);
+    setNewest(this.#pages, first, page, MAX_PAGES);
     return page;
   }
 
@@ -237,10 +236,6 @@ export class SumTable {
     view.setUint32(12, crc);
     view.setUint32(16, rest);
     return crc32(this.#checked);
-  }
-
-  #bases(): number[] {
-    return segmentNames(this.#fs, this.#folder).map(Number);
   }
 
   #baseOf(offset: number): number {

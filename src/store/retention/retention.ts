@@ -14,7 +14,7 @@
 
 import { assert, errorText, GantryError, nextTurn, reportBroken, SeldomWarning, Waiter } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
-import type { ConsumeQueue, QueueKinds } from '../consume-queue/index.ts';
+import type { ConsumeQueue } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { LogParts } from '../dispatch/log-parts.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
@@ -44,8 +44,6 @@ export interface RetentionDependencies extends LogParts {
   fs: FileSystem;
   /** The settings are read at each use, since most may change while the store runs. */
   config: MessageStoreConfig;
-  /** Batch queues and extended units follow the log, too. */
-  kinds: QueueKinds;
   index: IndexService | undefined;
   disk: DiskGuard;
   derived: DerivedFlush;
@@ -174,7 +172,7 @@ export class Retention {
     let removed = 0;
     let seen = 0;
     for (const queue of kinds.all()) {
-      if (++seen % QUEUES_PER_TURN === 0) await this.#turn();
+      if (++seen % QUEUES_PER_TURN === 0) await nextTurn(this.#deps.clock);
       const { topic, queueId, maxPhysicalEnd } = queue;
       const isEmpty = queue.minOffset === queue.maxOffset && queue.nextOffset === queue.maxOffset;
       if (!isEmpty || queue.maxOffset === 0 || maxPhysicalEnd > log.minimum || queue.watched) continue;
@@ -264,7 +262,7 @@ export class Retention {
     const starts = await this.#queueStarts(file.end);
     // From here to the end of this step there must be no `await`.
     if (this.#stopped || log.files.length < 2 || log.files[0] !== file || derived.durableTo < file.end) return false;
-    const removal = removalOf(file, forced, starts, this.#batchMoves(file.end));
+    const removal = this.#removalOf(file, forced, starts);
     if (!this.#mayGo(removal)) return false;
     assert(file.end <= dispatcher.dispatched, 'a file of the log is removed before it is dispatched', logger);
     if (!this.#deps.older.holds(file.base, file.end)) this.#listener(removal);
@@ -288,7 +286,7 @@ export class Retention {
     const soon =
       left > 0 ? `in ${(left / HOUR_MS).toFixed(1)} h or later` : `when deleteWhen=${config.deleteWhen} comes`;
     const starts = await this.#queueStarts(file.end);
-    if (!this.#stopped) this.#listener({ ...removalOf(file, false, starts, this.#batchMoves(file.end)), soon });
+    if (!this.#stopped) this.#listener({ ...this.#removalOf(file, false, starts), soon });
   }
 
   #isExpired(file: SegmentFile): boolean {
@@ -296,22 +294,22 @@ export class Retention {
   }
 
   /**
-   * Returns the messages of batch queues that go if the log begins at `logMinimum`. There are few such queues, so this
-   * may block.
+   * Describes a file's removal, and adds the messages of batch queues that go with it. There are few such queues, so
+   * this may block.
    */
-  #batchMoves(logMinimum: number): QueueMove[] {
+  #removalOf(file: SegmentFile, forced: boolean, starts: readonly Move[]): Removal {
     const { batch } = this.#deps.kinds;
-    const moves: QueueMove[] = [];
+    const moves = starts.map(({ move }) => move);
     try {
       for (const queue of batch.all()) {
         const { topic, queueId, minOffset: from } = queue;
-        const to = batch.minimumAt(queue, logMinimum).queueOffset;
+        const to = batch.minimumAt(queue, file.end).queueOffset;
         if (to > from) moves.push({ topic, queueId, from, to });
       }
     } catch (error) {
       this.#warnOfKinds(error);
     }
-    return moves;
+    return { start: file.base, end: file.end, forced, moves };
   }
 
   /** Lets batch queues and extended units follow the log, and removes their files that are not needed any more. */
@@ -346,7 +344,7 @@ export class Retention {
     const starts: Move[] = [];
     let seen = 0;
     for (const queue of queues.all()) {
-      if (++seen % QUEUES_PER_TURN === 0) await this.#turn();
+      if (++seen % QUEUES_PER_TURN === 0) await nextTurn(this.#deps.clock);
       if (this.#stopped) break;
       if (!beginsBelow(queue, logMinimum)) continue;
       try {
@@ -439,7 +437,7 @@ export class Retention {
     let whole = true;
     let seen = 0;
     for (const queue of queues.all()) {
-      if (++seen % QUEUES_PER_TURN === 0) await this.#turn();
+      if (++seen % QUEUES_PER_TURN === 0) await nextTurn(this.#deps.clock);
       const removed = await this.#cleanQueue(queue);
       if (removed < 0) whole = false;
       if (removed > 0) await this.#pause(config.deleteConsumeQueueFilesInterval);
@@ -471,7 +469,7 @@ export class Retention {
   // --- Waiting
 
   #pause(ms: number): Promise<void> {
-    if (ms <= 0) return this.#turn();
+    if (ms <= 0) return nextTurn(this.#deps.clock);
     return this.#wait(ms);
   }
 
@@ -486,20 +484,6 @@ export class Retention {
   #wait(ms: number, until?: Promise<void>): Promise<void> {
     return this.#stopped ? Promise.resolve() : this.#waiter.sleep(ms, until);
   }
-
-  #turn(): Promise<void> {
-    return nextTurn(this.#deps.clock);
-  }
-}
-
-function removalOf(
-  file: SegmentFile,
-  forced: boolean,
-  starts: readonly Move[],
-  batchMoves: readonly QueueMove[],
-): Removal {
-  const moves = [...starts.map(({ move }) => move), ...batchMoves];
-  return { start: file.base, end: file.end, forced, moves };
 }
 
 function moveOf({ topic, queueId, minOffset }: ConsumeQueue, { queueOffset }: QueueStart): QueueMove {

@@ -4,12 +4,10 @@
 import { errorText, everyLive, SeldomWarning, type Timer } from '../../common/index.ts';
 import { type FileSystem, writeWhole } from '../../io/index.ts';
 import { isDamage } from '../../rocksdb/index.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { LogParts } from '../dispatch/log-parts.ts';
 import { hasKey, type QueryResult } from '../read/message-reader.ts';
-import type { MessageStoreConfig } from '../store-config.ts';
 import { IndexRows, type KeyQuery } from './index-rows.ts';
 import type { LogFollower, RowDependencies } from './log-follower.ts';
-
 import { TimerRows } from './timer-rows.ts';
 import { TransRows } from './trans-rows.ts';
 
@@ -18,10 +16,8 @@ export const DAMAGE_NOTE = 'gantry/rocksdbstore-damaged';
 /** A search, and a stop, wait at most this long for rows that lag behind the log. */
 const PATIENCE_MS = 2000;
 
-export interface MessageRowsDependencies extends RowDependencies {
+export interface MessageRowsDependencies extends RowDependencies, LogParts {
   readonly fs: FileSystem;
-  readonly config: MessageStoreConfig;
-  readonly kinds: QueueKinds;
 }
 
 export class MessageRows {
