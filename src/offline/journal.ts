@@ -13,7 +13,13 @@ import {
   removeDurably,
   writeWhole,
 } from '../io/index.ts';
-import { allFolders, type FolderList, hasSeveralFolders, refuseHalfChangedStore } from '../store/index.ts';
+import {
+  allFolders,
+  type FolderList,
+  hasSeveralFolders,
+  lastJournalNumber,
+  refuseHalfChangedStore,
+} from '../store/index.ts';
 import { changeFile, copyRange, moveDurably } from './file-changes.ts';
 import type { StoreDirectory } from './store-directory.ts';
 
@@ -128,7 +134,7 @@ export async function journaled(
   const fs = store.writableFs;
   refuseHalfChangedStore(fs, store.root);
   store.requireFolders();
-  const folder = `${store.root}/gantry/journal/${lastNumber(store) + 1}`;
+  const folder = `${store.root}/gantry/journal/${lastJournalNumber(store.fs, store.root) + 1}`;
   makeDirectoryDurably(fs, `${folder}/old`);
   // The journal holds copies of messages, so it is as private as the log.
   copyPermissions(fs, store.log.folder, folder);
@@ -159,7 +165,7 @@ export interface Undo {
 
 /** Undoes the newest change. @throws GantryError STORE_DAMAGED if there is none, or the store was used since. */
 export function undoLast(store: StoreDirectory, write: boolean): Undo {
-  const number = lastNumber(store);
+  const number = lastJournalNumber(store.fs, store.root);
   if (number === 0) throw new GantryError('STORE_DAMAGED', `${store.root} has no journal, so there is nothing to undo`);
   const journal = `${store.root}/gantry/journal/${number}`;
   const entries = readEntries(store.writableFs, journal);
@@ -191,7 +197,7 @@ export function undoLast(store: StoreDirectory, write: boolean): Undo {
 
 /** Returns the folder of the newest journal, if its tool was interrupted. */
 export function unfinishedJournal(store: StoreDirectory): string | undefined {
-  const folder = `${store.root}/gantry/journal/${lastNumber(store)}`;
+  const folder = `${store.root}/gantry/journal/${lastJournalNumber(store.fs, store.root)}`;
   const text = readWhole(store.fs, `${folder}/journal.jsonl`);
   return text === undefined || /"op":"end".*\n$/.test(Buffer.from(text).toString()) ? undefined : folder;
 }
@@ -247,16 +253,6 @@ function undoStep(fs: FileSystem, entry: Extract<Entry, { path: string }>, resol
   }
 }
 
-function lastNumber({ fs, root }: StoreDirectory): number {
-  return Math.max(
-    0,
-    ...fs
-      .list(`${root}/gantry/journal`)
-      .filter((name) => /^[1-9]\d{0,8}$/.test(name))
-      .map(Number),
-  );
-}
-
 function addEntry(fs: FileSystem, folder: string, entry: Entry): void {
   const line = Buffer.from(`${JSON.stringify({ ...entry, crc: crcOf(entry) })}\n`);
   changeFile(fs, `${folder}/journal.jsonl`, (file) => file.writeSync(line, 0, line.length, file.size()));
@@ -303,13 +299,8 @@ function stateOf(store: StoreDirectory): string {
   const hash = createHash('sha256').update(
     JSON.stringify([log.start, store.logEnd(), marks.isClean, marks.checkpoint.values]),
   );
-  for (const name of [
-    'gantry/durable',
-    ...fs
-      .list(`${root}/config`)
-      .sort()
-      .map((file) => `config/${file}`),
-  ]) {
+  const configFiles = fs.list(`${root}/config`).map((file) => `config/${file}`);
+  for (const name of ['gantry/durable', ...configFiles.sort()]) {
     if (fs.stat(`${root}/${name}`)?.isDirectory === false) hash.update(readWhole(fs, `${root}/${name}`)!);
   }
   for (const folder of store.tables.databases) {

@@ -95,12 +95,7 @@ export async function buildTimer(
  * Returns the end of the timer's queue, the time up to which the timer has delivered, and the newest store time. A
  * message that is due beyond the wheel is stored again in each round, and `rounds` has its last round.
  */
-function survey(timed: Iterable<StoredMessage>): {
-  rounds: Map<string, number>;
-  queueEnd: number;
-  doneMs: number;
-  newestMs: number;
-} {
+function survey(timed: Iterable<StoredMessage>) {
   const found = { rounds: new Map<string, number>(), queueEnd: 0, doneMs: 0, newestMs: 0 };
   for (const message of timed) {
     found.newestMs = message.storeTimestamp;

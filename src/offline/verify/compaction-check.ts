@@ -1,8 +1,7 @@
 // Compares a queue's compaction log with the CommitLog (docs/formats/compaction.md). Shared records must be equal, and
 // no keyed message may be missing after the compacted part. `verifyCompaction` checks the files themselves.
 
-import { viewOf } from '../../common/index.ts';
-import { type FileSystem, withFile } from '../../io/index.ts';
+import type { FileSystem } from '../../io/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, type RecordView } from '../../message/index.ts';
 import {
   basesIn,
@@ -14,6 +13,7 @@ import {
   segmentName,
 } from '../../store/index.ts';
 import { type Fault, MAX_FAULTS } from './fault.ts';
+import { FileBytes } from './file-bytes.ts';
 
 const BLOCK_UNITS = 256;
 const BLOCK_BYTES = 64 * 1024;
@@ -32,13 +32,9 @@ export class CompactionCheck {
   readonly #unit = new CompactionUnit();
   #file = -1;
   #index = 0;
-  readonly #units = new Uint8Array(BLOCK_UNITS * COMPACTION_UNIT_BYTES);
-  readonly #unitsView = viewOf(this.#units);
-  #unitsAt = 0;
-  #unitsCount = 0;
-  #copies = new Uint8Array(BLOCK_BYTES);
-  #copiesAt = 0;
-  #copiesCount = 0;
+  /** These read the queue file and the log file that `#file` names. */
+  #units!: FileBytes;
+  #copies!: FileBytes;
 
   constructor(fs: FileSystem, root: string, topic: string, queueId: number, compactedTo: number) {
     this.#fs = fs;
@@ -57,7 +53,7 @@ export class CompactionCheck {
     while (this.#file < this.#bases.length && this.#unit.queueOffset < queueOffset) this.#next();
     // The compaction log lags behind the CommitLog, which is not a fault.
     if (this.#file >= this.#bases.length) return;
-    const start = this.#startOf(record);
+    const start = record.propertiesEnd - totalSize;
     if (this.#unit.queueOffset === queueOffset) {
       this.#compare(bytes, start, totalSize);
       this.#next();
@@ -76,10 +72,6 @@ export class CompactionCheck {
     this.#fault(path, byte, `it is the unit of message ${this.#unit.queueOffset}; ${missing}`);
   }
 
-  #startOf({ propertiesEnd, totalSize }: RecordView): number {
-    return propertiesEnd - totalSize;
-  }
-
   /** Checks that the copy equals the record, except for its position. */
   #compare(bytes: Uint8Array, start: number, size: number): void {
     const { position, size: copySize, queueOffset } = this.#unit;
@@ -90,9 +82,9 @@ export class CompactionCheck {
       const reason = `it says that message ${queueOffset} has ${copySize} bytes; its record in the log has ${size}`;
       return this.#fault(this.#pathOf(this.#queueFolder, this.#file), this.#index * COMPACTION_UNIT_BYTES, reason);
     }
-    const from = this.#copyAt(path, at, size);
+    const from = at < 0 ? -1 : this.#copies.at(at, size);
     if (from < 0) return this.#fault(path, at, `the copy of message ${queueOffset}, ${size} bytes, is not all there`);
-    const copies = this.#copies;
+    const copies = this.#copies.block;
     for (let i = 0; i < size; i++) {
       if (copies[from + i] === bytes[start + i]) continue;
       if (i >= PHYSICAL_OFFSET_AT && i < PHYSICAL_OFFSET_AT + 8) continue;
@@ -105,19 +97,6 @@ export class CompactionCheck {
     }
   }
 
-  /** Returns the index of a log file's bytes in `#copies`. Returns -1 if the file lacks them. */
-  #copyAt(path: string, at: number, size: number): number {
-    if (at < this.#copiesAt || at + size > this.#copiesAt + this.#copiesCount) {
-      if (at < 0 || this.#fs.stat(path) === undefined) return -1;
-      if (size > this.#copies.length) this.#copies = new Uint8Array(size);
-      withFile(this.#fs, path, 'read', (file) => {
-        this.#copiesCount = file.readSync(this.#copies, 0, this.#copies.length, at);
-        this.#copiesAt = at;
-      });
-    }
-    return at + size > this.#copiesAt + this.#copiesCount ? -1 : at - this.#copiesAt;
-  }
-
   /** Moves to the next unit. An invalid unit ends its file; `verifyCompaction` has reported it. */
   #next(): void {
     this.#index++;
@@ -125,25 +104,24 @@ export class CompactionCheck {
   }
 
   #nextFile(): void {
-    do {
-      this.#file++;
-      this.#index = 0;
-      this.#unitsCount = 0;
-      this.#copiesCount = 0;
-    } while (this.#file < this.#bases.length && !this.#read());
+    this.#index = 0;
+    while (++this.#file < this.#bases.length) {
+      this.#units = this.#bytesOf(this.#queueFolder, BLOCK_UNITS * COMPACTION_UNIT_BYTES);
+      this.#copies = this.#bytesOf(this.#logFolder, BLOCK_BYTES);
+      if (this.#read()) return;
+    }
+  }
+
+  /** Reads the folder's current file as if it began at 0, because queue files are named after their log files. */
+  #bytesOf(folder: string, blockBytes: number): FileBytes {
+    const path = this.#pathOf(folder, this.#file);
+    return new FileBytes(this.#fs, folder, 1, blockBytes, [{ path, base: 0, size: this.#fs.stat(path)?.size ?? 0 }]);
   }
 
   /** Reads the unit at `#index`. Returns false if there is none. */
   #read(): boolean {
-    if (this.#index < this.#unitsAt || this.#index >= this.#unitsAt + this.#unitsCount) {
-      withFile(this.#fs, this.#pathOf(this.#queueFolder, this.#file), 'read', (file) => {
-        const got = file.readSync(this.#units, 0, this.#units.length, this.#index * COMPACTION_UNIT_BYTES);
-        this.#unitsAt = this.#index;
-        this.#unitsCount = Math.floor(got / COMPACTION_UNIT_BYTES);
-      });
-      if (this.#unitsCount === 0) return false;
-    }
-    return this.#unit.read(this.#unitsView, (this.#index - this.#unitsAt) * COMPACTION_UNIT_BYTES);
+    const at = this.#units.at(this.#index * COMPACTION_UNIT_BYTES, COMPACTION_UNIT_BYTES);
+    return at >= 0 && this.#unit.read(this.#units.view, at);
   }
 
   #pathOf(folder: string, file: number): string {

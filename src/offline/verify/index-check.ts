@@ -1,7 +1,7 @@
 // Compares the index files with the CommitLog (docs/formats/index-file.md). The units must be the records' keys, in log
 // order. Within a file, each slot points to its newest unit, and each unit to the previous one of its slot.
 
-import type { FileHandle, FileSystem } from '../../io/index.ts';
+import { type FileHandle, type FileSystem, withFile } from '../../io/index.ts';
 import {
   compareSlots,
   headerFault,
@@ -57,8 +57,7 @@ export class IndexCheck {
     const layout = this.#layout;
     this.#isClean = isClean;
     for (const [i, path] of this.files.entries()) {
-      const file = this.#fs.open(path, 'read');
-      try {
+      withFile(this.#fs, path, 'read', (file) => {
         const size = file.size();
         if (size !== layout.fileBytes) {
           this.#fault(
@@ -66,7 +65,7 @@ export class IndexCheck {
             0,
             `it has ${size} bytes, the settings maxHashSlotNum and maxIndexNum make ${layout.fileBytes}`,
           );
-          continue;
+          return;
         }
         const isNewest = i === this.files.length - 1;
         const header = readHeader(file);
@@ -74,20 +73,18 @@ export class IndexCheck {
         const scan = scanUnits(file, layout, 0, Number.MAX_SAFE_INTEGER);
         if (isNewest && !isClean) {
           this.#newestEnd = scan.units + 1;
-          continue;
+          return;
         }
         if (fault !== undefined) this.#fault(path, 0, fault);
         if (scan.units < header.unitCount) {
           const reason = scan.reason === '' ? `unit ${scan.units + 1} is empty` : scan.reason;
           this.#fault(path, layout.unitPosition(scan.units + 1), reason);
-          continue;
+          return;
         }
         compareSlots(file, layout, scan.slots, (slot) =>
           this.#fault(path, layout.slotPosition(slot), `it is not the newest unit of slot ${slot}`),
         );
-      } finally {
-        file.close();
-      }
+      });
     }
   }
 

@@ -65,8 +65,7 @@ export class RecordCheck {
   readonly #damaged = new DamagedRuns();
   readonly #log: LogFiles;
   readonly #marks: SavedMarks;
-  readonly #hasTopic: (topic: string) => boolean;
-  readonly #isBatchTopic: (topic: string) => boolean | undefined;
+  readonly #options: VerifyOptions;
   readonly #saved: SavedQueues;
   /** The store time of the newest record. */
   #newestMs = 0;
@@ -102,8 +101,7 @@ export class RecordCheck {
     this.#log = log;
     this.#logStart = log.start;
     this.#marks = marks;
-    this.#hasTopic = options.hasTopic ?? (() => false);
-    this.#isBatchTopic = options.isBatchTopic ?? (() => undefined);
+    this.#options = options;
     this.#saved = saved;
     this.#delayLevels = parseDelayLevels(options.messageDelayLevel);
     this.#index = new IndexCheck(fs, `${root}/index`, options.maxHashSlotNum, options.maxIndexNum);
@@ -312,13 +310,15 @@ export class RecordCheck {
     if (topic === undefined) {
       const has = (kind: string): boolean =>
         canBeFolder(name) && this.#fs.stat(`${this.#root}/${kind}/${name}`)?.isDirectory === true;
-      const isBatch = has('batchconsumequeue') || this.#isBatchTopic(name) === true;
+      const isBatch = has('batchconsumequeue') || this.#options.isBatchTopic?.(name) === true;
       topic = {
         name,
         role: roleOf(name),
         seeds: topicSeeds(name),
         queues:
-          !isBatch && this.#saved.isReadable && (this.#saved.has(name) || this.#hasTopic(name)) ? new Map() : undefined,
+          !isBatch && this.#saved.isReadable && (this.#saved.has(name) || this.#options.hasTopic?.(name))
+            ? new Map()
+            : undefined,
         batches: isBatch ? new Map() : undefined,
         copies: has('compaction/compactionCq') ? new Map() : undefined,
         deletedBelow: this.#marks.deleted.endOf(name),

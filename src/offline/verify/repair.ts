@@ -69,16 +69,8 @@ function isRebuilt(root: string, { of, file }: Fault, faults: readonly Fault[]):
 type Move = (from: string, name: string) => void;
 
 function moveQueues(fs: FileSystem, root: string, files: readonly string[], move: Move): void {
-  const folders = new Set(
-    files.map((file) =>
-      file
-        .slice(root.length + 1)
-        .split('/')
-        .slice(0, 3)
-        .join('/'),
-    ),
-  );
-  for (const folder of [...folders]) {
+  const namesOf = (file: string): string[] => file.slice(root.length + 1).split('/', 3);
+  for (const folder of new Set(files.map((file) => namesOf(file).join('/')))) {
     const [kind, topic, queueId] = folder.split('/') as [string, string?, string?];
     if (queueId === undefined) continue;
     if (kind === 'batchconsumequeue') {

@@ -3,7 +3,7 @@
 // the order of their messages, but a postponed message gets a new unit later. So each unit's record is read by its
 // offset, not in one pass over the CommitLog.
 
-import { javaHashUtf8, peekI64, viewOf } from '../../common/index.ts';
+import { bufferOf, javaHashUtf8, peekI64, viewOf } from '../../common/index.ts';
 import { type FileSystem, readWhole } from '../../io/index.ts';
 import {
   nameBytes,
@@ -16,11 +16,13 @@ import {
 } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import {
+  basesIn,
   CQ_UNIT_BYTES,
   FILLER_BYTES,
   holdsRows,
   isFiller,
   isUnit,
+  segmentName,
   TIMER_UNIT_BYTES,
   TimerLog,
   TimerMagic,
@@ -182,9 +184,8 @@ export class TimerCheck {
     const folder = `${this.#root}/timerlog`;
     const { first, odd, fileBytes } = new FileBytes(this.#fs, folder, 1, 0);
     for (const { file, reason } of odd) this.#fault(file, 0, reason);
-    const names = this.#fs.list(folder).filter((name) => /^\d{20}$/.test(name));
-    for (const name of names.sort().slice(1)) {
-      const before = `${folder}/${String(Number(name) - fileBytes).padStart(20, '0')}`;
+    for (const base of basesIn(this.#fs, folder).slice(1)) {
+      const before = `${folder}/${segmentName(base - fileBytes)}`;
       if (this.#fs.stat(before) === undefined) this.#fault(before, 0, 'the file is missing');
     }
     if (first === Number.POSITIVE_INFINITY || this.faults.some(({ file }) => file.startsWith(`${folder}/`)))
@@ -298,7 +299,7 @@ export class TimerCheck {
     }
     if (wrong === '') return;
     const byte = position % log.fileSize;
-    this.#fault(`${log.folder}/${String(position - byte).padStart(20, '0')}`, byte, wrong);
+    this.#fault(`${log.folder}/${segmentName(position - byte)}`, byte, wrong);
   }
 
   /** Reads a unit's record. Returns false if no record of the timer's topic is there. */
@@ -309,11 +310,7 @@ export class TimerCheck {
     const record = this.#record;
     if (readRecord(block, view, at, at + size, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) return false;
     if (record.totalSize !== size || record.physicalOffset !== offset) return false;
-    const { topicStart, topicEnd } = record;
-    if (
-      Buffer.from(block.buffer, block.byteOffset + topicStart, topicEnd - topicStart).toString('latin1') !== TIMER_TOPIC
-    )
-      return false;
+    if (bufferOf(block).toString('latin1', record.topicStart, record.topicEnd) !== TIMER_TOPIC) return false;
     this.#properties.read(block, record.propertiesStart, record.propertiesEnd);
     const bit = record.queueOffset - this.#firstOffset;
     if (this.#firstOffset >= 0 && bit >= 0 && bit < this.#waiting.length * 8)
@@ -389,7 +386,7 @@ export class TimerCheck {
         const dueMs = Number(this.#properties.get(TIMER_OUT_MS));
         if (dueMs < newestMs + LATE_MS || this.#properties.find(REAL_TOPIC) < 0) continue;
         const byte = end % this.#log!.fileSize;
-        const file = `${this.#log!.folder}/${String(end - byte).padStart(20, '0')}`;
+        const file = `${this.#log!.folder}/${segmentName(end - byte)}`;
         this.#fault(
           file,
           byte,

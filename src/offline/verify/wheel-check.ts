@@ -89,7 +89,8 @@ export function compareWheel(
           // A start adds the units from `limit` on to the snapshot.
           if (slot.lastPos >= limit) continue;
           result.slots++;
-          const wrong = differs(foundMs === wantedMs, tick, firstPos, lastPos, num, slot, log.first);
+          const wrong =
+            foundMs === wantedMs ? differs({ firstPos, lastPos, num }, slot, log.first) : `its time is ${tick}`;
           if (wrong === '') continue;
           const wanted = `counts ${slot.num}, the first at ${slot.firstPos}, the newest at ${slot.lastPos}`;
           fault(index, `${wrong}; by the timer log it is ${wantedMs / precisionMs}, ${wanted}`);
@@ -101,16 +102,7 @@ export function compareWheel(
 }
 
 /** Returns how a slot differs from the expected one, or ''. */
-function differs(
-  isItsTime: boolean,
-  tick: number,
-  firstPos: number,
-  lastPos: number,
-  num: number,
-  wanted: TimerSlot,
-  logFirst: number,
-): string {
-  if (!isItsTime) return `its time is ${tick}`;
+function differs({ firstPos, lastPos, num }: TimerSlot, wanted: TimerSlot, logFirst: number): string {
   if (lastPos !== wanted.lastPos) return `its newest unit is at ${lastPos}`;
   // The files with the older units of this slot are gone.
   if (firstPos < logFirst) return '';

@@ -1,6 +1,6 @@
 // Runs `gantry store inspect`.
 
-import { bytesText, countOf, countText, percentText, timeText } from '../../common/index.ts';
+import { bytesText, countOf, countText, groupBy, percentText, sumBy, timeText } from '../../common/index.ts';
 import { type Inspection, inspectStore, KIND_NAMES } from '../../offline/index.ts';
 import { PLACES } from '../../tables/index.ts';
 import { CommandFailure } from '../exit.ts';
@@ -44,23 +44,11 @@ export async function inspect(
   failOnFaults(found.problems.length);
 }
 
-function summary({
-  root,
-  isClean,
-  isDLedger,
-  hasRocksDbQueues,
-  queueKinds,
-  tableLayout,
-  lacksLibrary,
-  log,
-  checkpoint,
-  timerReadTime,
-  diskUsed,
-  folders,
-}: Inspection): string {
+function summary(found: Inspection): string {
+  const { isClean, isDLedger, hasRocksDbQueues, queueKinds, tableLayout, log, checkpoint, timerReadTime } = found;
   const synced = (field: string): string => timeText(checkpoint?.[`${field}MsgTimestamp`] || undefined);
   return facts([
-    ['store', root],
+    ['store', found.root],
     ['state', isClean ? 'shut down gracefully (no abort file)' : 'running or crashed (the abort file is there)'],
     ['log', `${bytesText(log.end - log.start)}, offsets ${log.start} to ${log.end}${isDLedger ? ', DLedger' : ''}`],
     ['messages', log.firstTime === undefined ? 'none' : `${timeText(log.firstTime)} to ${timeText(log.lastTime)}`],
@@ -69,14 +57,14 @@ function summary({
       hasRocksDbQueues ? `in ${queueKinds.map((kind) => KIND_NAMES[kind]).join(', and a copy in ')}` : undefined,
     ],
     ['tables', tableLayout === 'json' ? undefined : `in ${PLACES[tableLayout]}`],
-    ['not read', lacksLibrary],
+    ['not read', found.lacksLibrary],
     [
       'checkpoint',
       checkpoint ? `log ${synced('physic')}, queues ${synced('logics')}, index ${synced('index')}` : 'none',
     ],
     ['timer', timerReadTime === undefined ? undefined : `delivered up to ${timeText(timerReadTime)}`],
-    ['disk', diskUsed === undefined ? undefined : `${percentText(diskUsed)} used`],
-    ...folderFacts(folders),
+    ['disk', found.diskUsed === undefined ? undefined : `${percentText(found.diskUsed)} used`],
+    ...folderFacts(found.folders),
   ]);
 }
 
@@ -114,17 +102,13 @@ function files({ parts }: Inspection): string {
 }
 
 function topics(found: Inspection): string {
-  const sums = new Map<string, { topic: string; count: number; messages: number; bytes: number }>();
-  for (const { topic, minOffset, maxOffset, bytes } of found.queues) {
-    const sum = sums.get(topic) ?? { count: 0, messages: 0, bytes: 0 };
-    sums.set(topic, {
-      topic,
-      count: sum.count + 1,
-      messages: sum.messages + maxOffset - minOffset,
-      bytes: sum.bytes + bytes,
-    });
-  }
-  const rows = [...sums.values()].sort((a, b) => b.bytes - a.bytes);
+  const byTopic = groupBy(found.queues, ({ topic }) => topic);
+  const rows = Array.from(byTopic, ([topic, queues]) => ({
+    topic,
+    count: queues.length,
+    messages: sumBy(queues, ({ minOffset, maxOffset }) => maxOffset - minOffset),
+    bytes: sumBy(queues, ({ bytes }) => bytes),
+  })).sort((a, b) => b.bytes - a.bytes);
   return listed(rows, false, [
     { title: 'TOPIC', text: ({ topic }) => topic },
     { title: 'QUEUES', text: ({ count }) => countText(count), right: true },
