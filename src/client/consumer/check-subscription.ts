@@ -1,8 +1,8 @@
 // Asks a broker whether it accepts an SQL92 expression, so that a wrong one fails in `start` and not later in a pull.
 // RocketMQ calls this MQClientInstance#checkClientInBroker.
 
-import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
-import { BrokerError } from '../connection/client-errors.ts';
+import { RequestCode, toJsonBytes } from '../../remoting/index.ts';
+import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 
@@ -22,6 +22,5 @@ export async function checkSubscription(
   const address = await client.readAddress(queue);
   const body = toJsonBytes({ clientId: client.clientId, group, subscriptionData });
   const response = await client.invokeBroker(address, RequestCode.CHECK_CLIENT_CONFIG, null, body);
-  if (response.code === ResponseCode.SUCCESS) return;
-  throw new BrokerError(`the subscription of ${group} to ${subscriptionData.topic}`, address, response);
+  expectSuccess(`the subscription of ${group} to ${subscriptionData.topic}`, address, response);
 }

@@ -1,14 +1,14 @@
 // Calls the listener, with many calls running concurrently, and sends back the messages that it could not consume.
 // RocketMQ calls this ConsumeMessageConcurrentlyService.
 
-import { type BaseDependencies, errorText } from '../../common/index.ts';
+import { errorText, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
 import { CallPool } from './call-pool.ts';
-import { type ConsumeCounts, ListenerCalls, type ListenerOptions } from './listener-calls.ts';
+import { ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 
 /** A listener returns CONSUME_SUCCESS if it is done, and RECONSUME_LATER to have its messages tried again. */
 export type ConsumeStatus = 'CONSUME_SUCCESS' | 'RECONSUME_LATER';
@@ -41,12 +41,14 @@ const MAX_EXPIRED_AT_ONCE = 16;
  */
 const EXPIRED_DELAY_LEVEL = 3;
 
-export interface ConsumeServiceOptions extends BaseDependencies, ListenerOptions {
+export interface ConsumeServiceOptions extends ListenerOptions {
   listener: MessageListener;
   /** A message is sent back after this many ms, even if its listener still runs. */
   consumeTimeoutMs: number;
   messageModel: MessageModel;
   offsets: OffsetStore;
+  /** The queues of this member. */
+  queues: () => Iterable<ProcessQueue>;
   sendBack: (message: ReceivedMessage, delayLevel: number) => Promise<void>;
 }
 
@@ -57,13 +59,14 @@ interface Task {
 
 export class ConsumeService {
   readonly #options: ConsumeServiceOptions;
-  readonly #calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
+  readonly calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
   readonly #pool: CallPool<Task>;
+  #expiryTimer: Timer | undefined;
 
   constructor(options: ConsumeServiceOptions) {
     this.#options = options;
     this.#pool = new CallPool(options.concurrency, options.logger, (task) => this.#run(task));
-    this.#calls = new ListenerCalls({
+    this.calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',
       failure: 'RECONSUME_LATER',
@@ -71,9 +74,9 @@ export class ConsumeService {
     });
   }
 
-  /** Returns the numbers of consumed and failed messages for each topic. */
-  get counts(): ReadonlyMap<string, ConsumeCounts> {
-    return this.#calls.counts;
+  /** Starts to look for listeners that take too long. */
+  start(): void {
+    this.#expiryTimer = this.#options.clock.every(this.#options.consumeTimeoutMs, () => void this.#sendBackExpired());
   }
 
   /** Schedules listener calls for messages, which must be in `taken` already. */
@@ -86,6 +89,7 @@ export class ConsumeService {
 
   /** Starts no more listener calls, and resolves when the running ones have ended. */
   stop(): Promise<void> {
+    this.#expiryTimer?.cancel();
     return this.#pool.stop();
   }
 
@@ -98,10 +102,10 @@ export class ConsumeService {
    * Gives up on messages whose listener has run longer than the time-out, so that their queue can move on. In cluster
    * mode they are sent back for another try.
    */
-  async sendBackExpired(queues: Iterable<ProcessQueue>): Promise<void> {
+  async #sendBackExpired(): Promise<void> {
     const { clock, consumeTimeoutMs, offsets } = this.#options;
     const deadline = clock.now() - consumeTimeoutMs;
-    for (const taken of queues) {
+    for (const taken of this.#options.queues()) {
       const expired = taken.expired(deadline, MAX_EXPIRED_AT_ONCE);
       for (const message of expired) await this.#giveUp(taken, message);
       if (expired.length > 0 && !taken.dropped) await offsets.persist([taken.queue], false);
@@ -128,13 +132,13 @@ export class ConsumeService {
       taken.started(message, now);
       message.consumeStarts(now);
     }
-    const ok = await this.#calls.call(messages, context);
+    const ok = await this.calls.call(messages, context);
     // Another member has the queue now and starts from the saved offset, so the result is ignored.
     if (taken.dropped) return;
     const ackIndex = ok ? context.ackIndex : -1;
     const done = messages.slice(0, Math.min(Math.max(ackIndex, -1), messages.length - 1) + 1);
     const failed = messages.slice(done.length);
-    this.#calls.count(taken.queue.topic, done.length, failed.length);
+    this.calls.count(taken.queue.topic, done.length, failed.length);
     const again = failed.length === 0 ? [] : await this.#handleFailed(taken, failed, context);
     const finished = again.length === 0 ? messages : messages.filter((message) => !again.includes(message));
     this.#commit(taken, taken.remove(finished));

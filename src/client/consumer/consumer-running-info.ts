@@ -5,19 +5,20 @@ import type { ClientInstance } from '../connection/client-instance.ts';
 import type { ConsumerData } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import { queueMap } from '../message/queue-json.ts';
-import type { MessageQueue } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
+import type { OffsetStore } from '../offsets/offset-store.ts';
 import type { ConsumeCounts } from './listener-calls.ts';
 import type { PopQueue } from './pop-service.ts';
 
 /** What differs between the kinds of consumers. */
 export interface RunningState {
-  concurrency: number;
+  /** The default is 1. */
+  concurrency?: number;
   orderly: boolean;
-  queues: readonly ProcessQueue[];
-  popQueues: readonly PopQueue[];
-  /** Returns the offset of one of `queues`, or -1. */
-  committed: (queue: MessageQueue) => number;
+  queues?: readonly ProcessQueue[];
+  popQueues?: readonly PopQueue[];
+  /** Holds the offsets of `queues`. */
+  offsets?: OffsetStore;
   /** The numbers of consumed and failed messages for each topic. */
   consumed: ReadonlyMap<string, ConsumeCounts>;
 }
@@ -36,7 +37,7 @@ const MIB = 1024 * 1024;
 function processQueueInfo(taken: ProcessQueue, input: RunningInfoInput): object {
   const { clock } = input.client;
   return {
-    commitOffset: input.committed(taken.queue),
+    commitOffset: input.offsets?.peek(taken.queue) ?? -1,
     cachedMsgMinOffset: Math.max(0, taken.firstOffset),
     cachedMsgMaxOffset: taken.count === 0 ? 0 : taken.lastOffset,
     cachedMsgCount: taken.count,
@@ -60,6 +61,7 @@ function popQueueInfo(from: PopQueue, input: RunningInfoInput): object {
 
 /** Rates are averages since the start. */
 export function consumerRunningInfo(input: RunningInfoInput): object {
+  const { concurrency = 1, queues = [], popQueues = [] } = input;
   const seconds = Math.max(1, (input.client.clock.now() - input.startedAt) / 1000);
   const statusTable: Record<string, object> = {};
   for (const { topic } of input.subscriptions) {
@@ -76,15 +78,15 @@ export function consumerRunningInfo(input: RunningInfoInput): object {
   return {
     properties: {
       PROP_NAMESERVER_ADDR: `${input.client.nameServers.addresses.join(';')};`,
-      PROP_THREADPOOL_CORE_SIZE: String(input.concurrency),
+      PROP_THREADPOOL_CORE_SIZE: String(concurrency),
       PROP_CONSUMEORDERLY: String(input.orderly),
       PROP_CONSUME_TYPE: input.consumeType,
       PROP_CLIENT_VERSION: CLIENT_VERSION,
       PROP_CONSUMER_START_TIMESTAMP: String(input.startedAt),
     },
     subscriptionSet: input.subscriptions,
-    mqTable: queueMap(input.queues.map((taken) => [taken.queue, processQueueInfo(taken, input)] as const)),
-    mqPopTable: queueMap(input.popQueues.map((from) => [from.queue, popQueueInfo(from, input)] as const)),
+    mqTable: queueMap(queues.map((taken) => [taken.queue, processQueueInfo(taken, input)] as const)),
+    mqPopTable: queueMap(popQueues.map((from) => [from.queue, popQueueInfo(from, input)] as const)),
     statusTable,
     userConsumerInfo: {},
   };

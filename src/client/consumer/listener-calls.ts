@@ -12,7 +12,7 @@ export interface ConsumeCounts {
 }
 
 /** What all services that call a listener are given. */
-export interface ListenerOptions {
+export interface ListenerOptions extends BaseDependencies {
   group: string;
   /** At most this many listener calls run at the same time. */
   concurrency: number;
@@ -21,7 +21,7 @@ export interface ListenerOptions {
   trace: MessageTrace | undefined;
 }
 
-export interface ListenerCallsOptions<C, S extends string> extends BaseDependencies, ListenerOptions {
+export interface ListenerCallsOptions<C, S extends string> extends ListenerOptions {
   listener: (messages: readonly ReceivedMessage[], context: C) => Promise<S>;
   /** The two statuses that the listener can return. Anything but `success` is treated as `failure`. */
   success: S;
@@ -45,15 +45,11 @@ function callListener<C, S>(
 
 export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends string> {
   readonly #options: ListenerCallsOptions<C, S>;
-  readonly #counts = new Map<string, ConsumeCounts>();
+  /** The numbers of consumed and failed messages for each topic. */
+  readonly counts: Map<string, ConsumeCounts> = new Map();
 
   constructor(options: ListenerCallsOptions<C, S>) {
     this.#options = options;
-  }
-
-  /** Returns the numbers of consumed and failed messages for each topic. */
-  get counts(): ReadonlyMap<string, ConsumeCounts> {
-    return this.#counts;
   }
 
   /** Returns whether the listener has succeeded. Failures are logged. */
@@ -89,8 +85,8 @@ export class ListenerCalls<C extends { readonly queue: MessageQueue }, S extends
   }
 
   count(topic: string, ok: number, failed: number): void {
-    const counts = this.#counts.get(topic);
-    if (counts === undefined) this.#counts.set(topic, { ok, failed });
+    const counts = this.counts.get(topic);
+    if (counts === undefined) this.counts.set(topic, { ok, failed });
     else {
       counts.ok += ok;
       counts.failed += failed;

@@ -6,16 +6,15 @@
 // forgets the lock, and another member may consume from the queue. So this member then drops the messages that it
 // holds, and takes the queue again from the saved offset.
 
-import { type BaseDependencies, type Clock, errorText, groupBy, type Timer } from '../../common/index.ts';
+import { type Clock, errorText, groupBy, type Timer, type Warn } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
-import type { RepeatedLog } from '../connection/repeated-log.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { OffsetStore } from '../offsets/offset-store.ts';
 import type { QueueLocks } from '../rebalance/queue-locks.ts';
 import { CallPool } from './call-pool.ts';
-import { type ConsumeCounts, ListenerCalls, type ListenerOptions } from './listener-calls.ts';
+import { ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 
 /**
  * An ordered listener returns SUCCESS if it is done. If it returns the other status, the same messages are tried again
@@ -50,7 +49,7 @@ const MIN_SUSPEND_MS = 10;
 const MAX_SUSPEND_MS = 30_000;
 
 /** Listener calls that run at the same time are each for a different queue. */
-export interface OrderlyServiceOptions extends BaseDependencies, ListenerOptions {
+export interface OrderlyServiceOptions extends ListenerOptions {
   listener: OrderlyListener;
   suspendMs: number;
   /** After this many retries a message becomes a dead letter. */
@@ -66,12 +65,12 @@ export interface OrderlyServiceOptions extends BaseDependencies, ListenerOptions
    */
   lost: (taken: ProcessQueue) => void;
   sendBack: (message: ReceivedMessage) => Promise<void>;
-  repeated: RepeatedLog;
+  warn: Warn;
 }
 
 export class OrderlyService {
   readonly #options: OrderlyServiceOptions;
-  readonly #calls: ListenerCalls<OrderlyContext, OrderlyStatus>;
+  readonly calls: ListenerCalls<OrderlyContext, OrderlyStatus>;
   readonly #clock: Clock;
   readonly #needsLock: boolean;
   readonly #pool: CallPool<ProcessQueue>;
@@ -80,7 +79,7 @@ export class OrderlyService {
   constructor(options: OrderlyServiceOptions) {
     this.#options = options;
     this.#pool = new CallPool(options.concurrency, options.logger, (taken) => this.#turn(taken));
-    this.#calls = new ListenerCalls({
+    this.calls = new ListenerCalls({
       ...options,
       success: 'SUCCESS',
       failure: 'SUSPEND_CURRENT_QUEUE_A_MOMENT',
@@ -88,11 +87,6 @@ export class OrderlyService {
     });
     this.#clock = options.clock;
     this.#needsLock = options.messageModel === 'CLUSTERING';
-  }
-
-  /** Returns the numbers of consumed and failed messages for each topic. */
-  get counts(): ReadonlyMap<string, ConsumeCounts> {
-    return this.#calls.counts;
   }
 
   /** Starts to renew locks. */
@@ -176,8 +170,7 @@ export class OrderlyService {
     try {
       ours = await this.#options.locks.lock(list.map((taken) => taken.queue));
     } catch (error) {
-      const text = `${this.#options.group}: ${errorText(error)}`;
-      if (!this.#pool.isStopped) this.#options.repeated.warn(text, text);
+      if (!this.#pool.isStopped) this.#options.warn(`${this.#options.group}: ${errorText(error)}`);
       return false;
     }
     const now = this.#clock.monotonic();
@@ -243,8 +236,8 @@ export class OrderlyService {
     const context = newContext(taken.queue);
     const messages = taken.first(this.#options.batchSize);
     taken.lastConsumeAt = this.#clock.now();
-    const ok = await this.#calls.call(messages, context);
-    this.#calls.count(taken.queue.topic, ok ? messages.length : 0, ok ? 0 : messages.length);
+    const ok = await this.calls.call(messages, context);
+    this.calls.count(taken.queue.topic, ok ? messages.length : 0, ok ? 0 : messages.length);
     const done = ok ? messages : await this.#sendBackExhausted(messages);
     if (done.length > 0) this.#commit(taken, taken.remove(done));
     return done.length === messages.length ? 0 : this.#suspendMs(context);

@@ -13,7 +13,7 @@ import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import type { SubscriptionData } from '../message/subscription.ts';
 import { CallPool } from './call-pool.ts';
 import { type ConsumeContext, type ConsumeStatus, type MessageListener, newContext } from './consume-service.ts';
-import { type ConsumeCounts, ListenerCalls, type ListenerOptions } from './listener-calls.ts';
+import { ListenerCalls, type ListenerOptions } from './listener-calls.ts';
 
 /** These limits apply while a PushConsumer pops, which it does only with `clientRebalance: false`. */
 export interface PopLimits {
@@ -70,7 +70,7 @@ export class PopService {
   readonly #options: PopServiceOptions;
   readonly #invisibleMs: number;
   readonly #kernel: PopKernel;
-  readonly #calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
+  readonly calls: ListenerCalls<ConsumeContext, ConsumeStatus>;
   readonly #queues = new Map<string, PopQueue>();
   readonly #pool: CallPool<Task>;
   /** Consumed messages, which are acknowledged together at the end of the loop turn. */
@@ -86,19 +86,12 @@ export class PopService {
     });
     this.#invisibleMs = options.popInvisibleTime ?? 60_000;
     this.#kernel = new PopKernel(client, options.group);
-    this.#calls = new ListenerCalls({
+    this.calls = new ListenerCalls({
       ...options,
       success: 'CONSUME_SUCCESS',
       failure: 'RECONSUME_LATER',
       timeoutMs: this.#invisibleMs,
-      clock: client.clock,
-      logger: client.logger,
     });
-  }
-
-  /** Returns the numbers of consumed and failed messages for each topic. */
-  get counts(): ReadonlyMap<string, ConsumeCounts> {
-    return this.#calls.counts;
   }
 
   queues(): PopQueue[] {
@@ -161,7 +154,6 @@ export class PopService {
     let result: PopResult;
     try {
       result = await this.#kernel.pop({
-        group,
         queue: from.queue,
         subscription: wanted,
         maxMessages: popBatchNums,
@@ -173,8 +165,7 @@ export class PopService {
     } catch (error) {
       if (!isRunning() || from.dropped) return;
       if (isResponse(error, ResponseCode.FLOW_CONTROL)) return waiter.sleep(BROKER_FLOW_CONTROL_MS);
-      const text = `${group}: ${errorText(error)}`;
-      this.#client.repeated.warn(text, text);
+      this.#client.warn(`${group}: ${errorText(error)}`);
       return this.#client.pauseAfterFailure(changes, RETRY_MS);
     }
     if (result.unwanted.length > 0) this.#ack(result.unwanted);
@@ -207,12 +198,12 @@ export class PopService {
     if (this.#expired(messages, expiresAt, 'before its listener was called')) return;
     const context = newContext(from.queue);
     for (const message of messages) message.consumeStarts(this.#client.clock.now());
-    const ok = await this.#calls.call(messages, context);
+    const ok = await this.calls.call(messages, context);
     if (this.#expired(messages, expiresAt, 'before its listener had ended')) return;
     const ackIndex = ok ? context.ackIndex : -1;
     const done = messages.slice(0, Math.min(Math.max(ackIndex, -1), messages.length - 1) + 1);
     const failed = messages.slice(done.length);
-    this.#calls.count(from.queue.topic, done.length, failed.length);
+    this.calls.count(from.queue.topic, done.length, failed.length);
     if (done.length > 0) this.#ack(done);
     for (const message of failed) this.#later(message, context.delayLevelWhenNextConsume);
   }

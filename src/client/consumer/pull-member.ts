@@ -205,14 +205,7 @@ export class PullMember extends QueueMember {
   }
 
   protected runningState(): RunningState {
-    return {
-      concurrency: 1,
-      orderly: false,
-      queues: this.rebalancer.queues(),
-      popQueues: [],
-      committed: (queue) => this.store.peek(queue) ?? -1,
-      consumed: this.#consumed,
-    };
+    return { orderly: false, queues: this.rebalancer.queues(), offsets: this.store, consumed: this.#consumed };
   }
 
   #commitPositions(): void {

@@ -4,7 +4,7 @@
 //
 // With `clientRebalance=false` a broker shares the queues out, and PopService pops from some of them.
 
-import { type Clock, endsWithin, errorText, type Timer } from '../../common/index.ts';
+import { type Clock, endsWithin, errorText } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import { isRetryTopic, popRetryTopicV1, retryTopic } from '../../protocol/index.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
@@ -18,9 +18,9 @@ import { MessageTrace } from '../producer/message-trace.ts';
 import { queryAssignment } from '../rebalance/assignment.ts';
 import { QueueLocks } from '../rebalance/queue-locks.ts';
 import { checkSubscription } from './check-subscription.ts';
-import { ConsumeService, type ConsumeStatus } from './consume-service.ts';
+import { ConsumeService } from './consume-service.ts';
 import type { RunningState } from './consumer-running-info.ts';
-import { type OrderlyListener, OrderlyService, type OrderlyStatus } from './orderly-service.ts';
+import { OrderlyService } from './orderly-service.ts';
 import { PopService } from './pop-service.ts';
 import type { PushConsumerOptions } from './push-consumer.ts';
 import { QueueMember } from './queue-member.ts';
@@ -42,15 +42,13 @@ export class PushMember extends QueueMember {
   readonly #clock: Clock;
   readonly #concurrency: number;
   readonly #closeTimeoutMs: number;
-  readonly #consumeTimeoutMs: number;
-  /** Either this or #orderly is set. */
-  readonly #consume: ConsumeService | undefined;
+  readonly #service: ConsumeService | OrderlyService;
+  /** The same object as `#service`, if the member consumes in order. */
   readonly #orderly: OrderlyService | undefined;
-  /** This is set only with clientRebalance=false. In that case #consume is set too. */
+  /** This is set only with clientRebalance=false. In that case the member does not consume in order. */
   readonly #pop: PopService | undefined;
   readonly #trace: MessageTrace | undefined;
   #paused = false;
-  #expiryTimer: Timer | undefined;
 
   constructor(client: ClientInstance, options: PushConsumerOptions) {
     // The distance between the lowest and the highest unconsumed offset needs no limit, since ordered messages do not
@@ -62,23 +60,43 @@ export class PushMember extends QueueMember {
     this.#clock = clock;
     this.#concurrency = options.concurrency ?? 20;
     this.#closeTimeoutMs = options.closeTimeoutMs ?? 10_000;
-    this.#consumeTimeoutMs = (options.consumeTimeoutMinutes ?? 15) * MINUTE_MS;
     const times = options.maxReconsumeTimes ?? -1;
     this.#trace = MessageTrace.of(client, this.group, 'CONSUME', options);
-    const { listener, orderlyListener } = options;
-    if (orderlyListener !== undefined) this.#orderly = this.#newOrderly(options, orderlyListener, times);
-    if (listener === undefined) return;
-    const maxReconsumeTimes = times < 0 ? DEFAULT_MAX_RECONSUME_TIMES : times;
+    const defaultTimes = inOrder ? ENDLESS_RECONSUME_TIMES : DEFAULT_MAX_RECONSUME_TIMES;
+    const maxReconsumeTimes = times < 0 ? defaultTimes : times;
     const sendBack = new SendBack(client, this.group, maxReconsumeTimes);
+    const shared = {
+      group: this.group,
+      concurrency: this.#concurrency,
+      batchSize: options.consumeMessageBatchMaxSize ?? 1,
+      maxReconsumeTimes,
+      messageModel: this.messageModel,
+      offsets: this.store,
+      queues: () => this.rebalancer.queues(),
+      trace: this.#trace,
+      clock,
+      logger,
+    };
+    if (options.orderlyListener !== undefined) {
+      this.#orderly = new OrderlyService({
+        ...shared,
+        listener: options.orderlyListener,
+        suspendMs: options.suspendCurrentQueueTimeMillis ?? DEFAULT_SUSPEND_MS,
+        locks: new QueueLocks(client, this.group),
+        lost: (taken) => void this.rebalancer.drop(taken).then(() => client.rebalanceNow()),
+        sendBack: (message) => sendBack.sendCopy(message),
+        warn: client.warn,
+      });
+      this.#service = this.#orderly;
+      return;
+    }
+    const listener = options.listener!;
     if (options.clientRebalance === false) {
       this.#pop = new PopService(client, {
         ...options,
+        ...shared,
         listener,
-        concurrency: this.#concurrency,
-        batchSize: options.consumeMessageBatchMaxSize ?? 1,
         initMode: this.from === 'CONSUME_FROM_FIRST_OFFSET' ? 0 : 1,
-        maxReconsumeTimes,
-        trace: this.#trace,
         waiter: this.waiter,
         isRunning: () => this.isRunning(),
         isPaused: () => this.#paused,
@@ -86,18 +104,11 @@ export class PushMember extends QueueMember {
         giveUp: (message) => sendBack.sendBack(message, -1),
       });
     }
-    this.#consume = new ConsumeService({
+    this.#service = new ConsumeService({
+      ...shared,
       listener,
-      concurrency: this.#concurrency,
-      batchSize: options.consumeMessageBatchMaxSize ?? 1,
-      consumeTimeoutMs: this.#consumeTimeoutMs,
-      group: this.group,
-      messageModel: this.messageModel,
-      offsets: this.store,
+      consumeTimeoutMs: (options.consumeTimeoutMinutes ?? 15) * MINUTE_MS,
       sendBack: (message, delayLevel) => sendBack.sendBack(message, delayLevel),
-      trace: this.#trace,
-      clock,
-      logger,
     });
   }
 
@@ -119,19 +130,11 @@ export class PushMember extends QueueMember {
   protected override onStart(): void {
     super.onStart();
     if (this.messageModel === 'CLUSTERING') this.subscriptions.set(retryTopic(this.group), '*');
-    const consume = this.#consume;
-    if (consume !== undefined) {
-      this.#expiryTimer = this.#clock.every(
-        this.#consumeTimeoutMs,
-        () => void consume.sendBackExpired(this.rebalancer.queues()),
-      );
-    }
-    this.#orderly?.start();
+    this.#service.start();
   }
 
   protected override async onClose(): Promise<void> {
-    this.#expiryTimer?.cancel();
-    const stopped = Promise.all([this.#consume?.stop() ?? this.#orderly!.stop(), this.#pop?.stop()]);
+    const stopped = Promise.all([this.#service.stop(), this.#pop?.stop()]);
     const inTime = await endsWithin(this.#clock, this.#closeTimeoutMs, stopped);
     if (!inTime) this.client.logger.warn(`${this.group}: some listeners still run; their messages will come again`);
     const held = this.rebalancer.held().filter((taken) => !taken.dropped || taken.locked);
@@ -186,8 +189,7 @@ export class PushMember extends QueueMember {
   }
 
   deliver(taken: ProcessQueue, messages: readonly ReceivedMessage[]): void {
-    if (this.#consume !== undefined) this.#consume.submit(taken, messages);
-    else this.#orderly!.submit(taken);
+    this.#service.submit(taken, messages);
   }
 
   caughtUp(taken: ProcessQueue): void {
@@ -215,8 +217,8 @@ export class PushMember extends QueueMember {
       orderly: this.#orderly !== undefined,
       queues: this.rebalancer.queues(),
       popQueues: this.#pop?.queues() ?? [],
-      committed: (queue) => this.store.peek(queue) ?? -1,
-      consumed: new Map([...(this.#pop?.counts ?? []), ...(this.#consume ?? this.#orderly!).counts]),
+      offsets: this.store,
+      consumed: new Map([...(this.#pop?.calls.counts ?? []), ...this.#service.calls.counts]),
     };
   }
 
@@ -228,9 +230,7 @@ export class PushMember extends QueueMember {
     let consumeResult = 'CR_RETURN_NULL';
     let remark: string | undefined;
     try {
-      const service: { consumeDirectly: ConsumeService['consumeDirectly'] | OrderlyService['consumeDirectly'] } =
-        this.#consume ?? this.#orderly!;
-      const status: ConsumeStatus | OrderlyStatus | undefined = await service.consumeDirectly([message], queue);
+      const status = await this.#service.consumeDirectly([message], queue);
       if (status === 'CONSUME_SUCCESS' || status === 'SUCCESS') consumeResult = 'CR_SUCCESS';
       else if (status === 'RECONSUME_LATER' || status === 'SUSPEND_CURRENT_QUEUE_A_MOMENT') consumeResult = 'CR_LATER';
     } catch (error) {
@@ -267,29 +267,6 @@ export class PushMember extends QueueMember {
       this.subscriptions.set(retry, '*');
       void this.settle();
     }
-  }
-
-  #newOrderly(options: PushConsumerOptions, listener: OrderlyListener, times: number): OrderlyService {
-    const maxReconsumeTimes = times < 0 ? ENDLESS_RECONSUME_TIMES : times;
-    const sendBack = new SendBack(this.client, this.group, maxReconsumeTimes);
-    return new OrderlyService({
-      listener,
-      concurrency: this.#concurrency,
-      batchSize: options.consumeMessageBatchMaxSize ?? 1,
-      suspendMs: options.suspendCurrentQueueTimeMillis ?? DEFAULT_SUSPEND_MS,
-      maxReconsumeTimes,
-      group: this.group,
-      messageModel: this.messageModel,
-      offsets: this.store,
-      locks: new QueueLocks(this.client, this.group),
-      queues: () => this.rebalancer.queues(),
-      lost: (taken) => void this.rebalancer.drop(taken).then(() => this.client.rebalanceNow()),
-      sendBack: (message) => sendBack.sendCopy(message),
-      trace: this.#trace,
-      clock: this.#clock,
-      logger: this.client.logger,
-      repeated: this.client.repeated,
-    });
   }
 
   /**

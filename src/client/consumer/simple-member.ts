@@ -142,8 +142,7 @@ export class SimpleMember extends Member {
           // A refusal is the program's mistake, and is thrown. A broker that is away is skipped unless all are, so that
           // the others' messages still come.
           if (error instanceof BrokerError || ++away === targets.length) throw error;
-          const text = `${this.group}: ${errorText(error)}; it receives from the others meanwhile`;
-          this.client.repeated.warn(text, text);
+          this.client.warn(`${this.group}: ${errorText(error)}; it receives from the others meanwhile`);
           continue;
         }
         if (result.messages.length > 0) return result.messages;
@@ -193,14 +192,7 @@ export class SimpleMember extends Member {
   }
 
   protected runningState(): RunningState {
-    return {
-      concurrency: 1,
-      orderly: this.#fifo,
-      queues: [],
-      popQueues: [],
-      committed: () => -1,
-      consumed: this.#consumed,
-    };
+    return { orderly: this.#fifo, consumed: this.#consumed };
   }
 
   /**
@@ -242,7 +234,7 @@ export class SimpleMember extends Member {
       if (queues.some((queue) => isLogicBroker(queue.brokerName))) {
         const text = `${topic} is a static topic, which cannot be popped: read it with a PushConsumer or PullConsumer`;
         if (++refused === this.subscriptions.topics().length) throw new GantryError('CONFIG_VALUE', text);
-        this.client.repeated.warn(text, text);
+        this.client.warn(text);
         continue;
       }
       const names = new Set(queues.map((queue) => queue.brokerName));
@@ -258,7 +250,6 @@ export class SimpleMember extends Member {
     let result: PopResult;
     try {
       const popped = this.#kernel.pop({
-        group: this.group,
         queue,
         subscription,
         maxMessages,

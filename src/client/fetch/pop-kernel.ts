@@ -67,7 +67,6 @@ export interface PopResult {
 }
 
 export interface PopRequest {
-  group: string;
   /** With the queue id ANY_QUEUE, the pop takes from any queue of the topic on this broker. */
   queue: MessageQueue;
   subscription: SubscriptionData;
@@ -186,7 +185,7 @@ export class PopKernel {
   #ask(address: string, request: PopRequest, bornTime: number): Promise<RemotingResponse> {
     const { queue, subscription } = request;
     const header = {
-      consumerGroup: request.group,
+      consumerGroup: this.#group,
       topic: queue.topic,
       queueId: queue.queueId,
       maxMsgNums: request.maxMessages,

@@ -204,8 +204,7 @@ export class PullLoop {
   async #failed(error: unknown, taken: ProcessQueue, changes: number): Promise<void> {
     if (isResponse(error, ResponseCode.FLOW_CONTROL)) return this.#waiter.sleep(BROKER_FLOW_CONTROL_MS);
     // The text is the same for all queues of a broker, so that it is logged once.
-    const text = `${this.#owner.group}: ${errorText(error)}`;
-    this.#client.repeated.warn(text, text);
+    this.#client.warn(`${this.#owner.group}: ${errorText(error)}`);
     // The broker does not know the group or its newest subscription.
     if (
       isResponse(error, ResponseCode.SUBSCRIPTION_NOT_EXIST) ||
