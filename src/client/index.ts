@@ -2,7 +2,14 @@ export {
   AdminClient,
   type TopicSettings,
 } from './admin/admin-client.ts';
-export { AdminRequests, type QueueProgress, type QueueRange, TIMEOUT_MS } from './admin/admin-requests.ts';
+export {
+  AdminRequests,
+  type QueueProgress,
+  type QueueRange,
+  TIMEOUT_MS,
+  type TopicShape,
+  topicFields,
+} from './admin/admin-requests.ts';
 export { deadLetterCopy, replayDeadLetters } from './admin/dead-letters.ts';
 export { askForTrace, traceWith } from './admin/message-trace.ts';
 export { BrokerError } from './connection/client-errors.ts';

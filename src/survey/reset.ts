@@ -1,6 +1,6 @@
 // Moves a consumer group on one broker, in two steps: a plan that only reads, and the change.
 
-import type { AdminRequests, QueueProgress, QueueRange } from '../client/index.ts';
+import type { AdminRequests, QueueRange } from '../client/index.ts';
 import { GantryError } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { movedTopics } from './moved-topics.ts';
@@ -32,12 +32,10 @@ export async function planReset(requests: AdminRequests, address: string, wish: 
   const { group, topic } = wish;
   const queues = (await requests.queuesAt(address, topic)).filter(({ queueId }) => queueId === (wish.queue ?? queueId));
   const isKnown = queues.length > 0 && (await requests.groups(address)).has(group);
-  const fields = { consumerGroup: group, topic, topicList: topic };
-  const rows = isKnown ? await requests.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', fields) : [];
-  const offsets = new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
+  const offsets = isKnown ? await requests.consumerOffsets(address, group, topic) : undefined;
   const moves: Move[] = [];
-  for (const queue of queues.filter(({ queueId }) => !isKnown || offsets.has(queueId))) {
-    const from = Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0);
+  for (const queue of queues.filter(({ queueId }) => offsets?.has(queueId) ?? true)) {
+    const from = Math.max(queue.minOffset, offsets?.get(queue.queueId) ?? 0);
     moves.push({ ...queue, from, to: await targetOf(requests, queue, wish) });
   }
   // A group continues in the newest part of a logic queue in which it has an offset, and a reset gives it one in each.

@@ -12,7 +12,7 @@ import {
   timeText,
 } from '../../common/index.ts';
 import { decodeMessages, decodeOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC, type MessageTrace, retryTopic } from '../../protocol/index.ts';
+import { type MessageTrace, retryTopic } from '../../protocol/index.ts';
 import {
   type ClusterInfo,
   type ExtFields,
@@ -28,14 +28,14 @@ import {
   type TopicRoute,
   toJsonBytes,
 } from '../../remoting/index.ts';
-import { BrokerError, expectSuccess, isResponse } from '../connection/client-errors.ts';
+import { expectSuccess, isResponse } from '../connection/client-errors.ts';
 import { CLOSABLE_RULES, Closable, type ClosableOptions, checkOptions } from '../connection/closable.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
 import { jsonField, jsonNumber, queueEntries } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import { checkGroup, checkTopic, NAME, QUEUE, TRUTHY } from '../message/validators.ts';
 import { type Boundary, maxOffset, minOffset, offsetByTime } from '../offsets/initial-offset.ts';
-import { AdminRequests, type Request } from './admin-requests.ts';
+import { AdminRequests, type Request, topicFields } from './admin-requests.ts';
 import {
   type ConsumerConnection,
   type ConsumerProgress,
@@ -187,7 +187,8 @@ export class AdminClient extends Closable {
   /** Returns all topics that the name server knows. @throws as `clusterInfo` */
   async topicList(): Promise<string[]> {
     const response = await this.#nameServer('the topics', RequestCode.GET_ALL_TOPIC_LIST_FROM_NAMESERVER, null);
-    return strings(jsonField(json(response), 'topicList'));
+    const topics = jsonField(json(response), 'topicList');
+    return Array.isArray(topics) ? topics.map(String) : [];
   }
 
   /** Returns the route of a topic, or undefined if the name server knows none. @throws as `clusterInfo` */
@@ -210,18 +211,7 @@ export class AdminClient extends Closable {
     checkTopic(topic);
     const settings = this.#check('the settings of a topic', given, TOPIC_RULES);
     const attributes = Object.entries(settings.attributes ?? {}).map(([name, value]) => `+${name}=${value}`);
-    const header = {
-      topic,
-      defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
-      readQueueNums: settings.readQueueNums ?? 8,
-      writeQueueNums: settings.writeQueueNums ?? 8,
-      perm: settings.perm ?? 6,
-      topicFilterType: 'SINGLE_TAG',
-      topicSysFlag: 0,
-      order: settings.order ?? false,
-      attributes: attributes.join(','),
-      force: false,
-    };
+    const header = { ...topicFields(topic, settings), attributes: attributes.join(','), force: false };
     for (const address of await this.#targets(settings)) {
       await this.#broker(`creating ${topic}`, address, 'UPDATE_AND_CREATE_TOPIC', header);
     }
@@ -240,13 +230,9 @@ export class AdminClient extends Closable {
       });
     }
     const header = { topic, clusterName: target.cluster };
-    for (const address of await this.client.nameServers.known()) {
-      const response = await this.client.nameServers.invokeAt(
-        address,
-        RequestCode.DELETE_TOPIC_IN_NAMESRV,
-        header,
-        null,
-      );
+    const { nameServers } = this.client;
+    for (const address of await nameServers.known()) {
+      const response = await nameServers.invokeAt(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, header, null);
       expectSuccess(`deleting ${topic}`, address, response);
     }
     if (unconfirmed !== undefined) throw unconfirmed;
@@ -549,8 +535,7 @@ export class AdminClient extends Closable {
   async #nameServer(what: string, code: number, ext: ExtFields | null): Promise<RemotingResponse> {
     const { nameServers } = this.client;
     const response = await nameServers.invoke(code, ext, null);
-    if (response.code !== ResponseCode.SUCCESS) throw new BrokerError(what, nameServers.current, response);
-    return response;
+    return expectSuccess(what, nameServers.current, response);
   }
 
   async #broker(
@@ -583,8 +568,4 @@ function received(message: StoredMessage, brokerName: string): ReceivedMessage {
 function json(response: RemotingResponse): JsonValue {
   if (response.body.length === 0) throw new GantryError('FRAME', 'the answer has no body');
   return parseJson(response.body);
-}
-
-function strings(value: JsonValue | undefined): string[] {
-  return Array.isArray(value) ? value.map(String) : [];
 }

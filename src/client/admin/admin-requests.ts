@@ -2,6 +2,7 @@
 // the dashboard and the public AdminClient all ask through this.
 
 import { getOrCreate } from '../../common/index.ts';
+import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
 import {
   type ExtFields,
   type Invoke,
@@ -49,6 +50,26 @@ const PULL = {
   subVersion: 0,
   expressionType: 'TAG',
 };
+
+/** A topic as GET_TOPIC_CONFIG describes it, without its attributes. */
+export interface TopicShape extends Record<'readQueueNums' | 'writeQueueNums' | 'perm' | 'topicSysFlag', number> {
+  topicFilterType: string;
+  order: boolean;
+}
+
+/** Returns the fields of a request that creates or changes a topic. The defaults are those of mqadmin. */
+export function topicFields(topic: string, given: Partial<TopicShape> = {}): TopicShape & ExtFields {
+  return {
+    topic,
+    defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
+    readQueueNums: given.readQueueNums ?? 8,
+    writeQueueNums: given.writeQueueNums ?? 8,
+    perm: given.perm ?? 6,
+    topicFilterType: given.topicFilterType ?? 'SINGLE_TAG',
+    topicSysFlag: given.topicSysFlag ?? 0,
+    order: given.order ?? false,
+  };
+}
 
 export class AdminRequests {
   readonly #invoke: Invoke;
@@ -115,6 +136,13 @@ export class AdminRequests {
   async offsetTable<T>(address: string, request: Request, fields: Fields): Promise<Array<[MessageQueue, T]>> {
     const table = (await this.json<JsonObject>(address, request, fields))?.['offsetTable'];
     return (queueEntries(table) as Array<[MessageQueue, T]>).sort(([a], [b]) => compareQueues(a, b));
+  }
+
+  /** Returns a group's offsets in a topic, by queue id. */
+  async consumerOffsets(address: string, consumerGroup: string, topic: string): Promise<Map<number, number>> {
+    const fields = { consumerGroup, topic, topicList: topic };
+    const rows = await this.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', fields);
+    return new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
   }
 
   /** Returns the settings of all groups. Asking for a single unknown group would make a Java broker create it. */

@@ -14,7 +14,7 @@ import {
   toJsonBytes,
 } from '../../remoting/index.ts';
 import { ReceivedMessage } from '../message/message-types.ts';
-import { jsonField, jsonNumber, queueEntries, queueMap } from '../message/queue-json.ts';
+import { jsonField, jsonNumber, queueEntries, queueIn, queueMap } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 import type { ClientInstance } from './client-instance.ts';
 
@@ -66,24 +66,11 @@ function resetOffsets(client: ClientInstance, request: Request): void {
 export function parseResetBody(body: Uint8Array): Array<[MessageQueue, number]> {
   if (body.length === 0) return [];
   const table = jsonField(parseJson(body), 'offsetTable');
-  const offsets: Array<[MessageQueue, number]> = [];
-  if (Array.isArray(table)) {
-    for (const item of table) {
-      const queue = {
-        topic: String(jsonField(item, 'topic') ?? ''),
-        brokerName: String(jsonField(item, 'brokerName') ?? ''),
-        queueId: jsonNumber(jsonField(item, 'queueId'), -1),
-      };
-      const offset = jsonNumber(jsonField(item, 'offset'), -1);
-      if (queue.queueId >= 0 && offset >= 0) offsets.push([queue, offset]);
-    }
-    return offsets;
-  }
-  for (const [queue, value] of queueEntries(table)) {
-    const offset = jsonNumber(value, -1);
-    if (offset >= 0) offsets.push([queue, offset]);
-  }
-  return offsets;
+  const rows = Array.isArray(table)
+    ? table.map((item) => [queueIn(item), jsonField(item, 'offset')] as const).filter(([queue]) => queue.queueId >= 0)
+    : queueEntries(table);
+  const offsets = rows.map(([queue, offset]): [MessageQueue, number] => [queue, jsonNumber(offset, -1)]);
+  return offsets.filter(([, offset]) => offset >= 0);
 }
 
 function consumerStatus(client: ClientInstance, request: Request): void {

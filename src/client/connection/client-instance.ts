@@ -7,7 +7,6 @@
 
 import {
   type Clock,
-  endsWithin,
   errorText,
   GantryError,
   type Logger,
@@ -15,6 +14,7 @@ import {
   type Timer,
   Waiter,
   type Warn,
+  within,
 } from '../../common/index.ts';
 import { NameServerList, type NameServerSource } from '../../discovery/index.ts';
 import { hostField, UniqueIds } from '../../message/index.ts';
@@ -355,13 +355,10 @@ export class ClientInstance {
   }
 
   async #answers(address: string): Promise<boolean> {
-    let answered = false;
-    const probe = this.invokeBroker(address, RequestCode.HEART_BEAT, null, this.#heartbeatData(), PROBE_MS).then(() => {
-      answered = true;
-    });
+    const probe = this.invokeBroker(address, RequestCode.HEART_BEAT, null, this.#heartbeatData(), PROBE_MS);
     // A request's time-out doesn't interrupt the wait for its connection, so a separate timer is needed.
-    await endsWithin(this.clock, PROBE_MS, probe);
-    return answered;
+    const answer = await within(this.clock, PROBE_MS, probe, undefined).catch(() => undefined);
+    return answer !== undefined;
   }
 
   #masterChanged(brokerName: string, before: string | undefined, now: string | undefined): void {
@@ -377,16 +374,9 @@ export class ClientInstance {
 
   /** Fails the requests that wait at a former master, unless that broker forwards them to the new master. */
   async #leave(address: string, reason: string): Promise<void> {
-    let isRelaying = false;
     const probe = this.invokeBroker(address, RequestCode.GANTRY_IS_RELAYING, null, null, RELAY_PROBE_MS);
-    await endsWithin(
-      this.clock,
-      RELAY_PROBE_MS,
-      probe.then(({ ext }) => {
-        isRelaying = ext['isRelaying'] === 'true';
-      }),
-    );
-    if (!isRelaying && this.isRunning) this.connections.abandon(address, reason);
+    const answer = await within(this.clock, RELAY_PROBE_MS, probe, undefined).catch(() => undefined);
+    if (answer?.ext['isRelaying'] !== 'true' && this.isRunning) this.connections.abandon(address, reason);
   }
 
   /**

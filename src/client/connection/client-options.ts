@@ -130,21 +130,13 @@ export function clientOptionsIn(options: ClientOptions): ClientOptions {
   return Object.fromEntries(Object.entries(options).filter(([name]) => Object.hasOwn(CLIENT_RULES, name)));
 }
 
-export interface ClientSettings extends ClientSecurity, Zone {
+/** These options change their form, or may stay unset. All others only get a default. */
+type Converted = keyof SecurityOptions | keyof Zone | 'namesrvAddr' | 'instanceName' | 'network';
+
+export interface ClientSettings extends ClientSecurity, Zone, Required<Omit<ClientOptions, Converted>> {
   /** The entries of `namesrvAddr`. Some may still have to be looked up. */
   namesrvAddrs: string[];
   instanceName: string | undefined;
-  clientIp: string;
-  requestTimeoutMs: number;
-  connectTimeoutMs: number;
-  pollNameServerIntervalMs: number;
-  heartbeatBrokerIntervalMs: number;
-  persistConsumerOffsetIntervalMs: number;
-  localOffsetStoreDir: string;
-  logger: Logger;
-  clock: Clock;
-  random: Random;
-  fs: FileSystem;
   /** @internal */
   network: Network | undefined;
 }

@@ -1,7 +1,7 @@
 // Holds the routes and broker addresses that a client knows. A route that the name server no longer has is kept,
 // so that sends and pulls go on while a restarted name server does not know the brokers yet.
 
-import { type Clock, errorText, type Random } from '../../common/index.ts';
+import { type Clock, errorText, getOrCreate, type Random } from '../../common/index.ts';
 import {
   type BrokerData,
   isLogicBroker,
@@ -106,12 +106,10 @@ export class RouteTable {
 
   /** Works like `refresh`, but rejects when no name server answers. Calls for the same topic share one request. */
   require(topic: string): Promise<boolean> {
-    const running = this.#asking.get(topic);
-    if (running !== undefined) return running;
-    this.#askedAt.set(topic, this.#clock.monotonic());
-    const asking = this.#ask(topic).finally(() => this.#asking.delete(topic));
-    this.#asking.set(topic, asking);
-    return asking;
+    return getOrCreate(this.#asking, topic, () => {
+      this.#askedAt.set(topic, this.#clock.monotonic());
+      return this.#ask(topic).finally(() => this.#asking.delete(topic));
+    });
   }
 
   /** Works like `refresh`, but does nothing if the topic was asked for within `ageMs`. */

@@ -20,6 +20,13 @@ function keyQueue(key: JsonValue): MessageQueue | undefined {
   return attempt(() => asQueue(parseJson(key)));
 }
 
+/** Reads the fields of a queue from an item of a list. `missingId` stands in for an id that the item lacks. */
+export function queueIn(item: JsonValue, missingId = -1): MessageQueue {
+  const topic = String(jsonField(item, 'topic') ?? '');
+  const brokerName = String(jsonField(item, 'brokerName') ?? '');
+  return { topic, brokerName, queueId: jsonNumber(jsonField(item, 'queueId'), missingId) };
+}
+
 /** Leaves out entries whose key is not a queue. */
 export function queueEntries(value: JsonValue | undefined): Array<[MessageQueue, JsonValue]> {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return [];

@@ -2,7 +2,7 @@
 
 import { errorText, GantryError, type Timer } from '../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { BrokerError, expectSuccess } from '../connection/client-errors.ts';
+import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type MessageQueue, queueKey, queueText } from '../message/queues.ts';
 import { OffsetStore } from './offset-store.ts';
@@ -40,9 +40,7 @@ export class BrokerOffsetStore extends OffsetStore {
     const address = await this.#client.readAddress(queue);
     const response = await this.#client.invokeBroker(address, RequestCode.QUERY_CONSUMER_OFFSET, this.#header(queue));
     if (response.code === ResponseCode.QUERY_NOT_FOUND) return undefined;
-    if (response.code !== ResponseCode.SUCCESS) {
-      throw new BrokerError(`the offset of ${this.#group} in ${queueText(queue)}`, address, response);
-    }
+    expectSuccess(`the offset of ${this.#group} in ${queueText(queue)}`, address, response);
     const offset = Number(response.ext['offset']);
     if (!Number.isSafeInteger(offset)) throw new GantryError('HEADER', `no offset in the answer of ${address}`);
     if (offset < 0) return undefined;
@@ -83,8 +81,7 @@ export class BrokerOffsetStore extends OffsetStore {
       const response = await this.#client.invokeBroker(address, RequestCode.UPDATE_CONSUMER_OFFSET, header);
       expectSuccess(`saving the offset of ${this.#group} in ${queueText(queue)}`, address, response);
     } catch (error) {
-      const text = `offsets of ${this.#group} could not be saved on ${queue.brokerName}: ${errorText(error)}`;
-      this.#client.repeated.warn(text, text);
+      this.#client.warn(`offsets of ${this.#group} could not be saved on ${queue.brokerName}: ${errorText(error)}`);
     }
   }
 

@@ -186,7 +186,7 @@ export class MessageTrace {
   #add(note: Note): void {
     if (this.#sending.size >= MAX_UNANSWERED) {
       const text = `${this.#group}: notes of the message trace are dropped while ${MAX_UNANSWERED} trace messages are unanswered`;
-      this.#client.repeated.warn(text, text);
+      this.#client.warn(text);
       return;
     }
     this.#notes.push(note);

@@ -5,7 +5,7 @@ import { type JsonValue, parseJson, RequestCode, toJsonBytes } from '../../remot
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
-import { jsonField, jsonNumber } from '../message/queue-json.ts';
+import { jsonField, queueIn } from '../message/queue-json.ts';
 import type { MessageQueue } from '../message/queues.ts';
 
 /** With the mode POP the queue id may be -1: any queue of the broker. */
@@ -37,8 +37,5 @@ export async function queryAssignment(
 function assignmentOf(value: JsonValue): QueueAssignment[] {
   const queue = jsonField(value, 'messageQueue');
   if (queue === undefined || queue === null) return [];
-  const topic = String(jsonField(queue, 'topic') ?? '');
-  const brokerName = String(jsonField(queue, 'brokerName') ?? '');
-  const queueId = jsonNumber(jsonField(queue, 'queueId'), 0);
-  return [{ queue: { topic, brokerName, queueId }, mode: jsonField(value, 'mode') === 'POP' ? 'POP' : 'PULL' }];
+  return [{ queue: queueIn(queue, 0), mode: jsonField(value, 'mode') === 'POP' ? 'POP' : 'PULL' }];
 }

@@ -4,7 +4,7 @@
 import { parseJson, RequestCode, toJsonBytes } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
-import { jsonField } from '../message/queue-json.ts';
+import { jsonField, queueIn } from '../message/queue-json.ts';
 import { type MessageQueue, plainQueue, queueKey } from '../message/queues.ts';
 
 /** As in RocketMQ, a request to lock or unlock may take this long. */
@@ -28,13 +28,7 @@ export class QueueLocks {
   async lock(queues: readonly MessageQueue[]): Promise<Set<string>> {
     const body = await this.#ask('locking', RequestCode.LOCK_BATCH_MQ, queues);
     const list = body.length === 0 ? undefined : jsonField(parseJson(body), 'lockOKMQSet');
-    const ours = new Set<string>();
-    for (const item of Array.isArray(list) ? list : []) {
-      const topic = String(jsonField(item, 'topic'));
-      const brokerName = String(jsonField(item, 'brokerName'));
-      ours.add(queueKey({ topic, brokerName, queueId: Number(jsonField(item, 'queueId')) }));
-    }
-    return ours;
+    return new Set(Array.isArray(list) ? list.map((item) => queueKey(queueIn(item))) : []);
   }
 
   /** Unlocks queues of one broker. @throws as `lock` */

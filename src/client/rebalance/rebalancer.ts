@@ -5,7 +5,7 @@
 import { errorText } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { BrokerError } from '../connection/client-errors.ts';
+import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import { ProcessQueue } from '../fetch/process-queue.ts';
@@ -190,9 +190,7 @@ export class Rebalancer {
       consumerGroup: this.#owner.group,
     });
     if (response.code === ResponseCode.SYSTEM_ERROR) return undefined;
-    if (response.code !== ResponseCode.SUCCESS) {
-      throw new BrokerError(`the members of ${this.#owner.group}`, address, response);
-    }
+    expectSuccess(`the members of ${this.#owner.group}`, address, response);
     if (response.body.length === 0) return undefined;
     const ids = jsonField(parseJson(response.body), 'consumerIdList');
     return Array.isArray(ids) ? ids.map(String) : undefined;
