@@ -13,7 +13,7 @@ import { bytesText, countOf, durationText, errorText, timeText } from '../common
 import { nodeFileSystem } from '../io/index.ts';
 import type { UploadStatus } from '../replication/backup/index.ts';
 import { PROMPT_MS, promptReport } from '../survey/index.ts';
-import { quietLogger } from './client-side.ts';
+import { warn } from './client-side.ts';
 import { Cluster, type ClusterOptions } from './cluster.ts';
 import { figure, printRows } from './commands/cluster-command.ts';
 import { CommandFailure } from './exit.ts';
@@ -41,7 +41,7 @@ interface StatusRow extends Partial<Omit<UploadStatus, 'state'>> {
 export function backupStatus(options: BucketOptions & ClusterOptions): Promise<void> {
   if (options.from === undefined && options.configFile === undefined) return Cluster.use(options, statusOfBrokers);
   return withBucket(options, async (bucket) => {
-    const manifest = await newestManifest(bucket, ({ message }) => quietLogger.warn(safeText(message)));
+    const manifest = await newestManifest(bucket, ({ message }) => warn(message));
     if (manifest === undefined) throw noBackup(bucket);
     if (options.json) printJson(summaryOf(bucket, manifest));
     else print(factsOf(bucket, manifest));
@@ -99,8 +99,7 @@ async function statusOfBrokers(cluster: Cluster): Promise<void> {
     figure('PUTS', (row) => row.counts?.puts),
   ]);
   for (const { broker, gapBytes } of rows) {
-    if (gapBytes)
-      quietLogger.warn(safeText(`${broker}: the backup lacks ${bytesText(gapBytes)}; a restore begins after that gap`));
+    if (gapBytes) warn(`${broker}: the backup lacks ${bytesText(gapBytes)}; a restore begins after that gap`);
   }
   const troubles = rows.flatMap((row) => (troubleOf(row) === undefined ? [] : `${row.broker}: ${troubleOf(row)}`));
   if (troubles.length > 0) throw new CommandFailure(troubles.join('; '));

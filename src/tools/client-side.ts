@@ -2,6 +2,7 @@
 
 import { GantryError, type Logger, lookupOf, splitEntries } from '../common/index.ts';
 import { CommandFailure } from './exit.ts';
+import { safeText } from './output/index.ts';
 
 /** Returns the name servers from the option or the environment. The default is the one that `gantry start` runs. */
 export function clientAddress(option: string | undefined): string {
@@ -15,6 +16,11 @@ export const quietLogger: Logger = {
   warn: (text) => void process.stderr.write(`gantry: ${text}\n`),
   error: (text) => void process.stderr.write(`gantry: ${text}\n`),
 };
+
+/** Writes a line on stderr. The text may quote a user or a peer, since it is made safe for terminals. */
+export function warn(text: string): void {
+  quietLogger.warn(safeText(text));
+}
 
 /** Runs a command that talks to servers. If it fails, a hint is added to the error. */
 export async function withHints<T>(namesrvAddr: string, act: () => Promise<T>): Promise<T> {

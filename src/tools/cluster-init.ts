@@ -18,22 +18,16 @@ import { CommandFailure, ExitCode } from './exit.ts';
 import { print, printJson, table } from './output/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
-export interface InitOptions {
-  hosts: string[];
-  controllers?: string[];
-  replicas: number;
+export interface InitOptions extends Omit<ClusterWish, 'ports' | 'secrets' | 'settings'> {
   out: string;
   only?: string;
   force?: boolean;
-  store: string;
-  listen?: string;
   port: number;
   namesrvPort: number;
   controllerPort: number;
   proxyPort: number;
   metricsPort?: number;
   acl?: boolean;
-  tls?: string;
   set?: Record<string, string>;
   json?: boolean;
 }

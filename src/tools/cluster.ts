@@ -25,9 +25,8 @@ import {
   surveyCluster,
   withoutMaster,
 } from '../survey/index.ts';
-import { clientAddress, quietLogger, withHints } from './client-side.ts';
+import { clientAddress, quietLogger, warn, withHints } from './client-side.ts';
 import { CommandFailure, failureLine } from './exit.ts';
-import { safeText } from './output/index.ts';
 
 export type { QueueRange, Reported };
 
@@ -65,17 +64,17 @@ export class Cluster extends AdminRequests {
   private constructor(options: ClusterOptions) {
     const namesrvAddr = clientAddress(options.namesrvAddr);
     // A command prints its failures itself, but would not notice this remark of a success.
-    const warn = (text: string): void => (text.includes(NOT_REPLICATED) ? quietLogger.warn(text) : undefined);
+    const passOn = (text: string): void => (text.includes(NOT_REPLICATED) ? quietLogger.warn(text) : undefined);
     // An operator's command must see the brokers of all zones.
     const client = new ClientInstance({
       namesrvAddr,
       zoneMode: false,
-      logger: { ...silentLogger, warn },
+      logger: { ...silentLogger, warn: passOn },
       requestTimeoutMs: TIMEOUT_MS,
     });
     super(async (...request) => {
       const answer = await client.invokeBroker(...request);
-      if (answer.code === 0) warn(`${request[0]}: ${answer.remark}`);
+      if (answer.code === 0) passOn(`${request[0]}: ${answer.remark}`);
       return answer;
     });
     this.options = options;
@@ -115,7 +114,7 @@ export class Cluster extends AdminRequests {
     for (const name of kind === 'master' ? withoutMaster(routes) : []) {
       if (this.#leftOut.has(name)) continue;
       this.#leftOut.add(name);
-      quietLogger.warn(safeText(`${name} has no master and is left out; repeat this command when it is back`));
+      warn(`${name} has no master and is left out; repeat this command when it is back`);
     }
     return chosen.map(({ address }) => address);
   }
@@ -179,11 +178,9 @@ export class Cluster extends AdminRequests {
     return messages;
   }
 
-  messagesIn(records: Uint8Array | undefined, brokerName: string): ReceivedMessage[] {
+  messagesIn(records: Uint8Array, brokerName: string): ReceivedMessage[] {
     const queueOf = ({ topic, queueId }: StoredMessage): MessageQueue => ({ topic, brokerName, queueId });
-    return records === undefined
-      ? []
-      : decodeMessages(records).map((stored) => new ReceivedMessage(stored, { queue: queueOf(stored) }));
+    return decodeMessages(records).map((stored) => new ReceivedMessage(stored, { queue: queueOf(stored) }));
   }
 
   /** Collects the reports of masters and slaves. A broker that doesn't answer doesn't prevent the other reports. */

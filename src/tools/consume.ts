@@ -32,19 +32,20 @@ export async function consume(topic: string, options: ConsumeOptions): Promise<n
 
 /** Consumes the queues that this member of the group is given. */
 async function consumeByPulls(topic: string, options: ConsumeOptions, interrupted: Promise<unknown>): Promise<number> {
-  const printed = countdown(options.count ?? Number.POSITIVE_INFINITY);
+  const count = options.count ?? Number.POSITIVE_INFINITY;
+  let printed = 0;
   let ending = false;
   let hasPrinted = false;
-  let refuse = (_text: string): void => {};
-  const refused = new Promise<string>((resolve) => {
-    refuse = resolve;
+  let finish = (_refusal?: string): void => {};
+  const finished = new Promise<string | undefined>((resolve) => {
+    finish = resolve;
   });
   // Messages in progress at exit are redelivered. That is expected, so don't warn about it.
   const warn = (text: string): void => {
     if (ending) return;
     // A refusal before the first message ends the command, which would otherwise wait for ever. After the first message
     // it is only a warning, because just one of several brokers may be refusing.
-    if (isRefusal(text) && !hasPrinted) refuse(text);
+    if (isRefusal(text) && !hasPrinted) finish(text);
     else quietLogger.warn(text);
   };
   const consumer = new PushConsumer({
@@ -60,17 +61,18 @@ async function consumeByPulls(topic: string, options: ConsumeOptions, interrupte
     listener: async (messages): Promise<ConsumeStatus> => {
       for (const message of messages) {
         // Messages beyond --count stay unconsumed, because their listener never returns.
-        if (printed.reached) await new Promise<never>(() => {});
+        if (printed >= count) await new Promise<never>(() => {});
         hasPrinted = true;
         await print(message, options);
-        printed.step();
+        // Finish after the listener has returned, so that the last message counts as consumed.
+        if (++printed >= count) setImmediate(finish);
       }
       return 'CONSUME_SUCCESS';
     },
   });
   consumer.subscribe(topic, options.tags ?? '*');
   await consumer.start();
-  const refusal = await Promise.race([refused, printed.done, interrupted.then(() => {})]);
+  const refusal = await Promise.race([finished, interrupted.then(() => {})]);
   ending = true;
   await consumer.close();
   if (refusal !== undefined) throw refusalWithHint(refusal);
@@ -114,31 +116,6 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
     await consumer.close();
   }
   return ExitCode.OK;
-}
-
-interface Countdown {
-  readonly reached: boolean;
-  readonly done: Promise<void>;
-  step(): void;
-}
-
-function countdown(from: number): Countdown {
-  let left = from;
-  let finish = (): void => {};
-  const done = new Promise<void>((resolve) => {
-    finish = resolve;
-  });
-  return {
-    get reached() {
-      return left <= 0;
-    },
-    done,
-    step() {
-      left--;
-      // Finish after the listener has returned, so that the last message counts as consumed.
-      if (left <= 0) setImmediate(finish);
-    },
-  };
 }
 
 function print(message: ReceivedMessage, { json }: ConsumeOptions): Promise<void> {

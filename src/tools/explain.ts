@@ -1,17 +1,14 @@
 // `gantry config explain KEY` says what a setting means, what its value is, and where that value comes from.
 
 import { allowedValues, nearestName, parseValue, type Setting, shownValue } from '../common/config/index.ts';
-import { Cluster } from './cluster.ts';
+import { Cluster, type ClusterOptions } from './cluster.ts';
 import { CommandFailure, failureLine } from './exit.ts';
 import { safeText } from './output/index.ts';
 import { brokerSettings, namesrvSettings, printWarnings } from './server-settings.ts';
 
-export interface ExplainOptions {
+export interface ExplainOptions extends ClusterOptions {
   configFile?: string;
-  namesrvAddr?: string;
-  broker?: string;
   namesrv?: boolean;
-  json?: boolean;
 }
 
 const STATES: Readonly<Record<Setting['state'], string>> = {
@@ -53,11 +50,8 @@ async function runningValue(setting: Setting, options: ExplainOptions): Promise<
 
 /** @throws CommandFailure for an unknown key, GantryError for a file with faults. */
 export async function explain(key: string, options: ExplainOptions): Promise<string> {
-  const file = options.configFile === undefined ? {} : { configFile: options.configFile };
-  const settings =
-    options.namesrv === true
-      ? namesrvSettings({ ...file, logLevel: 'info' })
-      : brokerSettings({ ...file, logLevel: 'info' }, process.env);
+  const source = { configFile: options.configFile, logLevel: 'info' } as const;
+  const settings = options.namesrv === true ? namesrvSettings(source) : brokerSettings(source, process.env);
   if (!settings.knows(key)) {
     const near = nearestName(key, settings.keys());
     throw new CommandFailure(`${key} is not a setting${near === undefined ? '' : `; did you mean ${near}?`}`);

@@ -116,6 +116,7 @@ export async function openBroker(
 ): Promise<{ broker: Broker; facts: BrokerFacts }> {
   const { settings, host, name, store, address } = plan;
   const { Broker, defaultBrokerConfig } = await import('../broker/index.ts');
+  const advertisedPort = settings.number('gantryAdvertisedPort');
   const options = {
     config: {
       ...settings.fill(defaultBrokerConfig()),
@@ -133,7 +134,7 @@ export async function openBroker(
     ownNamesrvAddr,
     zone: zoneIn(environment).zone,
     host,
-    ...advertisedPortOption(settings),
+    ...(advertisedPort !== 0 && { advertisedPort }),
     ...haPortOption(settings),
     deps: { fs: nodeFileSystem, clock: systemClock, random: systemRandom, logger, ...(memoryBytes && { memoryBytes }) },
   };
@@ -166,9 +167,4 @@ export async function openBroker(
     zone: options.zone,
   };
   return { broker, facts };
-}
-
-function advertisedPortOption(settings: Settings): { advertisedPort?: number } {
-  const port = settings.number('gantryAdvertisedPort');
-  return port === 0 ? {} : { advertisedPort: port };
 }

@@ -17,12 +17,16 @@ import { GantryError } from '../common/index.ts';
 import { expandHome } from './home-path.ts';
 import type { LogLevel } from './pino-logger.ts';
 
-/** Options that every server command has. */
-export interface ServerOptions {
-  configFile?: string;
+/** The options that go into the settings of every server. */
+interface SettingsOptions {
+  configFile?: string | undefined;
   host?: string;
-  port?: string;
-  strict?: boolean;
+  port?: string | undefined;
+  strict?: boolean | undefined;
+}
+
+/** Options that every server command has. */
+export interface ServerOptions extends SettingsOptions {
   printConfigItem?: boolean;
   printImportantConfig?: boolean;
   /** Whether to print the startup information on stdout as JSON. */
@@ -74,24 +78,18 @@ export function readSettingsFile(path: string): SettingsFile {
   }
 }
 
-/** Reads the settings of a broker. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
-export function brokerSettings(options: BrokerOptions, environment: EnvironmentVariables): Settings {
-  const overrides = brokerOverrides(options, environment);
-  const file = options.configFile === undefined ? undefined : readSettingsFile(options.configFile);
-  return settingsOfBroker({ file, strict: options.strict ?? false }, overrides, environment);
+type Input = { file: SettingsFile | undefined; overrides: readonly Override[]; strict: boolean };
+type Reader = (input: Input) => Settings;
+
+/** Reads the file that the options name, if they name one. @throws GantryError CONFIG_FILE */
+export function settingsInput({ configFile, strict = false }: SettingsOptions, overrides: readonly Override[]): Input {
+  return { file: configFile === undefined ? undefined : readSettingsFile(configFile), overrides, strict };
 }
 
-/**
- * Works like `brokerSettings`, but takes a file that has already been read, and the command line as a list of
- * overrides.
- */
-export function settingsOfBroker(
-  input: { file: SettingsFile | undefined; strict: boolean },
-  given: readonly Override[],
-  environment: EnvironmentVariables,
-): Settings {
-  const overrides = [...given];
-  return withNamesrvAddr(environment, overrides, () => readBrokerSettings({ ...input, overrides }));
+/** Reads the settings of a broker. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
+export function brokerSettings(options: BrokerOptions, environment: EnvironmentVariables): Settings {
+  const input = settingsInput(options, brokerOverrides(options, environment));
+  return withNamesrvAddr(readBrokerSettings, input, environment);
 }
 
 /** Returns the settings that a broker's command line and the environment give. @throws GantryError CONFIG_VALUE */
@@ -112,15 +110,11 @@ export function brokerOverrides(options: BrokerOptions, environment: Environment
 }
 
 /** Reads the settings of a name server. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
-export function namesrvSettings(options: ServerOptions, portOption = '--port'): Settings {
+export function namesrvSettings(options: SettingsOptions, portOption = '--port'): Settings {
   const overrides: Override[] = [];
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, portOption);
-  return readNamesrvSettings({
-    file: options.configFile === undefined ? undefined : readSettingsFile(options.configFile),
-    overrides,
-    strict: options.strict ?? false,
-  });
+  return readNamesrvSettings(settingsInput(options, overrides));
 }
 
 /** Reads the settings of a proxy. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
@@ -134,9 +128,8 @@ export function proxySettings(
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
   add(overrides, 'proxyMode', options.proxyMode, '-pm');
   add(overrides, 'brokerConfigPath', options.brokerConfigPath, '-bc');
-  const path = options.proxyConfigPath ?? options.configFile;
-  const input = { file: path === undefined ? undefined : readSettingsFile(path), strict: options.strict ?? false };
-  return withNamesrvAddr(environment, overrides, () => readProxySettings({ ...input, overrides }));
+  const configFile = options.proxyConfigPath ?? options.configFile;
+  return withNamesrvAddr(readProxySettings, settingsInput({ ...options, configFile }, overrides), environment);
 }
 
 /** Reads the settings of a broker container. @throws GantryError CONFIG_FILE, CONFIG_VALUE, CONFIG_UNSUPPORTED */
@@ -146,17 +139,16 @@ export function containerSettings(options: ContainerOptions): Settings {
   add(overrides, 'bindAddress', options.host, '--host');
   add(overrides, 'listenPort', options.port, '--port');
   add(overrides, 'namesrvAddr', options.namesrvAddr, '-n');
-  const file = options.configFile === undefined ? undefined : readSettingsFile(options.configFile);
-  return readContainerSettings({ file, overrides, strict: options.strict ?? false });
+  return readContainerSettings(settingsInput(options, overrides));
 }
 
 /** As in RocketMQ, NAMESRV_ADDR is used if neither the file nor -n names a name server. */
-function withNamesrvAddr(environment: EnvironmentVariables, overrides: Override[], read: () => Settings): Settings {
-  const settings = read();
+export function withNamesrvAddr(read: Reader, input: Input, environment: EnvironmentVariables): Settings {
+  const settings = read(input);
   const fallback = environment['NAMESRV_ADDR'];
   if (fallback === undefined || fallback.trim() === '' || settings.text('namesrvAddr') !== undefined) return settings;
-  add(overrides, 'namesrvAddr', fallback, 'the environment variable NAMESRV_ADDR');
-  return read();
+  const override = { key: 'namesrvAddr', value: fallback, from: 'the environment variable NAMESRV_ADDR' };
+  return read({ ...input, overrides: [...input.overrides, override] });
 }
 
 function add(overrides: Override[], key: string, value: string | undefined, from: string): void {
@@ -192,20 +184,18 @@ export function configuredAddress(settings: Settings): { host: string; from: str
   return host === undefined ? undefined : { host, from: settings.origin('brokerIP1') };
 }
 
-/** Prints the settings on stdout, as mqbroker's -p and -m do. Warnings about their file go to stderr. */
-function printSettings(settings: Settings, which: 'all' | 'important'): void {
-  printWarnings(settings);
-  const lines = settings.entries(which).map(([key, value]) => `${key}=${value}\n`);
-  process.stdout.write(lines.join(''));
-}
-
 export function printWarnings(settings: Settings): void {
   for (const warning of settings.warnings) process.stderr.write(`gantry: ${warning}\n`);
 }
 
-/** Prints the settings if the options ask for that, and returns whether it has printed them. */
+/**
+ * Prints the settings on stdout if the options ask for that, as mqbroker's -p and -m do, and returns whether it has
+ * printed them. Warnings about their file go to stderr.
+ */
 export function printed(settings: Settings, options: ServerOptions): boolean {
   if (options.printConfigItem !== true && options.printImportantConfig !== true) return false;
-  printSettings(settings, options.printConfigItem === true ? 'all' : 'important');
+  printWarnings(settings);
+  const entries = settings.entries(options.printConfigItem === true ? 'all' : 'important');
+  process.stdout.write(entries.map(([key, value]) => `${key}=${value}\n`).join(''));
   return true;
 }

@@ -2,9 +2,8 @@
 
 import { countOf, durationText, timeText } from '../common/index.ts';
 import { keepOf, parseKeep } from '../protocol/index.ts';
-import { quietLogger } from './client-side.ts';
+import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
-import { safeText } from './output/index.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -63,8 +62,4 @@ function graceText(settings: Settings): string {
   const hours = Number(settings.get('gantryRetentionGraceHours') ?? 0);
   if (hours === 0) return 'There is no grace period in which to undo that.';
   return `To undo that, set the old value again within ${hours} h${settings.get('gantryBucket') ? '' : ', and before the disk fills up'}.`;
-}
-
-function warn(text: string): void {
-  quietLogger.warn(safeText(text));
 }

@@ -9,7 +9,7 @@ import { ControllerMetrics } from '../metrics/index.ts';
 import { splitAddress } from '../remoting/index.ts';
 import { formatAddress } from './advertised-address.ts';
 import type { Steps } from './running.ts';
-import { readSettingsFile, type ServerOptions } from './server-settings.ts';
+import { type ServerOptions, settingsInput } from './server-settings.ts';
 import { openMonitoring } from './start-monitoring.ts';
 import { lockStore } from './store-lock.ts';
 
@@ -37,8 +37,7 @@ export function controllerSettings({ configFile, host, port, store, strict }: Co
     add('bindAddress', host, '--host');
     add('controllerStorePath', store, '--store');
   }
-  const file = configFile === undefined ? undefined : readSettingsFile(configFile);
-  return readNamesrvSettings({ file, overrides, strict: strict ?? false });
+  return readNamesrvSettings(settingsInput({ configFile, strict }, overrides));
 }
 
 /** Returns the controller's address. */
@@ -66,13 +65,4 @@ export async function openController(settings: Settings, running: Steps, logger:
     await monitoring.watch(metrics.sourceFor(controller));
   }
   return controller.address;
-}
-
-/** Starts the controller that a name server's settings ask for, if they do. */
-export async function openEmbeddedController(
-  settings: Settings,
-  running: Steps,
-  logger: Logger,
-): Promise<string | undefined> {
-  return settings.value('enableControllerInNamesrv') === true ? openController(settings, running, logger) : undefined;
 }

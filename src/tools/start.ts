@@ -21,14 +21,9 @@ import {
   type ServerOptions,
   storeDirectory,
 } from './server-settings.ts';
-import {
-  type ControllerCommandOptions,
-  controllerSettings,
-  openController,
-  openEmbeddedController,
-} from './start-controller.ts';
+import { type ControllerCommandOptions, controllerSettings, openController } from './start-controller.ts';
 import { openDashboard } from './start-dashboard.ts';
-import { openNameServer, openNames, planFront, type StartOptions } from './start-front.ts';
+import { openNames, planFront, type StartOptions } from './start-front.ts';
 import { monitorProxy } from './start-monitoring.ts';
 import { openClusterProxy, openLocalProxy } from './start-proxy.ts';
 import { isEmptyMaster, SLAVES_REGISTER_MS } from './start-replication.ts';
@@ -111,16 +106,14 @@ export async function startNamesrv(options: ServerOptions): Promise<number> {
   await checkListening(settings, host, '--port');
   const kvConfigPath = settings.text('kvConfigPath') ?? `${homedir()}/namesrv/kvConfig.json`;
   return run(options, [settings], async (running, logger) => {
-    const nameServer = await openNameServer({ settings, host, kvConfigPath, logger });
-    running.push(() => nameServer.stop());
-    const controller = await openEmbeddedController(settings, running, logger);
+    const names = await openNames({ namesrv: settings, namesrvHost: host, kvConfigPath }, undefined, running, logger);
     const { waitForClientsToLeave } = await import('../remoting/index.ts');
     let seconds = 0;
     running.push(
       () => waitForClientsToLeave(settings, { clock: systemClock, logger }, () => seconds++),
       () => ({ moved: seconds, filesLeft: 0 }),
     );
-    return { namesrv: nameServer.address, controller, broker: undefined };
+    return { ...names, broker: undefined };
   });
 }
 

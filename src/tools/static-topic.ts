@@ -10,13 +10,12 @@
 // MQAdminUtils.
 
 import type { LogicQueueMappingItem as Part } from '../broker/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../protocol/index.ts';
+import { type TopicShape, topicFields } from '../client/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { withoutMaster } from '../survey/index.ts';
-import { quietLogger } from './client-side.ts';
+import { warn } from './client-side.ts';
 import type { Cluster } from './cluster.ts';
 import { CommandFailure } from './exit.ts';
-import { safeText } from './output/index.ts';
 
 export interface StaticTopicWish {
   /** By default the number of queues stays. */
@@ -34,12 +33,7 @@ export interface StaticQueue {
   readonly firstOffset: number;
 }
 
-interface TopicAnswer {
-  writeQueueNums: number;
-  perm: number;
-  topicFilterType: string;
-  topicSysFlag: number;
-  order: boolean;
+interface TopicAnswer extends TopicShape {
   mappingDetail?: { epoch: number; totalQueues: number; scope: string; hostedQueues?: object };
 }
 
@@ -62,7 +56,6 @@ const MAX_QUEUES = 10_000;
 const OFFSET_BLOCK = 10_000;
 const UNDECIDED = -1;
 const NEW_PART = { startOffset: 0, endOffset: -1, timeOfStart: -1, timeOfEnd: -1 };
-const NEW_TOPIC = { perm: 6, topicFilterType: 'SINGLE_TAG', topicSysFlag: 0, order: false };
 
 /** Brings a static topic into the wanted state, and returns where its queues are then. */
 export async function setStaticTopic(cluster: Cluster, topic: string, wish: StaticTopicWish): Promise<StaticQueue[]> {
@@ -92,7 +85,7 @@ export async function setStaticTopic(cluster: Cluster, topic: string, wish: Stat
     for (const [id, parts] of moves) assign(id, parts);
     for (const name of new Set(moves.map(([, parts]) => parts.at(-2)!.bname))) {
       const text = `delayed, timed and uncommitted transactional messages of ${topic} that wait on ${name} do not move with their queue, and groups that have gone on to the new broker never get them. If there are any, send them again, or read them once they are due with "gantry consume ${topic} --group NEW --from-start"`;
-      quietLogger.warn(safeText(text));
+      warn(text);
     }
     const receivers = moves.map(([, parts]) => parts.at(-1)!.bname);
     await save([...receivers, ...moves.map(([, parts]) => parts.at(-2)!.bname)]);
@@ -210,18 +203,7 @@ async function saveHolder(
   { address, hosted, name, queueCount, topic }: Holder,
   mapping: { topic: string; scope: string; totalQueues: number; epoch: number },
 ): Promise<void> {
-  const { perm, topicFilterType, topicSysFlag, order } = topic ?? NEW_TOPIC;
-  const fields = {
-    topic: mapping.topic,
-    defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
-    readQueueNums: queueCount,
-    writeQueueNums: queueCount,
-    perm,
-    topicFilterType,
-    topicSysFlag,
-    order,
-    force: false,
-  };
+  const fields = topicFields(mapping.topic, { ...topic, readQueueNums: queueCount, writeQueueNums: queueCount });
   const body = JSON.stringify({ ...mapping, bname: name, dirty: false, hostedQueues: Object.fromEntries(hosted) });
-  await cluster.ask(address, 'UPDATE_AND_CREATE_STATIC_TOPIC', fields, { body });
+  await cluster.ask(address, 'UPDATE_AND_CREATE_STATIC_TOPIC', { ...fields, force: false }, { body });
 }

@@ -1,8 +1,6 @@
 // Creates the topics and the group of one run of `gantry bench`, and removes them again.
 
-import type { AdminRequests } from '../../client/index.ts';
-import { BrokerError } from '../../client/index.ts';
-import { AUTO_CREATE_TOPIC_KEY_TOPIC } from '../../protocol/index.ts';
+import { type AdminRequests, BrokerError, topicFields } from '../../client/index.ts';
 import { failureLine } from '../exit.ts';
 import { Progress } from '../output/index.ts';
 
@@ -16,16 +14,7 @@ export class OwnTopics {
   }
 
   async createTopic(address: string, topic: string, queues: number): Promise<void> {
-    const fields = {
-      topic,
-      defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
-      readQueueNums: queues,
-      writeQueueNums: queues,
-      perm: 6,
-      topicFilterType: 'SINGLE_TAG',
-      topicSysFlag: 0,
-      order: false,
-    };
+    const fields = topicFields(topic, { readQueueNums: queues, writeQueueNums: queues });
     await created(this.#topics, { address, topic }, this.#requests.ask(address, 'UPDATE_AND_CREATE_TOPIC', fields));
   }
 

@@ -1,7 +1,7 @@
 import { type Command, Option } from 'commander';
+import { warn } from '../client-side.ts';
 import { CommandFailure } from '../exit.ts';
 import type { ExplainOptions } from '../explain.ts';
-import { safeText } from '../output/index.ts';
 import { type Cluster, changeEach, clusterCommand, onCluster, printRows } from './cluster-command.ts';
 import { askAll, changeAll, printMerged } from './every-server.ts';
 import { clientCommand, command } from './frame.ts';
@@ -106,7 +106,7 @@ async function set(
     if (others === undefined) await warnOfShorterSetting(cluster, address, key, value);
     const { remark } = await cluster.ask(address, `UPDATE_${others?.kind ?? 'BROKER'}_CONFIG`, null, { body });
     if (!remark) return;
-    process.stderr.write(`gantry: ${safeText(`${address}: ${remark}`)}\n`);
+    warn(`${address}: ${remark}`);
     for (const [phrase, outcome] of Object.entries(NOT_IN_FORCE)) {
       if (remark.startsWith(`${phrase}: `)) onlySaved.set(address, outcome);
     }

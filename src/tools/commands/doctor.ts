@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { BUILD, type Build, buildText, countOf, withRunbook } from '../../common/index.ts';
 import type { Survey } from '../../survey/index.ts';
 import type { ReportOptions } from '../bug-report.ts';
+import { warn } from '../client-side.ts';
 import { ExitCode, failureLine } from '../exit.ts';
 import { findingText, isHealthy, type Remark } from '../output/findings.ts';
 import { paint, print, printJson, safeText } from '../output/index.ts';
@@ -52,7 +53,7 @@ It does name hosts, topics and groups. It is also written if no server answers; 
       if (!all.every(({ healthy }) => healthy)) ends(ExitCode.FAILED);
       if (report === undefined) return;
       const noLog = (await import('../bug-report.ts')).writeReport({ ...options, report }, all, survey);
-      process.stderr.write(`gantry: ${safeText(`wrote ${report}${noLog ? `, without a log: ${noLog}` : ''}`)}\n`);
+      warn(`wrote ${report}${noLog ? `, without a log: ${noLog}` : ''}`);
     });
 }
 

@@ -1,7 +1,7 @@
 // These helpers serve the commands for data that each server stores separately, such as users. A server that fails does
 // not keep the others from being asked. Each failure is named, and the command then ends with exit code 1.
 
-import { clientAddress, withHint } from '../client-side.ts';
+import { clientAddress, warn, withHint } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
 import { type Column, print, printJson, safeText } from '../output/index.ts';
 import { type Cluster, grouped, printRows } from './cluster-command.ts';
@@ -61,7 +61,7 @@ export async function brokersToChange(cluster: Cluster): Promise<string[]> {
   const { lost, stopped } = await cluster.routes();
   for (const { address, brokerName } of [...lost, ...stopped]) {
     const warning = `${address} (${brokerName}) is not running; repeat this with -b ${address} when it is back, unless it is a Gantry slave, which copies the change`;
-    process.stderr.write(`gantry: ${safeText(warning)}\n`);
+    warn(warning);
   }
   return addresses;
 }

@@ -1,10 +1,9 @@
 import type { Command } from 'commander';
 import type { ReceivedMessage } from '../../client/index.ts';
 import type { MessageTrace } from '../../protocol/index.ts';
-import { quietLogger } from '../client-side.ts';
+import { warn } from '../client-side.ts';
 import type { QueueRange } from '../cluster.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
-import { safeText } from '../output/index.ts';
 import { printMessages } from '../output/messages.ts';
 import { type Cluster, clusterCommand, grouped, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { wholeNumber } from './frame.ts';
@@ -62,7 +61,7 @@ async function find(cluster: Cluster, topic: string, key: string | undefined, op
     traces.push(await traceOf(cluster, queues[0]!, wanted));
   const fates = traces.flatMap((trace) => trace.messages);
   const notes = new Set(traces.flatMap((trace) => trace.notes.map(({ brokerName, text }) => `${brokerName}: ${text}`)));
-  for (const note of notes) quietLogger.warn(safeText(note));
+  for (const note of notes) warn(note);
   // A message that is not in its topic is printed as it lies in the topic in which it waits, or has waited.
   const { count, since = 0, until = Number.MAX_SAFE_INTEGER } = options;
   for (const { brokerName, offsetMsgId } of fates.filter(({ state }) => state !== 'visible').slice(-count)) {
@@ -86,7 +85,7 @@ async function search(
   key: string,
   options: FindOptions,
 ): Promise<ReceivedMessage[]> {
-  const matching = (records: Uint8Array | undefined): ReceivedMessage[] =>
+  const matching = (records: Uint8Array): ReceivedMessage[] =>
     cluster
       .messagesIn(records, brokerName)
       .filter(
@@ -103,12 +102,10 @@ async function search(
   const found = matching(answer.body).sort((a, b) => a.physicalOffset - b.physicalOffset);
   const limit = Number(answer.ext['gantryLimit'] ?? DEFAULT_LIMIT);
   if (found.length > count) {
-    quietLogger.warn(safeText(`${brokerName} has more messages with this key than the ${count} shown; raise --count`));
+    warn(`${brokerName} has more messages with this key than the ${count} shown; raise --count`);
   } else if (cluster.messagesIn(answer.body, brokerName).length === limit) {
     const advice = 'narrow the search with --since and --until, or raise its maxMsgsNumBatch';
-    quietLogger.warn(
-      safeText(`${brokerName} returns at most ${limit} messages for a key and may have more; ${advice}`),
-    );
+    warn(`${brokerName} returns at most ${limit} messages for a key and may have more; ${advice}`);
   }
   if (found.length > 0 || !OFFSET_ID.test(key)) return found.slice(-count);
   return matching(await recordAt(cluster, { address, topic }, key));

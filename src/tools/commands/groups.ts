@@ -1,8 +1,8 @@
 import { Argument, type Command } from 'commander';
 import { nearestName } from '../../common/index.ts';
 import { BUILT_IN_GROUP, isRetryTopic } from '../../protocol/index.ts';
-import { quietLogger } from '../client-side.ts';
-import { facts, print, printJson, safeText, table } from '../output/index.ts';
+import { warn } from '../client-side.ts';
+import { facts, print, printJson, table } from '../output/index.ts';
 import {
   type Cluster,
   changeEach,
@@ -160,7 +160,7 @@ async function set(cluster: Cluster, group: string, options: Record<string, unkn
   const nearest = nearestName(group, [...names]);
   const hint =
     nearest === undefined ? '' : `; did you mean ${nearest}? "gantry groups delete ${group}" removes the new one`;
-  quietLogger.warn(safeText(`there was no group ${group}, so it is created${hint}`));
+  warn(`there was no group ${group}, so it is created${hint}`);
 }
 
 async function setMode(

@@ -2,10 +2,10 @@ import type { Command } from 'commander';
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { durationText, sumBy } from '../../common/index.ts';
 import { isRetryTopic } from '../../protocol/index.ts';
-import { movedTopics, PROMPT_MS, promptReport } from '../../survey/index.ts';
-import { quietLogger } from '../client-side.ts';
+import { clusterLag, movedTopics, PROMPT_MS, promptReport, servingBrokers, withoutMaster } from '../../survey/index.ts';
+import { warn } from '../client-side.ts';
 import { CommandFailure, failureLine } from '../exit.ts';
-import { type Column, safeText } from '../output/index.ts';
+import type { Column } from '../output/index.ts';
 import { type Cluster, clusterCommand, figure, grouped, onCluster, printRows } from './cluster-command.ts';
 
 export interface LagRow {
@@ -34,7 +34,6 @@ export function addLag(program: Command): void {
 
 async function lag(cluster: Cluster, group: string | undefined, { topic }: { topic?: string }): Promise<void> {
   const byQueue = group !== undefined;
-  const { clusterLag } = await import('../../survey/index.ts');
   const chosenBrokers = await brokersToCount(cluster);
   const asked = await Promise.allSettled(
     chosenBrokers.map(async (broker) => ({ ...broker, ...(await promptReport(cluster, broker.address, group)) })),
@@ -51,7 +50,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   }
   for (const { brokerName, groups } of brokers) {
     if (!groups.some((one) => one.hasUncountedRetries)) continue;
-    quietLogger.warn(safeText(`${brokerName} is still counting its delayed messages, so RETRYING may be too low`));
+    warn(`${brokerName} is still counting its delayed messages, so RETRYING may be too low`);
   }
   const all = brokers.flatMap(({ brokerName, groups }) => lagRows({ broker: { name: brokerName }, groups }, byQueue));
   const chosen = all.filter((row) =>
@@ -65,7 +64,7 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
   });
   for (const name of new Set((await Promise.all(moved)).flat())) {
     const text = `a queue of the static topic ${name} has moved, so its lag may be too high: messages on the former broker can count although the group has passed them; "gantry lag GROUP" shows each broker`;
-    quietLogger.warn(safeText(text));
+    warn(text);
   }
   const rows = byQueue ? chosen : grouped(chosen, (row) => `${row.group} ${row.topic}`).map(total);
   printRows(
@@ -82,7 +81,6 @@ async function lag(cluster: Cluster, group: string | undefined, { topic }: { top
 /** Chooses one broker of each name, and says on stderr for which names the figures are out of date or missing. */
 async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: string; address: string }>> {
   const address = cluster.onlyAddress;
-  const { servingBrokers, withoutMaster } = await import('../../survey/index.ts');
   if (address !== undefined)
     return [{ brokerName: (await cluster.within(PROMPT_MS).settings(address)).get('brokerName') ?? address, address }];
   const routes = await cluster.routes(PROMPT_MS);
@@ -93,7 +91,7 @@ async function brokersToCount(cluster: Cluster): Promise<Array<{ brokerName: str
     const effect = hasSlave
       ? "has no master, so its figures are a slave's"
       : 'is down, so its messages are not counted';
-    quietLogger.warn(safeText(`${name} ${effect}`));
+    warn(`${name} ${effect}`);
   }
   return serving;
 }

@@ -2,7 +2,6 @@
 // asked.
 
 import type { Command } from 'commander';
-import { parseJson } from '../../common/index.ts';
 import { CommandFailure } from '../exit.ts';
 import { type Cluster, onBroker, onCluster, withTarget } from './cluster-command.ts';
 import { askAll, changeAll, printMerged } from './every-server.ts';
@@ -69,9 +68,9 @@ its topics change. "gantry config set brokerPermission 4" lasts beyond that.`,
 
 async function get(cluster: Cluster, namespace: string, only: string | undefined): Promise<void> {
   const found = await askAll(cluster, await cluster.nameServers(), async (address) => {
-    const body = await cluster.find(address, 'GET_KVLIST_BY_NAMESPACE', { namespace });
-    const { table = {} } = (body === undefined ? {} : parseJson(body)) as { table?: Record<string, string> };
-    const rows = Object.entries(table).map(([key, value]) => ({ key, value }));
+    type Values = { table?: Record<string, string> };
+    const values = await cluster.json<Values>(address, 'GET_KVLIST_BY_NAMESPACE', { namespace });
+    const rows = Object.entries(values?.table ?? {}).map(([key, value]) => ({ key, value }));
     return rows.filter(({ key }) => key === (only ?? key)).sort((a, b) => (a.key < b.key ? -1 : 1));
   });
   printMerged(cluster, found, 'No values.', [

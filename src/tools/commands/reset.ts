@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import { countOf, countText, sumBy, timeText } from '../../common/index.ts';
 import type { Move, ResetWish } from '../../survey/index.ts';
-import { quietLogger } from '../client-side.ts';
+import { quietLogger, warn } from '../client-side.ts';
 import { CommandFailure, ExitCode, failureLine } from '../exit.ts';
-import { print, printJson, safeText, table } from '../output/index.ts';
+import { print, printJson, table } from '../output/index.ts';
 import { type Cluster, clusterCommand, figure, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
 
@@ -54,10 +54,8 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     consumerGroup: group,
   });
   if (members?.messageModel === 'BROADCASTING') {
-    quietLogger.warn(
-      safeText(
-        `${group} broadcasts: only its connected members are moved, and since each keeps its own offsets, FROM and the counts don't apply`,
-      ),
+    warn(
+      `${group} broadcasts: only its connected members are moved, and since each keeps its own offsets, FROM and the counts don't apply`,
     );
   }
   const moves = options.yes ? await apply(cluster, plans, wish, home!) : plans.flat();
@@ -91,7 +89,7 @@ async function plan(cluster: Cluster, wish: ResetWish): Promise<Move[][]> {
   const moved = await Promise.all([...addresses].map((address) => movedTopics(cluster, address, topic)));
   if (moved.some((topics) => topics.has(topic))) {
     const text = `a queue of the static topic ${topic} has moved: queue ids, offsets and counts here are each broker's own, not those that clients see. A group with an offset on the new broker, which a reset there gives it, gets nothing more from the former one; read those messages with a new group`;
-    quietLogger.warn(safeText(text));
+    warn(text);
   }
   return plans.filter(({ length }) => length > 0);
 }

@@ -1,8 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { QueueProgress } from '../../client/index.ts';
+import type { TopicShape } from '../../client/index.ts';
 import { countText, sumBy, timeText } from '../../common/index.ts';
 import {
-  AUTO_CREATE_TOPIC_KEY_TOPIC,
   BUILT_IN_GROUP,
   isRetryOrDeadLetterTopic,
   KEEP_ATTRIBUTE,
@@ -10,9 +9,9 @@ import {
   parseKeep,
   SYSTEM_TOPIC_PREFIX,
 } from '../../protocol/index.ts';
-import { quietLogger } from '../client-side.ts';
+import { warn } from '../client-side.ts';
 import { CommandFailure } from '../exit.ts';
-import { Progress, safeText } from '../output/index.ts';
+import { Progress } from '../output/index.ts';
 import type { StaticTopicWish } from '../static-topic.ts';
 import {
   type Cluster,
@@ -43,15 +42,8 @@ interface TopicSize {
   lastMs: number | undefined;
 }
 
-const NEW_TOPIC = {
-  readQueueNums: 8,
-  writeQueueNums: 8,
-  perm: 6,
-  topicFilterType: 'SINGLE_TAG',
-  topicSysFlag: 0,
-  order: false,
-  attributes: {} as Record<string, string> | undefined,
-};
+type TopicAnswer = TopicShape & { attributes?: Record<string, string> };
+
 const REQUESTS_AT_ONCE = 64;
 
 export function addTopics(program: Command): void {
@@ -150,7 +142,7 @@ async function show(cluster: Cluster, topic: string): Promise<void> {
   const queues = await cluster.queues(topic);
   const keeps = new Map<string, string | undefined>();
   for (const address of new Set(queues.map((queue) => queue.address))) {
-    const config = await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic });
+    const config = await cluster.json<TopicAnswer>(address, 'GET_TOPIC_CONFIG', { topic });
     keeps.set(address, config?.attributes?.[KEEP_ATTRIBUTE]);
   }
   const rows = queues.map((queue) => ({ ...queue, keep: keeps.get(queue.address) }));
@@ -182,12 +174,13 @@ async function route(cluster: Cluster, topic: string): Promise<void> {
 }
 
 async function set(cluster: Cluster, topic: string, options: SetOptions): Promise<void> {
+  const { topicFields } = await import('../../client/index.ts');
   const createdAt = new Set<string>();
   const done = (address: string): string => `topic ${topic} is ${createdAt.has(address) ? 'created' : 'saved'}`;
   await changeEach(cluster, await cluster.addresses(), done, async (address) => {
-    const found = await cluster.json<typeof NEW_TOPIC>(address, 'GET_TOPIC_CONFIG', { topic });
+    const found = await cluster.json<TopicAnswer>(address, 'GET_TOPIC_CONFIG', { topic });
     if (found === undefined) createdAt.add(address);
-    const old = found ?? NEW_TOPIC;
+    const old = topicFields(topic, found);
     const readQueueNums = options.readQueues ?? options.queues ?? old.readQueueNums;
     const isLowered = found !== undefined && readQueueNums < old.readQueueNums;
     // Afterwards the broker no longer tells a group's progress in the queues that are taken away.
@@ -195,27 +188,22 @@ async function set(cluster: Cluster, topic: string, options: SetOptions): Promis
     const { keep } = options;
     if (found !== undefined && keep !== undefined) {
       const { warnOfShorterKeep } = await import('../shorter-retention.ts');
-      await warnOfShorterKeep(cluster, address, { topic, keep, attributes: old.attributes });
+      await warnOfShorterKeep(cluster, address, { topic, keep, attributes: found.attributes });
     }
     await cluster.ask(address, 'UPDATE_AND_CREATE_TOPIC', {
-      topic,
-      defaultTopic: AUTO_CREATE_TOPIC_KEY_TOPIC,
+      ...old,
       readQueueNums,
       writeQueueNums: options.writeQueues ?? options.queues ?? old.writeQueueNums,
       perm: options.perm ?? old.perm,
       order: options.order ?? old.order,
-      topicFilterType: old.topicFilterType,
-      topicSysFlag: old.topicSysFlag,
-      attributes: [options.attributes, keepChange(options.keep, old.attributes)].filter(Boolean).join(','),
+      attributes: [options.attributes, keepChange(options.keep, found?.attributes)].filter(Boolean).join(','),
     });
     if (stranded.length === 0) return;
     const set = `gantry topics set ${topic}`;
-    quietLogger.warn(
-      safeText(
-        `${address}: nobody reads the queues from ${readQueueNums} on any more, where messages wait: ${stranded.join(', ')}. ` +
-          `To drain them, run "${set} --read-queues ${old.readQueueNums} --write-queues ${readQueueNums}", wait 30 s and until ` +
-          `"gantry lag --topic ${topic}" shows 0, then run "${set} --queues ${readQueueNums}"`,
-      ),
+    warn(
+      `${address}: nobody reads the queues from ${readQueueNums} on any more, where messages wait: ${stranded.join(', ')}. ` +
+        `To drain them, run "${set} --read-queues ${old.readQueueNums} --write-queues ${readQueueNums}", wait 30 s and until ` +
+        `"gantry lag --topic ${topic}" shows 0, then run "${set} --queues ${readQueueNums}"`,
     );
   });
 }
@@ -230,12 +218,7 @@ async function unreadFrom(cluster: Cluster, address: string, topic: string, firs
     const groups = (readers?.groupList ?? []).filter((group) => !BUILT_IN_GROUP.test(group) && !group.includes('@'));
     const waiting: string[] = [];
     for (const group of groups) {
-      const rows = await cluster.offsetTable<QueueProgress>(address, 'GET_CONSUME_STATS', {
-        consumerGroup: group,
-        topic,
-        topicList: topic,
-      });
-      const offsets = new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
+      const offsets = await cluster.consumerOffsets(address, group, topic);
       const unread = sumBy(queues, (queue) =>
         Math.max(0, queue.maxOffset - Math.max(queue.minOffset, offsets.get(queue.queueId) ?? 0)),
       );

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import { timeText } from '../../common/index.ts';
 import { TRACE_TOPIC } from '../../protocol/index.ts';
-import { quietLogger } from '../client-side.ts';
+import { quietLogger, warn } from '../client-side.ts';
 import { failureLine } from '../exit.ts';
-import { type Column, facts, print, printJson, safeText, table } from '../output/index.ts';
+import { type Column, facts, print, printJson, table } from '../output/index.ts';
 import { fateFacts } from '../output/messages.ts';
 import { type Cluster, figure, onCluster } from './cluster-command.ts';
 import { clientCommand, helpText } from './frame.ts';
@@ -65,7 +65,7 @@ export function addTrace(program: Command): void {
 async function trace(cluster: Cluster, key: string, options: { topic?: string; traceTopic: string }): Promise<void> {
   const { messages, notes } = await cluster.admin.traceMessage(key, options.topic);
   const rows = await clientEvents(cluster, messages.length === 1 ? messages[0]!.msgId : key, options.traceTopic);
-  for (const { brokerName, text } of notes) quietLogger.warn(safeText(`${brokerName}: ${text}`));
+  for (const { brokerName, text } of notes) warn(`${brokerName}: ${text}`);
   if (messages.length === 0) await warnOfMistakes(cluster, key, options.topic);
   if (cluster.options.json) {
     const fates = messages.map((one) => ({ event: 'fate', ...one }));
@@ -90,7 +90,7 @@ async function trace(cluster: Cluster, key: string, options: { topic?: string; t
 async function warnOfMistakes(cluster: Cluster, key: string, topic: string | undefined): Promise<void> {
   if (key.includes(' ')) quietLogger.warn('a space separates the keys of a message, so ask for one of the words');
   if (/^(?=.*[a-f])[\da-f]{32,}$/.test(key)) quietLogger.warn('if this is a message id, write it in upper case');
-  if (topic !== undefined) await cluster.queues(topic).catch((error) => quietLogger.warn(safeText(failureLine(error))));
+  if (topic !== undefined) await cluster.queues(topic).catch((error) => warn(failureLine(error)));
 }
 
 /** Returns what clients with enableMsgTrace have noted. */

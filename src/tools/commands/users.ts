@@ -1,8 +1,9 @@
 import { type Command, Option } from 'commander';
 import type { User } from '../../auth/index.ts';
 import { parseJson } from '../../common/index.ts';
+import { warn } from '../client-side.ts';
 import { CommandFailure, ExitCode } from '../exit.ts';
-import { type Column, safeText } from '../output/index.ts';
+import type { Column } from '../output/index.ts';
 import { type Cluster, clusterCommand, onCluster, trueOrFalse } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
 import { command } from './frame.ts';
@@ -121,7 +122,7 @@ function warnIfSuper(users: readonly PublicUser[]): void {
   const warning =
     `if brokers or proxies sign their own requests as the super user ${user.username} ` +
     '(innerClientAuthenticationCredentials), those requests are now refused, until the user matches that setting again';
-  process.stderr.write(`gantry: ${safeText(warning)}\n`);
+  warn(warning);
 }
 
 async function list(cluster: Cluster): Promise<void> {

@@ -64,10 +64,8 @@ function endWithSupervisor(): void {
   if (!process.connected) end();
   if (process.platform !== 'linux') return;
   try {
-    const koffi = loadKoffi() as unknown as {
-      load(path: null): { func(prototype: string): (...args: unknown[]) => number };
-    };
-    koffi.load(null).func('int prctl(int option, ...)')(PR_SET_PDEATHSIG, 'unsigned long', SIGKILL);
+    const prctl = loadKoffi().load(null).func('int prctl(int option, ...)') as (...args: unknown[]) => number;
+    prctl(PR_SET_PDEATHSIG, 'unsigned long', SIGKILL);
   } catch {
     // The package koffi is optional.
   }

@@ -2,11 +2,11 @@
 
 import { existsSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import type { Settings } from '../../common/config/index.ts';
+import { readBrokerSettings, type Settings } from '../../common/config/index.ts';
 import { bytesText, GantryError } from '../../common/index.ts';
 import { type BrokerPlan, listenHost, planBroker } from '../open-broker.ts';
 import { checkPort } from '../preflight.ts';
-import { type EnvironmentVariables, hostBrokerName, readSettingsFile, settingsOfBroker } from '../server-settings.ts';
+import { type EnvironmentVariables, hostBrokerName, readSettingsFile, withNamesrvAddr } from '../server-settings.ts';
 import { haPortOption } from '../start-replication.ts';
 import { lockStore } from '../store-lock.ts';
 import type { MemberSpec } from './messages.ts';
@@ -24,7 +24,7 @@ export function memberSettings(
   { isShared = false, strict = false }: { isShared?: boolean; strict?: boolean } = {},
 ): Settings {
   const file = configFile === undefined ? undefined : { ...readSettingsFile(configFile), isShared };
-  return settingsOfBroker({ file, strict }, overrides, environment);
+  return withNamesrvAddr(readBrokerSettings, { file, overrides, strict }, environment);
 }
 
 /** Returns the machine's memory, or the limit of this process's control group if that is lower. */

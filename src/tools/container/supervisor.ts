@@ -15,29 +15,27 @@ export interface SupervisorDependencies extends BaseDependencies {
   readonly launch?: Launch;
 }
 
-export interface MemberState {
-  readonly spec: MemberSpec;
-  /** What it reported at its last start. It is undefined until the first one is done. */
-  readonly facts: MemberFacts | undefined;
-  /** Whether it has started, and its event loop answers. */
-  readonly isUp: boolean;
-  readonly isHung: boolean;
-  readonly restarts: number;
-}
-
-interface Member extends MemberState {
+class Member {
   spec: MemberSpec;
+  /** What it reported at its last start. It is undefined until the first one is done. */
   facts: MemberFacts | undefined;
-  isUp: boolean;
-  isHung: boolean;
-  restarts: number;
+  /** Whether it has started, and its event loop answers. */
+  isUp = false;
+  isHung = false;
+  restarts = 0;
   life: MemberLife | undefined;
-  pauseMs: number;
+  pauseMs: number = MIN_PAUSE_MS;
   timer: Timer | undefined;
   /** Why its last start has failed. The same reason is not logged twice in a row. */
   failure: string | undefined;
-  isLeaving: boolean;
+  isLeaving = false;
+
+  constructor(spec: MemberSpec) {
+    this.spec = spec;
+  }
 }
+
+export type MemberState = Readonly<Pick<Member, 'spec' | 'facts' | 'isUp' | 'isHung' | 'restarts'>>;
 
 /** The pause before a restart begins at this, and doubles each time the member ends soon after starting. */
 const MIN_PAUSE_MS = 250;
@@ -89,7 +87,8 @@ export class Supervisor {
    * @throws GantryError with the reason of the first that fails. In that case, all of them are stopped.
    */
   async start(specs: readonly MemberSpec[]): Promise<MemberFacts[]> {
-    const members = specs.map((spec) => this.#add(spec));
+    const members = specs.map((spec) => new Member(spec));
+    for (const member of members) this.#members.set(member.spec.name, member);
     try {
       return await Promise.all(
         members.map(async (member) => {
@@ -125,23 +124,6 @@ export class Supervisor {
     const answer = within(clock, PROMPT_MS, life.ping(), 'late');
     const metrics = within(clock, METRICS_MS, life.metrics(), undefined);
     return (await answer) === 'late' ? undefined : metrics;
-  }
-
-  #add(spec: MemberSpec): Member {
-    const member = {
-      spec,
-      facts: undefined,
-      isUp: false,
-      isHung: false,
-      restarts: 0,
-      life: undefined,
-      pauseMs: MIN_PAUSE_MS,
-      timer: undefined,
-      failure: undefined,
-      isLeaving: false,
-    };
-    this.#members.set(spec.name, member);
-    return member;
   }
 
   /**

@@ -24,10 +24,8 @@ export function notifySystemd(clock: Clock, logger: Logger): () => void {
 /** Node has no datagram sockets of the Unix domain. Without koffi a program sends, which needs `NotifyAccess=all`. */
 function sender(failed: (reason: string) => void): (...lines: string[]) => void {
   try {
-    const koffi = loadKoffi() as unknown as {
-      load(path: string): { func(prototype: string): (...args: unknown[]) => number };
-    };
-    const notify = koffi.load('libsystemd.so.0').func('int sd_notify(int unset, const char *state)');
+    const library = loadKoffi().load('libsystemd.so.0');
+    const notify = library.func('int sd_notify(int unset, const char *state)') as (...args: unknown[]) => number;
     return (...lines) => {
       const result = notify(0, lines.join('\n'));
       if (result < 0) failed(`sd_notify returned ${result}`);
