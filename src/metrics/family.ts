@@ -24,15 +24,13 @@ export interface MetricSource {
 
 type Make<Value> = (name: string, help: string, points: ReadonlyArray<Point<Value>>, unit?: string) => Family;
 
-export const gauge: Make<number> = (name, help, points, unit = '') => ({ kind: 'gauge', name, help, points, unit });
-export const counter: Make<number> = (name, help, points, unit = '') => ({ kind: 'counter', name, help, points, unit });
-export const histogram: Make<Buckets> = (name, help, points, unit = '') => ({
-  kind: 'histogram',
-  name,
-  help,
-  points,
-  unit,
-});
+function maker(kind: Family['kind']): Make<number | Buckets> {
+  return (name, help, points, unit = '') => ({ kind, name, help, points, unit });
+}
+
+export const gauge: Make<number> = maker('gauge');
+export const counter: Make<number> = maker('counter');
+export const histogram: Make<Buckets> = maker('histogram');
 
 /** Adds up points that have the same labels. */
 export function summed(points: readonly Point[]): Point[] {

@@ -10,7 +10,15 @@ import {
   replicaSettings,
   type SettingTexts,
 } from '../common/config/index.ts';
-import { guardedLogger, type Logger, type Random, SeededRandom, silentLogger, systemClock } from '../common/index.ts';
+import {
+  guardedLogger,
+  type Logger,
+  type Random,
+  SeededRandom,
+  silentLogger,
+  systemClock,
+  Waiter,
+} from '../common/index.ts';
 import type { Controller } from '../controller/index.ts';
 import { MemoryFileSystem, makeDirectoryDurably } from '../io/index.ts';
 import { zoneIn } from '../protocol/index.ts';
@@ -22,7 +30,6 @@ import { Member, type MemberDependencies } from './cluster-member.ts';
 import { masterOf, wayBetween } from './cluster-state.ts';
 import { Publisher } from './publisher.ts';
 import { makeTopicsReady } from './ready-topics.ts';
-import { RequestSignal } from './request-signal.ts';
 import { checkClusterOptions, type StartClusterOptions } from './start-options.ts';
 import {
   createTopicsAndGroups,
@@ -100,7 +107,7 @@ async function open(
   undo.push(() => board.close());
 
   const { config, storeConfig } = settingsOf(options, controller);
-  const requests = new RequestSignal();
+  const requests = new Waiter(systemClock);
   const start: MemberDependencies['start'] = (member, listenPort, own, attach) =>
     Broker.start({
       config: { ...config, brokerName: member.brokerName, brokerIP1: HOST, listenPort },
@@ -118,7 +125,7 @@ async function open(
         network: { ...systemNetwork, dial: board.dialFor(member) },
       },
     });
-  const shared = { clock, random, warn, start, onRequest: requests.tell, onChange: () => board.update() };
+  const shared = { clock, random, warn, start, onRequest: () => requests.wakeAll(), onChange: () => board.update() };
   const groups = new Map<string, Member[]>();
   for (let at = 0; at < brokers; at++) {
     const name = `broker-${String.fromCharCode('a'.charCodeAt(0) + at)}`;

@@ -10,6 +10,8 @@ import {
   is,
   type Random,
   SeededRandom,
+  systemClock,
+  Waiter,
   type Warn,
   WorkQueue,
 } from '../common/index.ts';
@@ -21,7 +23,6 @@ import { FaultSwitches, type Faults } from './faults.ts';
 import { committedOffset } from './progress.ts';
 import { Publisher } from './publisher.ts';
 import { makeTopicsReady } from './ready-topics.ts';
-import { RequestSignal } from './request-signal.ts';
 import { TestHelpers } from './test-helpers.ts';
 
 /** @internal */
@@ -62,7 +63,7 @@ export class TestBroker extends TestHelpers {
   /** @internal */
   constructor(deps: TestBrokerDependencies) {
     const publisher = new Publisher(deps.namesrvAddress, deps.warn);
-    const requests = new RequestSignal();
+    const requests = new Waiter(systemClock);
     super({ ...deps, publisher, requests, masters: () => [this.#broker], elected: async () => {} });
     this.#deps = deps;
     this.#publisher = publisher;
@@ -72,7 +73,7 @@ export class TestBroker extends TestHelpers {
     this.address = deps.broker.address;
     this.grpcAddress = `127.0.0.1:${deps.proxy.port}`;
     this.nameServer = deps.nameServer;
-    this.faults = new FaultSwitches(deps.faults, requests.tell, deps.warn);
+    this.faults = new FaultSwitches(deps.faults, () => requests.wakeAll(), deps.warn);
     this.faults.attach(deps.broker, deps.proxy);
     if (deps.nameServer !== undefined) makeTopicsReady(deps.nameServer, () => [this.#broker]);
   }

@@ -15,15 +15,16 @@ import {
   checkFields,
   is,
   isRecord,
+  nextTurn,
   type Rules,
   systemClock,
+  type Waiter,
   type Warn,
 } from '../common/index.ts';
 import type { MessageTrace } from '../protocol/index.ts';
 import { toMs } from './duration.ts';
 import { dispatched, messagesOfTopic, type Rest, restsOf, waitingRetries } from './progress.ts';
 import type { Publisher } from './publisher.ts';
-import type { RequestSignal } from './request-signal.ts';
 import type { MovableClock } from './test-clock.ts';
 import { travel } from './time-travel.ts';
 
@@ -53,7 +54,8 @@ export interface TestHelperDependencies {
   /** Warns the test of a harmless mistake in an argument. */
   readonly warn: Warn;
   readonly publisher: Publisher;
-  readonly requests: RequestSignal;
+  /** Wakes a test's wait when a broker gets a request, since that may have changed what the test waits for. */
+  readonly requests: Waiter;
   /** Returns the present master of each broker name. @throws GantryError if a broker group has no master. */
   masters(): readonly Broker[];
   /** Resolves when the pending elections of masters are over, or after `limitMs`. */
@@ -157,7 +159,9 @@ export abstract class TestHelpers {
       // A consumer reports its offset when it pulls, and otherwise every few seconds. Answering its waiting pulls makes
       // it pull again now.
       for (const { broker, topic } of open) broker.answerPulls(topic);
-      await this.#deps.requests.next(Math.min(left, ASK_MS));
+      await this.#deps.requests.sleep(Math.min(left, ASK_MS));
+      // The request that has ended the sleep must be handled before the next look.
+      await nextTurn(systemClock);
     }
   }
 

@@ -1,7 +1,7 @@
 // Caches a value that comes from other servers. A server that does not answer must not hold up the page, so after a
 // short wait the page gets the previous value.
 
-import type { Clock } from '../../common/index.ts';
+import { type Clock, within } from '../../common/index.ts';
 import { Cached } from './cached.ts';
 
 /** The wait is measured from the moment at which the servers were asked. */
@@ -28,14 +28,11 @@ export class Latest<T> {
     this.#cached = new Cached(clock, ask, more.maxKeepMs);
   }
 
-  get(): Promise<T> {
+  async get(): Promise<T> {
     const fresh = this.#cached.get();
     if (this.#known === undefined) return fresh;
-    return new Promise((resolve, reject) => {
-      const leftMs = Math.max(0, this.#askedAt + MAX_WAIT_MS - this.#clock.monotonic());
-      const timer = this.#clock.after(leftMs, () => resolve(this.#known!));
-      void fresh.then(resolve, reject).finally(() => timer.cancel());
-    });
+    const leftMs = Math.max(0, this.#askedAt + MAX_WAIT_MS - this.#clock.monotonic());
+    return (await within(this.#clock, leftMs, fresh, undefined)) ?? this.#known;
   }
 
   forget(): void {

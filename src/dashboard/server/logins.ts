@@ -2,7 +2,7 @@
 
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { AccessControl } from '../../auth/index.ts';
-import { type Clock, errorText } from '../../common/index.ts';
+import { type Clock, errorText, setNewest } from '../../common/index.ts';
 import { type Input, Refusal } from './input.ts';
 
 const LOGIN_MS = 12 * 3_600_000;
@@ -60,9 +60,8 @@ export class Logins {
       this.#failures.set(ip, failures + 1);
       throw new Refusal(401, access.enabled ? 'Wrong user or password.' : 'Wrong password.');
     }
-    if (this.#logins.size >= MAX_LOGINS) this.logOut(this.#logins.keys().next().value!);
     const token = randomBytes(32).toString('base64url');
-    this.#logins.set(token, { user, password, until: clock.monotonic() + LOGIN_MS });
+    setNewest(this.#logins, token, { user, password, until: clock.monotonic() + LOGIN_MS }, MAX_LOGINS);
     return token;
   }
 

@@ -1,12 +1,13 @@
 // Builds the answers for the pages Overview and Cluster.
 
+import { sumBy } from '../../common/index.ts';
 import type { ClusterMap, ClusterPage, LogView, Overview, Problem, Sample, Session, TopicRow } from '../api.ts';
 import { type Answer, answering, NoAnswer, named, silentGroups } from './brokers.ts';
 import type { SiteCall } from './call.ts';
 import type { ClusterState } from './cluster-view.ts';
 import { Input, Refusal } from './input.ts';
 import { groupRow, sumTopics, visibleGroups } from './views.ts';
-import { seesSubjects, totalLag } from './visible.ts';
+import { seesSubjects } from './visible.ts';
 
 const TOP_ROWS = 5;
 const RANK = { error: 0, warning: 1, note: 2 };
@@ -52,7 +53,7 @@ export async function overview(call: SiteCall): Promise<Overview> {
       pulses.answers.map(({ value }) => value.samples),
       since,
     ),
-    lag: totalLag(seen),
+    lag: sumBy(seen, ({ lag }) => lag),
     topics: await busiestOf(call, pulses.answers),
     groups: seen.slice(0, TOP_ROWS).map(groupRow),
     cluster: isAlone ? undefined : cluster,
@@ -138,8 +139,7 @@ export function sumSamples(lists: ReadonlyArray<readonly Sample[]>, since: numbe
         const sample = list.findLast(([at]) => at <= time);
         return sample !== undefined && time - sample[0] < MAX_SAMPLE_AGE_MS ? [sample] : [];
       });
-      const sum = (index: 1 | 2 | 3): number =>
-        Math.round(10 * near.reduce((total, one) => total + one[index], 0)) / 10;
+      const sum = (index: 1 | 2 | 3): number => Math.round(10 * sumBy(near, (one) => one[index])) / 10;
       return [time, sum(1), sum(2), sum(3)];
     });
 }

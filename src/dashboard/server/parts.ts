@@ -38,36 +38,25 @@ const MAX_RUNNING = 64;
 
 export class Parts {
   readonly snapshots: Snapshots;
-  readonly #broker: Broker;
-  readonly #history: RateHistory;
+  readonly #shared: Omit<Call, 'input' | 'visitor'>;
   #running = 0;
 
   constructor(broker: Broker, clock: Clock, history: RateHistory) {
     this.snapshots = new Snapshots(broker, clock);
-    this.#broker = broker;
-    this.#history = history;
+    const { internals: context } = broker;
+    this.#shared = { broker, context, shelf: shelfOf(context), snapshots: this.snapshots, history };
   }
 
   /** @throws Refusal */
   async run(name: string, input: Input, visitor: Visitor): Promise<unknown> {
     if (!Object.hasOwn(TABLE, name)) throw new Refusal(400, 'This broker does not know what the dashboard asks for.');
     if (this.#running >= MAX_RUNNING) throw new Refusal(503, 'The broker is busy with other visitors. Try again.');
-    const { snapshots } = this;
-    const call: Call = {
-      input,
-      visitor,
-      broker: this.#broker,
-      context: this.#broker.internals,
-      shelf: shelfOf(this.#broker.internals),
-      snapshots,
-      history: this.#history,
-    };
     this.#running++;
     try {
-      return await TABLE[name as PartName](call);
+      return await TABLE[name as PartName]({ ...this.#shared, input, visitor });
     } finally {
       this.#running--;
-      if (name === 'send' || name === 'resend') snapshots.forget();
+      if (name === 'send' || name === 'resend') this.snapshots.forget();
     }
   }
 }

@@ -19,7 +19,7 @@ import { Parts } from './parts.ts';
 import type { RateHistory } from './rate-history.ts';
 import { reset } from './reset.ts';
 import { Roster } from './roster.ts';
-import { type Seat, seatOf } from './seat.ts';
+import { seatOf } from './seat.ts';
 import { group, groups, topic, topics } from './views.ts';
 import { Visitor } from './visitor.ts';
 
@@ -45,8 +45,7 @@ const TIMEOUT_MS = 30_000;
 
 export class Site {
   readonly #options: DashboardOptions;
-  readonly #seat: Seat;
-  readonly #shared: Pick<SiteCall, 'brokers' | 'cluster' | 'snapshots'>;
+  readonly #shared: Pick<SiteCall, 'brokers' | 'cluster' | 'seat' | 'snapshots'>;
   readonly #roster: Roster;
   readonly #logins: Logins;
   readonly #files = new PageFiles();
@@ -60,8 +59,7 @@ export class Site {
     const own = broker && history && new Parts(broker, clock, history);
     const view = new ClusterView(seat, clock);
     this.#options = options;
-    this.#seat = seat;
-    this.#shared = { brokers: new Brokers(seat, own), cluster: view, snapshots: own?.snapshots };
+    this.#shared = { brokers: new Brokers(seat, own), cluster: view, seat, snapshots: own?.snapshots };
     this.#roster = new Roster(seat, clock, () => view.forget());
     this.#logins = new Logins({ access: seat.access, clock, password });
     this.#http = createServer(
@@ -79,7 +77,7 @@ export class Site {
 
   async close(): Promise<void> {
     this.#http.close();
-    await Promise.all([this.#shared.brokers.close(), this.#seat.close()]);
+    await Promise.all([this.#shared.brokers.close(), this.#shared.seat.close()]);
   }
 
   async #answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -99,7 +97,7 @@ export class Site {
   }
 
   async #api(name: string, query: string, request: IncomingMessage): Promise<unknown> {
-    const seat = this.#seat;
+    const { seat } = this.#shared;
     const token = String(request.headers['x-gantry-token'] ?? '');
     const { remoteAddress = '0.0.0.0', remotePort: port = 0 } = request.socket;
     const visitor = new Visitor(seat.access, await this.#logins.loginOf(token), { ip: plainIp(remoteAddress), port });
@@ -128,13 +126,7 @@ export class Site {
     if (this.#running >= MAX_RUNNING_REQUESTS) throw new Refusal(503, 'The dashboard is busy. Try again.');
     this.#running++;
     try {
-      return await handlers[name]!({
-        ...this.#shared,
-        seat: this.#seat,
-        roll: await this.#roster.get(),
-        visitor,
-        input,
-      });
+      return await handlers[name]!({ ...this.#shared, roll: await this.#roster.get(), visitor, input });
     } finally {
       this.#running--;
     }

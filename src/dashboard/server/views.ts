@@ -1,7 +1,7 @@
 // Sums topics and groups over all brokers, and cuts them down to what one page shows and its visitor may see.
 
 import { type GroupSnapshot, groupSnapshots } from '../../broker/index.ts';
-import { errorText } from '../../common/index.ts';
+import { errorText, sumBy } from '../../common/index.ts';
 import { ANSWER_MS, type BrokerGroups, byKey, clusterLag, mergeGroups } from '../../survey/index.ts';
 import type { GroupDetail, GroupQueue, GroupRow, Listing, Missing, TopicDetail, TopicRow } from '../api.ts';
 import { answering, named, silentGroups } from './brokers.ts';
@@ -20,8 +20,7 @@ export async function topics(call: SiteCall): Promise<Listing<TopicRow>> {
 
 export function sumTopics(rows: readonly TopicRow[]): TopicRow[] {
   return byKey(rows, ({ name }) => name).map((parts) => {
-    const sum = (figure: 'queues' | 'messages' | 'rate'): number =>
-      parts.reduce((total, part) => total + part[figure], 0);
+    const sum = (figure: 'queues' | 'messages' | 'rate'): number => sumBy(parts, (part) => part[figure]);
     return { ...parts[0]!, queues: sum('queues'), messages: sum('messages'), rate: sum('rate') };
   });
 }

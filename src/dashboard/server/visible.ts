@@ -2,6 +2,7 @@
 
 import type { GroupSnapshot } from '../../broker/index.ts';
 import { deadLetterTopic } from '../../client/index.ts';
+import { sumBy } from '../../common/index.ts';
 import type { Problem } from '../api.ts';
 import type { Visitor } from './visitor.ts';
 
@@ -21,9 +22,5 @@ function visiblePart(visitor: Visitor, whole: GroupSnapshot): GroupSnapshot {
   const parts = whole.topics.filter((part) => visitor.sees('Topic', part.retryOf ?? part.topic));
   const deadLetters =
     whole.deadLetters > 0 && visitor.sees('Topic', deadLetterTopic(whole.group)) ? whole.deadLetters : 0;
-  return { ...whole, topics: parts, lag: totalLag(parts), deadLetters };
-}
-
-export function totalLag(parts: ReadonlyArray<{ lag: number }>): number {
-  return parts.reduce((sum, part) => sum + part.lag, 0);
+  return { ...whole, topics: parts, lag: sumBy(parts, ({ lag }) => lag), deadLetters };
 }
