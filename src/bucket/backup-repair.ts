@@ -22,7 +22,7 @@ import { readLocal, rebuildPage, type UploadDependencies, type Uploader } from '
 import { CATALOGS, checkSection } from './cold/index.ts';
 import {
   addSums,
-  BucketDamage,
+  type BucketDamage,
   type BucketLog,
   type Entry,
   endOfKey,
@@ -33,6 +33,7 @@ import {
   type Piece,
   pageKey,
   pieceKey,
+  unlessDamaged,
   withPauses,
 } from './format/index.ts';
 
@@ -95,12 +96,8 @@ export class BackupRepair {
     if (key === undefined || damage === undefined) return false;
     this.#damaged.delete(key);
     this.#damaged.set(key, { ...damage, isDue: false });
-    const isOver = await this.#repair(key, sections).catch((error: unknown) => {
-      // The repair needs another object that is damaged too.
-      if (!(error instanceof BucketDamage)) throw error;
-      this.note(error);
-      return false;
-    });
+    // The repair may need another object that is damaged too.
+    const isOver = await unlessDamaged(this.#repair(key, sections), (other) => this.note(other));
     if (isOver) this.#damaged.delete(key);
     this.#report();
     return true;
@@ -170,13 +167,7 @@ export function checkPiece(log: BucketLog, { start, stored }: Piece): Promise<vo
 }
 
 async function isIntact(read: Promise<unknown>): Promise<boolean> {
-  try {
-    await read;
-    return true;
-  } catch (error) {
-    if (error instanceof BucketDamage) return false;
-    throw error;
-  }
+  return (await unlessDamaged(read.then(() => true))) ?? false;
 }
 
 /** Returns the piece or page of this name, unless the log no longer has it. */

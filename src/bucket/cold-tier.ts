@@ -6,7 +6,7 @@
 // The catalog is the object that lists what the tier has (cold/catalog.ts). This file answers the store's reads from
 // it. cold-view.ts decides whether it is valid for this store, and cold-upkeep.ts makes the changes above.
 
-import { errorText, GantryError, peekI64, raiseFinding, SeldomWarning, viewOf, within } from '../common/index.ts';
+import { endsWithin, errorText, GantryError, peekI64, raiseFinding, SeldomWarning, viewOf } from '../common/index.ts';
 import { PHYSICAL_OFFSET_AT, RecordOutcome, RecordView, readRecord, Verify } from '../message/index.ts';
 import type { GetRequest, KeyQuery, OlderMessages, OlderRun, RetentionFloor } from '../store/index.ts';
 import { RemovalCheck, Scrub } from './backup-checks.ts';
@@ -142,12 +142,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   async prepare(file: { start: number; end: number }): Promise<void> {
     const { clock, isMaster } = this.#deps;
     if (isMaster() || this.#upkeep.isStopped || this.needed(file) === 0) return;
-    await within(
-      clock,
-      PREPARE_MS,
-      this.refresh().catch(() => {}),
-      undefined,
-    );
+    await endsWithin(clock, PREPARE_MS, this.refresh());
   }
 
   needed({ start, end }: { start: number; end: number }): number {

@@ -82,10 +82,7 @@ export class ByteCache {
 
   /** Runs `work`. If work with the same key is already under way, returns the result of that work instead. */
   once<T>(key: string, work: () => Promise<T>): Promise<T> {
-    const loading = getOrCreate(this.#loading, key, () =>
-      work().finally(() => this.#loading.delete(key)),
-    ) as Promise<T>;
-    return loading;
+    return getOrCreate(this.#loading, key, () => work().finally(() => this.#loading.delete(key))) as Promise<T>;
   }
 
   #remove(key: string): void {

@@ -1,7 +1,7 @@
 // Rebuilds lost or corrupt sections of the log from its pieces. The new sections get the old numbers and a new token,
 // because readers may have cached parts of the old ones.
 
-import { BucketDamage } from '../format/index.ts';
+import { unlessDamaged } from '../format/index.ts';
 import { type Catalog, sectionKey } from './catalog.ts';
 import { type IndexerDependencies, reindexRange } from './indexer.ts';
 import { checkSection, Section, type SectionDependencies } from './section.ts';
@@ -19,12 +19,9 @@ export async function rebuildSection(
   const chain = draft.log;
   const intactFrom = async (first: number, step: number): Promise<Section | undefined> => {
     for (let at = first; at >= chain.first && at < chain.end; at += step) {
-      try {
-        await checkSection(deps.bucket, sectionKey(chain, at));
-        return await Section.open(deps, chain, at);
-      } catch (error) {
-        if (!(error instanceof BucketDamage)) throw error;
-      }
+      const checked = checkSection(deps.bucket, sectionKey(chain, at));
+      const section = await unlessDamaged(checked.then(() => Section.open(deps, chain, at)));
+      if (section !== undefined) return section;
     }
     return undefined;
   };

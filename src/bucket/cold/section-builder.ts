@@ -3,7 +3,7 @@
 import { javaHashUtf8, viewOf } from '../../common/index.ts';
 import type { RecordView } from '../../message/index.ts';
 import { keyHash, type RecordProperties, type TopicSeeds } from '../../store/index.ts';
-import { addSums, atOnce, objectBytes, type Steps } from '../format/index.ts';
+import { addSums, objectBytes, type Steps } from '../format/index.ts';
 import { type Chain, type ColdQueue, extendChain } from './catalog.ts';
 import {
   DIRECTORY_ENTRY_BYTES,
@@ -173,11 +173,6 @@ export class SectionBuilder {
 
   #endWindow(at: number, minBytes: number): void {
     if (at - (this.#windows.at(-1) ?? 0) >= minBytes) this.#windows.push(at);
-  }
-
-  /** Does `finishInSteps` without a pause. */
-  finish(...args: Parameters<SectionBuilder['finishInSteps']>): [key: string, object: Uint8Array] {
-    return atOnce(this.finishInSteps(...args));
   }
 
   /**

@@ -28,3 +28,12 @@ export async function needed<T>(bucket: Bucket, key: string, request: Promise<T>
     throw faultOf(error) === 'missing' ? new BucketDamage(bucket.url, key, 'is missing', true) : error;
   }
 }
+
+/** Returns undefined if `read` meets damage, and tells `onDamage` of it. Any other failure is thrown on. */
+export function unlessDamaged<T>(read: Promise<T>, onDamage?: (damage: BucketDamage) => void): Promise<T | undefined> {
+  return read.catch((error: unknown) => {
+    if (!(error instanceof BucketDamage)) throw error;
+    onDamage?.(error);
+    return undefined;
+  });
+}

@@ -1,7 +1,7 @@
 // Finds the newest manifest, or the one that was valid at some time.
 
 import { type Bucket, listAll } from '../target/index.ts';
-import { BucketDamage } from './damage.ts';
+import { BucketDamage, unlessDamaged } from './damage.ts';
 import { type Manifest, readManifest } from './manifest.ts';
 import { MANIFESTS, type ManifestName, manifestKey, parseManifestKey } from './names.ts';
 
@@ -56,14 +56,8 @@ export async function* earlierManifests(
     const { parent } = current;
     if (!isSameWriter && parent === undefined) return;
     if (isSameWriter ? name.timeMs > untilMs : name.key < parent!.key) continue;
-    let manifest: Manifest;
-    try {
-      manifest = await readManifest(bucket, name.key);
-    } catch (error) {
-      if (!(error instanceof BucketDamage)) throw error;
-      onDamage(error);
-      continue;
-    }
+    const manifest = await unlessDamaged(readManifest(bucket, name.key), onDamage);
+    if (manifest === undefined) continue;
     if (!isSameWriter) sharedEnd = Math.min(sharedEnd, parent!.end);
     current = manifest;
     if (manifest.timeMs <= untilMs && manifest.progressAt <= sharedEnd) yield manifest;

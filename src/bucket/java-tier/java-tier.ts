@@ -206,11 +206,8 @@ export class JavaTier implements OlderMessages {
     let failure: unknown;
     for (const [topic, queues] of this.#topics) {
       const own = reserveHours(topic) ?? this.#list.topics.get(topic)?.reserveHours ?? -1;
-      const hours = config.tieredStoreDeleteFileEnable
-        ? own > 0
-          ? own
-          : config.tieredStoreFileReservedTime
-        : Infinity;
+      const reserved = own > 0 ? own : config.tieredStoreFileReservedTime;
+      const hours = config.tieredStoreDeleteFileEnable ? reserved : Infinity;
       for (const queue of queues.values()) {
         await queue.expireBefore(clock.now() - hours * HOUR_MS).catch((error: unknown) => {
           if (!(error instanceof GantryError)) throw error;

@@ -15,6 +15,7 @@ import {
   spanOf,
   type Units,
 } from '../cold/index.ts';
+import { atOnce } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 
 /** When the unfinished sections of all topics together exceed this, the largest is stored. */
@@ -122,7 +123,8 @@ export class Repacker {
       held -= builder.byteLength;
       this.#open.delete(topic);
       const chain = getOrCreate(draft.packs, topic, () => emptyChain(packFolder(topic), builder.from, draft.nextPack));
-      const [key, object] = builder.finish(chain, this.#deps.token, to, draft.queuesOf(topic), (q) => q.packedEnd);
+      const steps = builder.finishInSteps(chain, this.#deps.token, to, draft.queuesOf(topic), (q) => q.packedEnd);
+      const [key, object] = atOnce(steps);
       await this.#deps.bucket.put(key, object);
     }
   }

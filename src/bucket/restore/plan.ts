@@ -4,7 +4,7 @@ import { type Clock, GantryError, type Logger, timeText } from '../../common/ind
 import type { FileSystem } from '../../io/index.ts';
 import { indexedEnd } from '../cold/index.ts';
 import {
-  BucketDamage,
+  type BucketDamage,
   BucketLog,
   earlierManifests,
   type Manifest,
@@ -12,6 +12,7 @@ import {
   type Piece,
   SEALED,
   USERS,
+  unlessDamaged,
   wholeFrom,
 } from '../format/index.ts';
 import { type Bucket, noBackupText, type SecretsKey } from '../target/index.ts';
@@ -111,19 +112,11 @@ async function planWhole(
   if (end < from || (end === from && end < newest.end)) {
     throw new GantryError('CONFIG_VALUE', `the log in ${bucket.url} has no message from before that point`);
   }
-  for await (const tablesOf of earlierManifests(
-    bucket,
-    newest,
-    Math.min(untilMs, last?.newestMs ?? untilMs),
-    passOver,
-  )) {
+  const tablesUntilMs = Math.min(untilMs, last?.newestMs ?? untilMs);
+  for await (const tablesOf of earlierManifests(bucket, newest, tablesUntilMs, passOver)) {
     if (tablesOf.progressAt > end) continue;
-    try {
-      return { log, newest, from, end, tablesOf, tables: await readTables(bucket, tablesOf, newest, end) };
-    } catch (error) {
-      if (!(error instanceof BucketDamage)) throw error;
-      passOver(error);
-    }
+    const tables = await unlessDamaged(readTables(bucket, tablesOf, newest, end), passOver);
+    if (tables !== undefined) return { log, newest, from, end, tablesOf, tables };
   }
   const tables = await readTables(bucket, newest, newest, end);
   const used = `those of ${timeText(newest.timeMs)} are used, so groups and timers don't repeat what they did until then`;

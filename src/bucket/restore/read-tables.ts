@@ -2,7 +2,7 @@
 // election or the deletion of a topic. The log does not record either, so both are taken from the newest manifest.
 
 import { isRecord, type JsonObject, parseJson, toJsonBytes } from '../../common/index.ts';
-import { BucketDamage, type Manifest, QUEUE_ENDS, readTable } from '../format/index.ts';
+import { type Manifest, QUEUE_ENDS, readTable, unlessDamaged } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 
 const EPOCHS = 'epochFileCheckpoint';
@@ -35,12 +35,7 @@ export async function readTables(bucket: Bucket, of: Manifest, newest: Manifest,
 
 async function readIfSound(bucket: Bucket, manifest: Manifest, name: string): Promise<Uint8Array | undefined> {
   const table = manifest.tables.find((one) => one.name === name);
-  try {
-    return table && (await readTable(bucket, table));
-  } catch (error) {
-    if (error instanceof BucketDamage) return undefined;
-    throw error;
-  }
+  return table && (await unlessDamaged(readTable(bucket, table)));
 }
 
 /**

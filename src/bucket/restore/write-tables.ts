@@ -2,8 +2,8 @@
 
 import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { type Clock, isRecord } from '../../common/index.ts';
-import { type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
+import { isRecord } from '../../common/index.ts';
+import { type DiskDependencies, type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
 import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
 import { markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
 import { storeFileOf } from '../../tables/index.ts';
@@ -11,16 +11,11 @@ import { decodeRows, manifestKey, QUEUE_ENDS, ROWS, saveStoreNote } from '../for
 import type { RestorePlan } from './plan.ts';
 import { jsonOf } from './read-tables.ts';
 
-interface WriteDependencies {
-  readonly fs: FileSystem;
-  readonly clock: Clock;
-}
-
 const DATABASES = /^(kvStore|rocksdbstore)\/(\w+)$/;
 const BATCH_BYTES = 4 * 1024 ** 2;
 
 /** Returns the names of the tables that this version does not know, and has left out. */
-export async function writeTables(deps: WriteDependencies, root: string, plan: RestorePlan): Promise<string[]> {
+export async function writeTables(deps: DiskDependencies, root: string, plan: RestorePlan): Promise<string[]> {
   const { fs } = deps;
   const unknown: string[] = [];
   for (const [name, bytes] of plan.tables) {
@@ -51,7 +46,7 @@ function writeFile(fs: FileSystem, path: string, bytes: Uint8Array, isSecret: bo
   fs.syncDirectory(dirname(path));
 }
 
-async function writeRows(deps: WriteDependencies, path: string, family: string, table: Uint8Array): Promise<void> {
+async function writeRows(deps: DiskDependencies, path: string, family: string, table: Uint8Array): Promise<void> {
   const families = { default: {}, [family]: {} };
   const database = openDatabase(deps, path, { families, neededBy: `the rows of ${path}` });
   try {

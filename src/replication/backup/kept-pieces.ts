@@ -3,12 +3,12 @@
 import {
   addSums,
   atOnce,
-  BucketDamage,
   type BucketLog,
   type Entry,
   LogIndex,
   objectBytes,
   pieceKey,
+  unlessDamaged,
 } from '../../bucket/format/index.ts';
 import { pieceOf } from './cut-piece.ts';
 
@@ -27,9 +27,7 @@ export async function piecesBelow(
   const whole = await new LogIndex(bucket).below(manifest.log, end);
   for await (const { start } of log.pieces(end, end)) {
     const buffer = Buffer.allocUnsafe(objectBytes(end - start));
-    const bytes = await log.read(start, end, buffer).catch((error: unknown) => {
-      if (!(error instanceof BucketDamage)) throw error;
-    });
+    const bytes = await unlessDamaged(log.read(start, end, buffer));
     const piece = bytes && pieceOf(bytes, start, end, writer, manifest.fileSize);
     if (piece === undefined) return { log: whole, keptEnd: start };
     const key = pieceKey(piece, manifest.fileSize);
