@@ -1,6 +1,6 @@
 // Knows which brokers are alive, by their heartbeats. Every controller keeps this for itself, in memory.
 
-import type { Clock } from '../common/index.ts';
+import { type Clock, innerMap } from '../common/index.ts';
 import type { BrokerHeartbeat } from './protocol.ts';
 
 /**
@@ -34,14 +34,11 @@ export class Liveness {
   heartbeat(heartbeat: BrokerHeartbeat, connection: number): boolean {
     const { brokerName, brokerId, heartbeatTimeoutMills } = heartbeat;
     if (this.#dismissed.has(keyOf(brokerName, brokerId))) return false;
-    const group = this.#heard.get(brokerName) ?? new Map<number, Heard>();
+    const group = innerMap(this.#heard, brokerName);
     const now = this.#clock.monotonic();
     const wasAlive = this.isAlive(brokerName, brokerId);
     const since = wasAlive ? group.get(brokerId)!.since : now;
-    this.#heard.set(
-      brokerName,
-      group.set(brokerId, { heartbeat, connection, since, aliveUntil: now + heartbeatTimeoutMills }),
-    );
+    group.set(brokerId, { heartbeat, connection, since, aliveUntil: now + heartbeatTimeoutMills });
     return !wasAlive;
   }
 

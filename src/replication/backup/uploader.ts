@@ -11,6 +11,7 @@ import {
   raiseFinding,
   reportBroken,
   SeldomWarning,
+  SharedRun,
   type Timer,
 } from '../../common/index.ts';
 import { AnswerWatch } from './answer-watch.ts';
@@ -75,7 +76,7 @@ export class Uploader {
   #manifest: Manifest | undefined;
   #expireBelow = 0;
   #log: BucketLog | undefined;
-  #opening: Promise<BucketLog | undefined> | undefined;
+  readonly #opening = new SharedRun<BucketLog | undefined>();
 
   constructor(deps: UploadDependencies) {
     this.#bucket = deps.bucket;
@@ -147,10 +148,8 @@ export class Uploader {
       this.#log.use(this.#manifest);
     }
     if (this.#log !== undefined) return this.#log;
-    this.#opening ??= BucketLog.open(this.#bucket, ({ message }) => this.#deps.logger.warn(message)).finally(() => {
-      this.#opening = undefined;
-    });
-    const opened = await this.#opening;
+    const warn = ({ message }: Error): void => this.#deps.logger.warn(message);
+    const opened = await this.#opening.run(() => BucketLog.open(this.#bucket, warn));
     this.#log ??= opened;
     return this.#log;
   }

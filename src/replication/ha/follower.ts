@@ -6,7 +6,7 @@
 // be the master's. If the first record differs, the next connection asks for an earlier place. That works with a Java
 // master, too.
 
-import { type BaseDependencies, GantryError, SeldomWarning } from '../../common/index.ts';
+import { type BaseDependencies, GantryError, SeldomWarning, Waiter } from '../../common/index.ts';
 import { bornHostBytes, FIXED_BYTES, SYS_FLAG_AT, storeHostBytes } from '../../message/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { commonEnd, type Epoch, follows, LogComparer, withEnds } from '../history/index.ts';
@@ -70,7 +70,7 @@ export class Follower {
    */
   #troubleSince: number;
   #pauseMs = FIRST_PAUSE_MS;
-  #endPause: () => void = () => {};
+  readonly #pauses: Waiter;
   #masterEpochs: Epoch[] = [];
   /** Up to here both logs have the same epochs; -1 if that is not known. */
   #commonEnd = -1;
@@ -89,6 +89,7 @@ export class Follower {
     this.#options = options;
     this.#store = options.store;
     this.#seldom = new SeldomWarning(options.clock, options.logger);
+    this.#pauses = new Waiter(options.clock);
     this.address = address;
     this.#troubleSince = options.clock.monotonic();
     this.#ended = ready.then(() => this.#run());
@@ -102,7 +103,7 @@ export class Follower {
   stop(): Promise<void> {
     this.#isStopped = true;
     this.link?.closed('this slave has stopped following');
-    this.#endPause();
+    this.#pauses.wakeAll();
     return this.#ended;
   }
 
@@ -135,7 +136,8 @@ export class Follower {
         if (this.#isStopped) return;
         this.#complain(error.code, `cannot follow the master ${this.address}: ${error.message}`);
         search = {};
-        await this.#pause();
+        await this.#pauses.sleep(this.#pauseMs);
+        this.#pauseMs = Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs);
       }
     }
   }
@@ -146,14 +148,6 @@ export class Follower {
     const mayPass = kind === 'REMOTING_CLOSED' && clock.monotonic() - this.#troubleSince < PASSING_TROUBLE_MS;
     if (mayPass) logger.debug(text);
     else this.#seldom.warn(kind, text);
-  }
-
-  async #pause(): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.#endPause = resolve;
-      this.#options.clock.after(this.#pauseMs, resolve);
-    });
-    this.#pauseMs = Math.min(MAX_PAUSE_MS, 2 * this.#pauseMs);
   }
 
   /** Runs one connection. It either throws, or returns what the next connection should do. */
