@@ -2,8 +2,8 @@
 // change saves the whole table as `{"configTable":{namespace:{key:value}}}`. A power failure leaves the old or the new
 // table.
 
-import { FieldError, type JsonObject, type Kept, type Logger, toJson, withKept } from '../common/index.ts';
-import { type FileSystem, loadSaved, makeDirectoryDurably, saveDurably } from '../io/index.ts';
+import { FieldError, type JsonObject, type Kept, toJson, withKept } from '../common/index.ts';
+import { type DiskDependencies, type FileSystem, loadSaved, makeDirectoryDurably, saveDurably } from '../io/index.ts';
 
 /**
  * This namespace holds the queue layouts of ordered topics. A key is a topic, and its value looks like
@@ -12,11 +12,6 @@ import { type FileSystem, loadSaved, makeDirectoryDurably, saveDurably } from '.
 export const ORDER_TOPIC_CONFIG = 'ORDER_TOPIC_CONFIG';
 
 type KvTable = Map<string, Map<string, string>>;
-
-export interface KvConfigDependencies {
-  readonly fs: FileSystem;
-  readonly logger: Logger;
-}
 
 export class KvConfig {
   readonly #fs: FileSystem;
@@ -34,7 +29,7 @@ export class KvConfig {
    * table is empty.
    * @throws GantryError CONFIG_FILE when there are files but none can be read
    */
-  static open(path: string, { fs, logger }: KvConfigDependencies): KvConfig {
+  static open(path: string, { fs, logger }: Omit<DiskDependencies, 'clock'>): KvConfig {
     const config = new KvConfig(fs, path);
     const { kept } = loadSaved(fs, logger, path, (json) => {
       config.#table = decode(json);

@@ -1,6 +1,8 @@
 // Remembers the brokers that have left. They disappear from the routes immediately, so without this list `gantry
 // doctor` could not tell a cluster that has lost a whole broker group from one that never had it.
 
+import { setNewest } from '../common/index.ts';
+
 export interface LostBroker {
   readonly cluster: string;
   readonly brokerName: string;
@@ -15,9 +17,7 @@ export class LostBrokers {
   readonly #lost = new Map<string, { broker: LostBroker; at: number }>();
 
   add(broker: LostBroker, now: number): void {
-    this.#lost.delete(broker.address);
-    this.#lost.set(broker.address, { broker, at: now });
-    if (this.#lost.size > MAX_LOST_BROKERS) this.#lost.delete(this.#lost.keys().next().value!);
+    setNewest(this.#lost, broker.address, { broker, at: now }, MAX_LOST_BROKERS);
   }
 
   /**

@@ -82,7 +82,8 @@ export class NamesrvSettings {
    * alphabetical order.
    */
   list(parts: readonly string[] = OWN_PARTS): string {
-    const own = new Set(NAMESRV_TABLES.filter((table) => parts.includes(table.part)).flatMap(keysOf));
+    const tables = NAMESRV_TABLES.filter((table) => parts.includes(table.part));
+    const own = new Set<string>(tables.flatMap((table) => table.settings.map(({ key }) => key)));
     const entries = this.#settings.entries().filter(([key]) => own.has(key) || this.#settings.isGiven(key));
     const all = { ...Object.fromEntries(entries), ...this.#shown };
     return Object.entries(all)
@@ -141,8 +142,4 @@ export class NamesrvSettings {
     const edited = changes.reduce((before, change) => editProperties(before, change.key, change.text), text);
     saveDurably(this.#fs, path.includes('/') ? path : `./${path}`, Buffer.from(edited, encoding));
   }
-}
-
-function keysOf(table: { settings: ReadonlyArray<{ key: string }> }): string[] {
-  return table.settings.map((setting) => setting.key);
 }

@@ -2,7 +2,7 @@
 
 import { guardChanges, innerCredentials, tlsOf } from '../auth/index.ts';
 import { readNamesrvSettings, type Settings } from '../common/config/index.ts';
-import { type Clock, errorText, guardedClock, type Timer, withFailStop } from '../common/index.ts';
+import { errorText, guardedClock, withFailStop } from '../common/index.ts';
 import type { DiskDependencies } from '../io/index.ts';
 import {
   addressText,
@@ -10,7 +10,6 @@ import {
   type ExtFields,
   type Network,
   RemotingClient,
-  type RemotingClientOptions,
   RemotingServer,
   RequestCode,
   type RequestGate,
@@ -66,9 +65,7 @@ export class NameServer {
   /** The port that it listens on. */
   readonly port: number;
   readonly #server: RemotingServer;
-  readonly #processor: NamesrvProcessor;
-  readonly #notifier: MinBrokerNotifier;
-  readonly #timers: Timer[] = [];
+  readonly #close: () => Promise<void>;
   #stopped: Promise<void> | undefined;
 
   /**
@@ -92,46 +89,38 @@ export class NameServer {
       credentials: innerCredentials(given),
       ...clientOptionsOf(given),
     };
-    const notifier = new MinBrokerNotifier(outgoing);
+    let notifier: RemotingClient | undefined;
+    /** Tells a broker that the smallest id of its group has changed, over a connection of its own, as RocketMQ does. */
+    const notifyBroker = (address: string, ext: ExtFields): void => {
+      notifier ??= new RemotingClient({ connectTimeoutMs: 300, ...outgoing });
+      notifier.invokeOneway(address, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE, ext, null).catch((error) => {
+        logger.warn(`cannot tell ${address} of the new smallest broker id: ${errorText(error)}`);
+      });
+    };
     const productRoutes = settings.config.clusterTest ? new ProductRoutes(settings.config, outgoing) : undefined;
-    const processor = new NamesrvProcessor({
-      routes: new RouteInfo(settings.config),
-      kvConfig,
-      productRoutes,
-      settings,
-      clock,
-      logger,
-      notifyBroker: (address, ext) => notifier.notify(address, ext),
-    });
+    const routes = new RouteInfo(settings.config);
+    const processor = new NamesrvProcessor({ routes, kvConfig, productRoutes, settings, clock, logger, notifyBroker });
     const server = new RemotingServer({ clock, logger, network, tls, ...serverOptionsOf(given) });
     guardChanges(server, { settings: given, host: options.host, clock, logger });
     server.setDefault((request) => processor.handle(request));
     const port = await server.listen(options.host, options.port);
     settings.show({ bindAddress: options.host, listenPort: String(port), kvConfigPath });
-    return new NameServer(options.host, port, server, processor, notifier, clock, settings.config);
+    const scan = (): void => processor.scanNotActiveBrokers();
+    let timer = clock.after(FIRST_SCAN_MS, () => {
+      scan();
+      timer = clock.every(settings.config.scanNotActiveBrokerInterval, scan);
+    });
+    return new NameServer(options.host, port, server, async () => {
+      timer.cancel();
+      await Promise.all([processor.stop(), server.close(STOP_GRACE_MS), notifier?.close()]);
+    });
   }
 
-  private constructor(
-    host: string,
-    port: number,
-    server: RemotingServer,
-    processor: NamesrvProcessor,
-    notifier: MinBrokerNotifier,
-    clock: Clock,
-    config: NamesrvConfig,
-  ) {
+  private constructor(host: string, port: number, server: RemotingServer, close: () => Promise<void>) {
     this.port = port;
     this.address = addressText(reachable(host), port);
     this.#server = server;
-    this.#processor = processor;
-    this.#notifier = notifier;
-    const scan = (): void => processor.scanNotActiveBrokers();
-    this.#timers.push(
-      clock.after(FIRST_SCAN_MS, () => {
-        scan();
-        this.#timers.push(clock.every(config.scanNotActiveBrokerInterval, scan));
-      }),
-    );
+    this.#close = close;
   }
 
   /** Passes every request through `gate`, as `RemotingServer.setGate` does. */
@@ -141,34 +130,8 @@ export class NameServer {
 
   /** Stops listening, finishes the requests that have begun, and closes all connections. */
   stop(): Promise<void> {
-    this.#stopped ??= this.#stop();
+    this.#stopped ??= this.#close();
     return this.#stopped;
-  }
-
-  async #stop(): Promise<void> {
-    for (const timer of this.#timers) timer.cancel();
-    await Promise.all([this.#processor.stop(), this.#server.close(STOP_GRACE_MS), this.#notifier.close()]);
-  }
-}
-
-/** Tells brokers that the smallest id of their group has changed, over connections of its own, as RocketMQ does. */
-class MinBrokerNotifier {
-  readonly #options: RemotingClientOptions;
-  #client: RemotingClient | undefined;
-
-  constructor(options: RemotingClientOptions) {
-    this.#options = options;
-  }
-
-  notify(address: string, ext: ExtFields): void {
-    this.#client ??= new RemotingClient({ connectTimeoutMs: 300, ...this.#options });
-    this.#client.invokeOneway(address, RequestCode.NOTIFY_MIN_BROKER_ID_CHANGE, ext, null).catch((error) => {
-      this.#options.logger.warn(`cannot tell ${address} of the new smallest broker id: ${errorText(error)}`);
-    });
-  }
-
-  async close(): Promise<void> {
-    await this.#client?.close();
   }
 }
 

@@ -11,9 +11,9 @@
 // The short text of a topic has no topicSysFlag. As in Java, numbers may come as strings, and fields may be missing.
 
 import { inflateSync } from 'node:zlib';
-import { errorText, GantryError, isJsonObject, viewOf } from '../common/index.ts';
-import { type JsonValue, PeerVersion, parseJson } from '../remoting/index.ts';
-import type { DataVersion, QueueData, QueueMappingInfo, RegisteredTables, RegisteredTopic } from './route-data.ts';
+import { errorText, GantryError, isJsonObject } from '../common/index.ts';
+import { type JsonValue, PeerVersion, parseJson, type QueueData } from '../remoting/index.ts';
+import type { DataVersion, QueueMappingInfo, RegisteredTables, RegisteredTopic } from './route-data.ts';
 
 /**
  * A decompressed body may have this many bytes; 20,000 topics take about 2 MB. A larger one would block the event loop
@@ -34,14 +34,12 @@ const DEFAULT_PERM = 6;
  */
 export function readRegisterBody(body: Uint8Array, compressed: boolean, peerVersion: number): RegisteredTables {
   if (body.length === 0) return emptyTables();
-  try {
+  return decoding('RegisterBrokerBody', () => {
     if (peerVersion < PeerVersion.V3_0_11) return readTables(parseJson(body), []);
     if (compressed) return readCompressed(body, peerVersion);
     const root = object(parseJson(body), 'the body');
     return readTables(root['topicConfigSerializeWrapper'] ?? {}, texts(root['filterServerList']));
-  } catch (error) {
-    throw badBody('RegisterBrokerBody', error);
-  }
+  });
 }
 
 /**
@@ -49,11 +47,7 @@ export function readRegisterBody(body: Uint8Array, compressed: boolean, peerVers
  * @throws GantryError BODY (responseCode SYSTEM_ERROR) if it cannot be read.
  */
 export function readDataVersion(body: Uint8Array): DataVersion {
-  try {
-    return dataVersion(parseJson(body));
-  } catch (error) {
-    throw badBody('DataVersion', error);
-  }
+  return decoding('DataVersion', () => dataVersion(parseJson(body)));
 }
 
 /**
@@ -61,7 +55,7 @@ export function readDataVersion(body: Uint8Array): DataVersion {
  * @throws GantryError BODY (responseCode SYSTEM_ERROR) if it cannot be read.
  */
 export function readQueueDatas(body: Uint8Array): QueueData[] {
-  try {
+  return decoding('TopicRouteData', () => {
     const list = object(parseJson(body), 'the body')['queueDatas'] ?? [];
     if (!Array.isArray(list)) throw new Error('queueDatas is not a list');
     return list.map((item) => {
@@ -74,9 +68,7 @@ export function readQueueDatas(body: Uint8Array): QueueData[] {
         writeQueueNums: integer(queue['writeQueueNums'], 0, 'writeQueueNums'),
       };
     });
-  } catch (error) {
-    throw badBody('TopicRouteData', error);
-  }
+  });
 }
 
 /**
@@ -103,9 +95,13 @@ export class RegisterBodies {
   }
 }
 
-/** Returns the error for a body that cannot be read. It begins with Java's words. */
-function badBody(what: string, cause: unknown): GantryError {
-  return new GantryError('BODY', `Failed to decode ${what}, ${errorText(cause)}`, { cause, responseCode: 1 });
+/** Turns a failure of `read` into the error for a body that cannot be read. It begins with Java's words. */
+function decoding<T>(what: string, read: () => T): T {
+  try {
+    return read();
+  } catch (cause) {
+    throw new GantryError('BODY', `Failed to decode ${what}, ${errorText(cause)}`, { cause, responseCode: 1 });
+  }
 }
 
 /** Returns a JSON object, or throws an error that names what is not one. */
@@ -138,9 +134,8 @@ function readTables(value: JsonValue, filterServers: string[]): RegisteredTables
   for (const [name, config] of Object.entries(object(wrapper['topicConfigTable'] ?? {}, 'topicConfigTable'))) {
     topics.push(topicConfig(name, object(config, `topicConfigTable.${name}`)));
   }
-  const queueMappings: QueueMappingInfo[] = [];
   const mappings = object(wrapper['topicQueueMappingInfoMap'] ?? {}, 'topicQueueMappingInfoMap');
-  for (const [name, info] of Object.entries(mappings)) queueMappings.push(queueMapping(name, info));
+  const queueMappings = Object.entries(mappings).map(([name, info]) => queueMapping(name, info));
   return { dataVersion: dataVersion(wrapper['dataVersion'] ?? {}), topics, queueMappings, filterServers };
 }
 
@@ -215,22 +210,21 @@ function shortTopic(line: string): RegisteredTopic {
 /** Reads length-prefixed blocks, and never reads past the end. */
 class Cursor {
   readonly #bytes: Buffer;
-  readonly #view: DataView;
   #at = 0;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
-    this.#view = viewOf(bytes);
   }
 
   int(): number {
-    if (this.#at + 4 > this.#bytes.length) throw new Error('the compressed data ends too early');
-    this.#at += 4;
-    return this.#view.getInt32(this.#at - 4);
+    return this.#take(4).readInt32BE();
   }
 
   block(): Buffer {
-    const length = this.int();
+    return this.#take(this.int());
+  }
+
+  #take(length: number): Buffer {
     if (length < 0 || this.#at + length > this.#bytes.length) throw new Error('the compressed data ends too early');
     this.#at += length;
     return this.#bytes.subarray(this.#at - length, this.#at);

@@ -1,6 +1,8 @@
 // Defines the types of the route tables and of their answers. JSON.stringify of an answer gives the body that RocketMQ
 // sends (TopicRouteData, ClusterInfo, BrokerMemberGroup): the fields are in alphabetical order, as Java writes them.
 
+import type { QueueData } from '../remoting/index.ts';
+
 /** The version of a broker's topic table. Two are equal only if all three fields are. */
 export interface DataVersion {
   counter: number;
@@ -36,14 +38,6 @@ export interface RegisteredTables {
   topics: RegisteredTopic[];
   queueMappings: QueueMappingInfo[];
   filterServers: string[];
-}
-
-export interface QueueData {
-  brokerName: string;
-  perm: number;
-  readQueueNums: number;
-  topicSysFlag: number;
-  writeQueueNums: number;
 }
 
 /** Addresses of one broker name; the key is the broker id as text, "0" is the master. */

@@ -4,7 +4,7 @@
 
 import { innerMap, innerSet, removeInner } from '../common/index.ts';
 import { Perm, SYNC_BROKER_MEMBER_PREFIX } from '../protocol/index.ts';
-import { MASTER_ID } from '../remoting/index.ts';
+import { MASTER_ID, type QueueData } from '../remoting/index.ts';
 import {
   addresses,
   type BrokerGroup,
@@ -15,11 +15,9 @@ import {
   minimumId,
 } from './broker-group.ts';
 import {
-  type BrokerData,
   type BrokerMemberGroup,
   type ClusterInfo,
   type DataVersion,
-  type QueueData,
   type QueueMappingInfo,
   type RegisteredTables,
   type RegisteredTopic,
@@ -136,12 +134,10 @@ export class RouteInfo {
     if (known !== undefined && heldBy !== undefined && heldBy !== r.brokerAddr && this.#isOlder(r, heldBy)) {
       dropOtherIds(known, r.brokerAddr, r.brokerId);
       this.#live.delete(key);
-      result.outcome = 'ignored';
-      return result;
+      return { ...result, outcome: 'ignored' };
     }
     if (heldBy === undefined && r.tables.topics.length === 1) {
-      result.outcome = 'refused';
-      return result;
+      return { ...result, outcome: 'refused' };
     }
 
     const group = known ?? this.#newGroup(r);
@@ -218,12 +214,8 @@ export class RouteInfo {
 
   /** Removes the brokers that have sent no heartbeat for too long. */
   scanNotActiveBrokers(now: number): ExpiredBroker[] {
-    const expired: ExpiredBroker[] = [];
-    for (const live of [...this.#live.values()]) {
-      if (live.lastUpdate + live.timeoutMs >= now) continue;
-      expired.push(this.#expire(live));
-    }
-    return expired;
+    const silent = [...this.#live.values()].filter((live) => live.lastUpdate + live.timeoutMs < now);
+    return silent.map((live) => this.#expire(live));
   }
 
   /**
@@ -238,11 +230,7 @@ export class RouteInfo {
   pickupTopicRoute(topic: string): TopicRouteData | undefined {
     const queues = this.#topics.get(topic);
     if (queues === undefined) return undefined;
-    const groups: BrokerGroup[] = [];
-    for (const brokerName of queues.keys()) {
-      const group = this.#groups.get(brokerName);
-      if (group !== undefined) groups.push(group);
-    }
+    const groups = [...queues.keys()].flatMap((brokerName) => this.#groups.get(brokerName) ?? []);
     if (groups.length === 0) return undefined;
     // Brokers find their own group by the route of the member topic, so that route never shows an acting master.
     const actingMasters = this.#settings.supportActingMaster && !topic.startsWith(SYNC_BROKER_MEMBER_PREFIX);
@@ -264,10 +252,8 @@ export class RouteInfo {
 
   /** Returns all brokers and clusters. */
   clusterInfo(): ClusterInfo {
-    const brokers: Array<[string, BrokerData]> = [];
-    for (const [name, group] of this.#groups) brokers.push([name, brokerData(group, false)]);
-    const clusters: Array<[string, string[]]> = [];
-    for (const [name, members] of this.#clusters) clusters.push([name, [...members]]);
+    const brokers = Array.from(this.#groups, ([name, group]) => [name, brokerData(group, false)] as const);
+    const clusters = Array.from(this.#clusters, ([name, members]) => [name, Array.from(members)] as const);
     return { brokerAddrTable: Object.fromEntries(brokers), clusterAddrTable: Object.fromEntries(clusters) };
   }
 
@@ -283,17 +269,13 @@ export class RouteInfo {
 
   /** Returns the topics with queues on a broker of the cluster, or none if the cluster is unknown. */
   topicsByCluster(clusterName: string): TopicList {
-    const members = this.#clusters.get(clusterName);
-    return { topicList: members === undefined ? [] : this.#topicsWhere((queues) => hasAny(queues, members)) };
+    const members = [...(this.#clusters.get(clusterName) ?? [])];
+    return { topicList: this.#topicsWhere((queues) => members.some((name) => queues.has(name))) };
   }
 
   /** Returns the names of clusters and brokers (each has a topic of that name), and some broker's address. */
   systemTopics(): TopicList {
-    const names = new Set<string>();
-    for (const [cluster, members] of this.#clusters) {
-      names.add(cluster);
-      for (const name of members) names.add(name);
-    }
+    const names = new Set([...this.#clusters].flatMap(([cluster, members]) => [cluster, ...members]));
     for (const group of this.#groups.values()) {
       for (const brokerAddr of group.addrs.values()) return { brokerAddr, topicList: [...names] };
     }
@@ -335,7 +317,7 @@ export class RouteInfo {
    * number of topics. Unlike in RocketMQ, changing a topic at the broker does not restore the permission.
    */
   wipeWritePerm(brokerName: string): number {
-    const count = this.#topicsWhere((queues) => queues.has(brokerName)).length;
+    const count = this.#queuesOf(brokerName).length;
     if (count > 0) this.#writeWiped.add(brokerName);
     return count;
   }
@@ -346,8 +328,10 @@ export class RouteInfo {
    * read-only topics.
    */
   addWritePerm(brokerName: string): number {
-    if (!this.#writeWiped.delete(brokerName)) return this.#changePerm(brokerName, () => Perm.READ | Perm.WRITE);
-    return this.#topicsWhere((queues) => queues.has(brokerName)).length;
+    const queues = this.#queuesOf(brokerName);
+    const wasWiped = this.#writeWiped.delete(brokerName);
+    if (!wasWiped) for (const queue of queues) queue.perm = Perm.READ | Perm.WRITE;
+    return queues.length;
   }
 
   #shownPerm({ brokerName, perm }: QueueData): number {
@@ -433,18 +417,11 @@ export class RouteInfo {
 
   #wipeWriteWithoutMaster(group: BrokerGroup): void {
     if (!group.enableActingMaster || minimumId(group) === MASTER_ID) return;
-    this.#changePerm(group.brokerName, (perm) => perm & ~Perm.WRITE);
+    for (const queue of this.#queuesOf(group.brokerName)) queue.perm &= ~Perm.WRITE;
   }
 
-  #changePerm(brokerName: string, change: (perm: number) => number): number {
-    let count = 0;
-    for (const queues of this.#topics.values()) {
-      const queue = queues.get(brokerName);
-      if (queue === undefined) continue;
-      queue.perm = change(queue.perm);
-      count++;
-    }
-    return count;
+  #queuesOf(brokerName: string): QueueData[] {
+    return [...this.#topics.values()].flatMap((queues) => queues.get(brokerName) ?? []);
   }
 
   #putQueue(topic: string, queue: QueueData): void {
@@ -464,22 +441,11 @@ export class RouteInfo {
   }
 
   #topicsWhere(test: (queues: Map<string, QueueData>) => boolean): string[] {
-    const names: string[] = [];
-    for (const [topic, queues] of this.#topics) {
-      if (test(queues)) names.push(topic);
-    }
-    return names;
+    return [...this.#topics].filter(([, queues]) => test(queues)).map(([topic]) => topic);
   }
 }
 
 /** The separator cannot occur in a cluster name. */
 function liveKey(clusterName: string, brokerAddr: string): string {
   return `${clusterName}\n${brokerAddr}`;
-}
-
-function hasAny(queues: Map<string, QueueData>, members: Set<string>): boolean {
-  for (const brokerName of members) {
-    if (queues.has(brokerName)) return true;
-  }
-  return false;
 }

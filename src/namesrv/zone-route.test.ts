@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { BrokerData, QueueData, TopicRouteData } from './route-data.ts';
+import type { QueueData } from '../remoting/index.ts';
+import type { BrokerData, TopicRouteData } from './route-data.ts';
 import { filterByZone } from './zone-route.ts';
 
 function broker(brokerName: string, zoneName: string | undefined, master = true): BrokerData {

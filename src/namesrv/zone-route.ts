@@ -9,14 +9,11 @@ import type { TopicRouteData } from './route-data.ts';
  */
 export function filterByZone(route: TopicRouteData, zoneName: string): TopicRouteData {
   const wanted = zoneName.toLowerCase();
-  const removed = new Set<string>();
-  const removedAddrs = new Set<string>();
-  for (const broker of route.brokerDatas) {
-    const masterThere = broker.brokerAddrs[MASTER_ID] !== undefined;
-    if (!masterThere || broker.zoneName?.toLowerCase() === wanted) continue;
-    removed.add(broker.brokerName);
-    for (const addr of Object.values(broker.brokerAddrs)) removedAddrs.add(addr);
-  }
+  const others = route.brokerDatas.filter(
+    (broker) => broker.brokerAddrs[MASTER_ID] !== undefined && broker.zoneName?.toLowerCase() !== wanted,
+  );
+  const removed = new Set(others.map((broker) => broker.brokerName));
+  const removedAddrs = new Set(others.flatMap((broker) => Object.values(broker.brokerAddrs)));
   const filterServers = Object.entries(route.filterServerTable).filter(([addr]) => !removedAddrs.has(addr));
   return {
     ...route,
