@@ -26,7 +26,7 @@ export interface Service {
 
 export function startService(deps: ServiceDependencies): Service {
   const { brokers, clock, config, logger } = deps;
-  const renewal = new AutoRenewal(config, clock, logger, brokers);
+  const renewal = new AutoRenewal(deps);
   const sessions = new ClientSessions(deps, (session) => renewal.release(session));
   const liteAdds = new RateLimit(clock, config.maxSyncLiteSubscriptionRate);
   const service = new MessagingService({ ...deps, liteAdds, renewal, sessions, watches: new MessageWatches(clock) });

@@ -154,3 +154,8 @@ export interface Brokers {
   openRemoting(config: ProxyConfig): Promise<RemotingService>;
   close(): Promise<void>;
 }
+
+/** Returns a response that the proxy gives in the place of a broker or a client. */
+export function answerOf(code: number, remark?: string, body: Uint8Array = new Uint8Array(0)): RemotingResponse {
+  return { code, remark, ext: {}, body, version: 0 };
+}

@@ -105,22 +105,16 @@ export class ClusterTables {
 
 function groupOf(json: JsonObject): GroupInfo {
   const policy = asObject(json['groupRetryPolicy']);
-  const exponential = asObject(policy['exponentialRetryPolicy']);
+  const { initial, max, multiplier } = asObject(policy['exponentialRetryPolicy']);
   const next = asObject(policy['customizedRetryPolicy'])['next'];
   return {
     consumeMessageOrderly: json['consumeMessageOrderly'] === true,
     retryMaxTimes: Number(json['retryMaxTimes'] ?? 16),
     groupRetryPolicy: {
       type: String(policy['type'] ?? 'CUSTOMIZED'),
-      ...(exponential['initial'] === undefined
-        ? {}
-        : {
-            exponential: {
-              initial: Number(exponential['initial']),
-              max: Number(exponential['max']),
-              multiplier: Number(exponential['multiplier']),
-            },
-          }),
+      ...(initial !== undefined && {
+        exponential: { initial: Number(initial), max: Number(max), multiplier: Number(multiplier) },
+      }),
       ...(Array.isArray(next) ? { customizedNext: next.map(Number) } : {}),
     },
     attributes: textsIn(json['attributes']),

@@ -19,20 +19,14 @@ import {
 import { Code } from '../protocol/codes.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
 import type { GrpcCall } from '../transport/grpc-call.ts';
-import type { BrokerRequest, ClientIdentity, GroupInfo } from './brokers.ts';
+import { answerOf, type BrokerRequest, type ClientIdentity, type GroupInfo } from './brokers.ts';
 import type { Cluster } from './cluster.ts';
 import { QUEUES } from './new-topics.ts';
 
 export type TopicConfig = NonNullable<ReturnType<Broker['internals']['topics']['select']>>;
 
 /** The response to a waiting request that got no messages. */
-const NOTHING_CAME: RemotingResponse = {
-  code: ResponseCode.POLLING_TIMEOUT,
-  remark: undefined,
-  ext: {},
-  body: new Uint8Array(0),
-  version: 0,
-};
+const NOTHING_CAME = answerOf(ResponseCode.POLLING_TIMEOUT);
 
 export class OwnBroker {
   readonly broker: Broker;

@@ -9,14 +9,7 @@ import { consumerSettings, producerSettings } from '../clients/client-settings.t
 import { groupName, topicName } from '../messages/names.ts';
 import { ClientType, Code, FilterType, LanguageOfAgent } from '../protocol/codes.ts';
 import { OK, ProxyError, status } from '../protocol/proxy-error.ts';
-import type {
-  HeartbeatRequest,
-  NotifyClientTerminationRequest,
-  Settings,
-  StatusResponse,
-  Subscription,
-  TelemetryCommand,
-} from '../protocol/types.ts';
+import type { HeartbeatRequest, Settings, StatusResponse, Subscription, TelemetryCommand } from '../protocol/types.ts';
 import { reportNamespace } from './findings.ts';
 import { dropLiteSubscriptions } from './lite.ts';
 import type { Caller, ProxyDependencies } from './proxy-dependencies.ts';
@@ -78,11 +71,7 @@ export function noteSubscription(
   return session.register({ producers: [], consumer: { ...consumer, subscriptions } });
 }
 
-export async function notifyClientTermination(
-  deps: ProxyDependencies,
-  { session }: Caller,
-  _request: NotifyClientTerminationRequest,
-): Promise<StatusResponse> {
+export async function notifyClientTermination(deps: ProxyDependencies, { session }: Caller): Promise<StatusResponse> {
   // A failure is harmless: a broker that misses this request forgets the subscriptions later by itself.
   await dropLiteSubscriptions(deps, session).catch(() => {});
   deps.sessions.end(session);

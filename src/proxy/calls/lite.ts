@@ -16,6 +16,7 @@ import { topicOf } from './routes.ts';
 const TIMEOUT_MS = 2_000;
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
 const PARTIAL_ADD = 0;
+const OFFSET_TYPES = { policy: 'POLICY', offset: 'OFFSET', tailN: 'TAIL_N', timestamp: 'TIMESTAMP' } as const;
 /** As in RocketMQ, clients may exceed their quota by this much, since they add before they remove. */
 const QUOTA_BUFFER = 300;
 
@@ -83,17 +84,8 @@ async function tellBrokers(
 }
 
 /** Converts an option to RocketMQ's OffsetOption. For a policy, the value is the policy's number. */
-function optionOf({ offset, offsetType, policy, tailN, timestamp }: OffsetOption): { type: string; value: number } {
-  switch (offsetType) {
-    case 'policy':
-      return { type: 'POLICY', value: policy };
-    case 'offset':
-      return { type: 'OFFSET', value: offset };
-    case 'tailN':
-      return { type: 'TAIL_N', value: tailN };
-    case 'timestamp':
-      return { type: 'TIMESTAMP', value: timestamp };
-    default:
-      throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'Unknown OffsetOption type: OFFSETTYPE_NOT_SET');
-  }
+function optionOf(option: OffsetOption): { type: string; value: number } {
+  const field = option.offsetType;
+  if (field !== undefined) return { type: OFFSET_TYPES[field], value: option[field] };
+  throw new ProxyError(Code.INTERNAL_SERVER_ERROR, 'Unknown OffsetOption type: OFFSETTYPE_NOT_SET');
 }

@@ -23,9 +23,8 @@ test('a message stays out of sight while its client works on it, and is given ba
   };
   const session = { clientId: 'c', link, isSilent: false, silentMs: 0 } as unknown as ClientSession;
   const logger = new CollectingLogger();
-  const renewal = new AutoRenewal(defaultProxyConfig(), clock, logger, {
-    group: async () => undefined,
-  } as unknown as Brokers);
+  const brokers = { group: async () => undefined } as unknown as Brokers;
+  const renewal = new AutoRenewal({ config: defaultProxyConfig(), clock, logger, brokers });
   const handle = readHandle(`5 ${clock.now()} ${MINUTE} 0 0 broker-a 1 7 4096`);
   const held = { group: 'g', topic: 't', messageId: 'id', handle, liteTopic: null };
   renewal.add(session, held, 0);
@@ -66,7 +65,7 @@ test('a client whose connection has closed gets no renewal, and soon leaves its 
   const link = { ask: t.mock.fn(), leave: t.mock.fn(), close() {} };
   const brokers = { connect: () => link } as unknown as Brokers;
   const sessions = new ClientSessions({ brokers, config: defaultProxyConfig(), clock, logger: silentLogger }, () => {});
-  const renewal = new AutoRenewal(defaultProxyConfig(), clock, silentLogger, brokers);
+  const renewal = new AutoRenewal({ config: defaultProxyConfig(), clock, logger: silentLogger, brokers });
   const call = { headers: { 'x-mq-client-id': 'c' }, peer: {}, isConnected: true };
   const session = sessions.of(call as never);
   session.lastCall = call as never;

@@ -5,20 +5,11 @@
 // messages of a client that was killed come back within that time. In RocketMQ, a single renewal can last up to an
 // hour.
 
-import {
-  type Clock,
-  durationText,
-  errorText,
-  innerMap,
-  type Logger,
-  SeldomWarning,
-  type Timer,
-} from '../../common/index.ts';
-import type { Brokers } from '../brokers/brokers.ts';
+import { durationText, errorText, innerMap, SeldomWarning, type Timer } from '../../common/index.ts';
 import { readHandle, visibleAt } from '../messages/receipt-handles.ts';
 import { ProxyError } from '../protocol/proxy-error.ts';
-import type { ProxyConfig } from '../proxy-config.ts';
 import type { ClientSession } from './client-session.ts';
+import type { ClientsDependencies } from './client-sessions.ts';
 import { UNKNOWN_GROUP } from './client-settings.ts';
 import { changeInvisibleTime, type Held } from './held-messages.ts';
 import { retryDelayMs } from './retry-policy.ts';
@@ -50,19 +41,14 @@ interface Renewed {
 type OfClient = Map<string, Renewed>;
 
 export class AutoRenewal {
-  readonly #config: ProxyConfig;
-  readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #brokers: Brokers;
+  readonly #deps: ClientsDependencies;
   readonly #clients = new Map<ClientSession, OfClient>();
   readonly #timer: Timer;
   readonly #warnings: SeldomWarning;
 
-  constructor(config: ProxyConfig, clock: Clock, logger: Logger, brokers: Brokers) {
-    this.#config = config;
-    this.#clock = clock;
-    this.#logger = logger;
-    this.#brokers = brokers;
+  constructor(deps: ClientsDependencies) {
+    const { clock, config, logger } = deps;
+    this.#deps = deps;
     this.#warnings = new SeldomWarning(clock, logger);
     this.#timer = clock.every(config.renewSchedulePeriodMillis, () => this.#scan());
   }
@@ -70,7 +56,7 @@ export class AutoRenewal {
   /** Begins to renew a message that has failed `failures` times before. */
   add(session: ClientSession, held: Held, failures: number): void {
     const messages = innerMap(this.#clients, session);
-    const entry = { held, failures, since: this.#clock.monotonic(), tries: 0 };
+    const entry = { held, failures, since: this.#deps.clock.monotonic(), tries: 0 };
     messages.set(keyOf(held), entry);
   }
 
@@ -92,10 +78,11 @@ export class AutoRenewal {
 
   /** Releases the messages of a client that is gone, without counting an attempt. */
   release(session: ClientSession): void {
+    const { invisibleTimeMillisWhenClear } = this.#deps.config;
     const messages = this.#clients.get(session);
     this.#clients.delete(session);
     for (const { held } of messages?.values() ?? []) {
-      void this.#change(session, held, this.#config.invisibleTimeMillisWhenClear, true).catch(() => {});
+      void changeInvisibleTime(this.#deps, session, held, invisibleTimeMillisWhenClear, true).catch(() => {});
     }
   }
 
@@ -104,7 +91,7 @@ export class AutoRenewal {
   }
 
   #scan(): void {
-    const soon = this.#clock.now() + this.#config.renewAheadTimeMillis;
+    const soon = this.#deps.clock.now() + this.#deps.config.renewAheadTimeMillis;
     for (const [session, messages] of this.#clients) {
       if (messages.size === 0) this.#clients.delete(session);
       // The messages of a silent client are not renewed, but stay in the list in case it returns before they expire.
@@ -117,7 +104,7 @@ export class AutoRenewal {
   }
 
   #warnIfHanging({ clientId }: ClientSession, oldest: Renewed | undefined): void {
-    const ms = this.#clock.monotonic() - (oldest?.since ?? Number.POSITIVE_INFINITY);
+    const ms = this.#deps.clock.monotonic() - (oldest?.since ?? Number.POSITIVE_INFINITY);
     if (ms < HANGING_MS) return;
     const { group, messageId, topic } = oldest!.held;
     this.#warnings.warn(
@@ -128,16 +115,16 @@ export class AutoRenewal {
 
   async #renew(session: ClientSession, messages: OfClient, key: string, entry: Renewed): Promise<void> {
     const { held } = entry;
-    const isOver = this.#clock.monotonic() - entry.since >= this.#config.renewMaxTimeMillis;
+    const isOver = this.#deps.clock.monotonic() - entry.since >= this.#deps.config.renewMaxTimeMillis;
     try {
-      const group = isOver ? ((await this.#brokers.group(held.group)) ?? UNKNOWN_GROUP) : UNKNOWN_GROUP;
+      const group = isOver ? ((await this.#deps.brokers.group(held.group)) ?? UNKNOWN_GROUP) : UNKNOWN_GROUP;
       const ms = isOver ? retryDelayMs(group, entry.failures) : this.#renewalMs(session);
-      entry.held = { ...held, handle: readHandle(await this.#change(session, held, ms, false)) };
+      entry.held = { ...held, handle: readHandle(await changeInvisibleTime(this.#deps, session, held, ms, false)) };
       entry.tries = 0;
       if (isOver) messages.delete(key);
     } catch (error) {
-      this.#logger.warn(`message ${held.messageId} of ${held.group} gets no more time: ${errorText(error)}`);
-      const isFinal = error instanceof ProxyError || ++entry.tries >= this.#config.maxRenewRetryTimes;
+      this.#deps.logger.warn(`message ${held.messageId} of ${held.group} gets no more time: ${errorText(error)}`);
+      const isFinal = error instanceof ProxyError || ++entry.tries >= this.#deps.config.maxRenewRetryTimes;
       if (isFinal) messages.delete(key);
     } finally {
       entry.renewing = undefined;
@@ -146,12 +133,8 @@ export class AutoRenewal {
 
   /** Returns the length of the next renewal, which lasts at least until the next scan. */
   #renewalMs({ silentMs }: ClientSession): number {
-    const { defaultInvisibleTimeMills, renewAheadTimeMillis, renewSchedulePeriodMillis } = this.#config;
+    const { defaultInvisibleTimeMills, renewAheadTimeMillis, renewSchedulePeriodMillis } = this.#deps.config;
     return Math.round(Math.max(defaultInvisibleTimeMills - silentMs, renewAheadTimeMillis + renewSchedulePeriodMillis));
-  }
-
-  #change(session: ClientSession, held: Held, ms: number, suspend: boolean): Promise<string> {
-    return changeInvisibleTime({ clock: this.#clock }, session, held, ms, suspend);
   }
 }
 

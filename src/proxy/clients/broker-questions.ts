@@ -4,6 +4,7 @@
 import type { Clock, Timer } from '../../common/index.ts';
 import type { StoredMessage } from '../../message/index.ts';
 import { type RemotingResponse, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { answerOf } from '../brokers/brokers.ts';
 import { toProtocolMessage } from '../messages/received-message.ts';
 import { CHECK_MARK, encodeTransactionId } from '../messages/transaction-id.ts';
 import { Code } from '../protocol/codes.ts';
@@ -18,8 +19,6 @@ interface OpenQuestion {
   readonly answer: (command: TelemetryCommand) => void;
   readonly timer: Timer;
 }
-
-const NOTHING = new Uint8Array(0);
 
 export class BrokerQuestions {
   readonly #client: AskedClient;
@@ -90,14 +89,13 @@ export class BrokerQuestions {
     const answer = await this.#put((nonce) => ({ printThreadStackTraceCommand: { nonce } }));
     if (answer === undefined) return refused('the client has no stream for commands');
     if (answer.status?.code !== Code.OK) return refused(answer.status?.message ?? 'the client has no stack trace');
-    const info = {
+    return success({
       jstack: answer.threadStackTrace?.threadStackTrace ?? '',
       properties: this.#client.settings?.clientProperties ?? {},
       subscriptionSet: [],
       mqTable: {},
       statusTable: {},
-    };
-    return success(toJsonBytes(info));
+    });
   }
 
   async #consumeDirectly(stored: StoredMessage | undefined): Promise<RemotingResponse> {
@@ -108,9 +106,7 @@ export class BrokerQuestions {
     if (answer === undefined) return refused('the client has no stream for commands');
     const consumeResult = RESULTS.get(answer.status?.code ?? 0) ?? null;
     const spentTimeMills = Math.round(this.#clock.monotonic() - began);
-    return success(
-      toJsonBytes({ autoCommit: true, consumeResult, order: false, remark: 'from gRPC client', spentTimeMills }),
-    );
+    return success({ autoCommit: true, consumeResult, order: false, remark: 'from gRPC client', spentTimeMills });
   }
 
   /**
@@ -141,10 +137,10 @@ const RESULTS: ReadonlyMap<number, string> = new Map([
   [Code.MESSAGE_CORRUPTED, 'CR_RETURN_NULL'],
 ]);
 
-function success(body: Uint8Array): RemotingResponse {
-  return { code: ResponseCode.SUCCESS, remark: undefined, ext: {}, body, version: 0 };
+function success(body: object): RemotingResponse {
+  return answerOf(ResponseCode.SUCCESS, undefined, toJsonBytes(body));
 }
 
 function refused(remark: string): RemotingResponse {
-  return { code: ResponseCode.SYSTEM_ERROR, remark, ext: {}, body: NOTHING, version: 0 };
+  return answerOf(ResponseCode.SYSTEM_ERROR, remark);
 }

@@ -16,16 +16,16 @@ const CUT_OFF_MS = 15_000;
 /** The number of sessions is limited, because a client can make up any number of ids. */
 const MAX_SESSIONS = 100_000;
 
-type SessionsDependencies = { brokers: Brokers; config: ProxyConfig; clock: Clock; logger: Logger };
+export type ClientsDependencies = { brokers: Brokers; config: ProxyConfig; clock: Clock; logger: Logger };
 
 export class ClientSessions {
-  readonly #deps: SessionsDependencies;
+  readonly #deps: ClientsDependencies;
   readonly #sessions = new Map<string, ClientSession>();
   readonly #sweeper: Timer;
   readonly #gone: (session: ClientSession) => void;
 
   /** `gone` is called for each client that has signed off or is presumed gone. */
-  constructor(deps: SessionsDependencies, gone: (session: ClientSession) => void) {
+  constructor(deps: ClientsDependencies, gone: (session: ClientSession) => void) {
     this.#gone = gone;
     this.#deps = deps;
     this.#sweeper = deps.clock.every(SWEEP_MS, () => this.#sweep());

@@ -157,9 +157,6 @@ export interface HeartbeatRequest {
   group: Resource | null;
   clientType: number;
 }
-export interface NotifyClientTerminationRequest {
-  group: Resource | null;
-}
 /** A response that has only a status. */
 export interface StatusResponse {
   status: Status;

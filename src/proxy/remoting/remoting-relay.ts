@@ -22,6 +22,7 @@ import {
   toJsonBytes,
 } from '../../remoting/index.ts';
 import { briefly } from '../brokers/briefly.ts';
+import { answerOf } from '../brokers/brokers.ts';
 import { ClientConnections, type KeptRequest, keptRequest } from '../brokers/client-connections.ts';
 import type { Announcer } from '../brokers/heartbeat-syncer.ts';
 import { OwnLink } from '../brokers/own-broker.ts';
@@ -310,7 +311,7 @@ export class RemotingRelay {
     for (const { brokerName } of topic.queues) this.#brokerNames.add(brokerName);
     const host = config.remotingAccessAddr || (own?.broker.internals.config.brokerIP1 ?? '');
     const route = await routeThrough(this.#deps, name, topic, proxyAddress(channel, host));
-    return { ...answerOf(ResponseCode.SUCCESS, undefined), body: toJsonBytes(route) };
+    return answerOf(ResponseCode.SUCCESS, undefined, toJsonBytes(route));
   }
 }
 
@@ -321,10 +322,6 @@ function topicsIn(heartbeat: Uint8Array, group: string): string[] {
   };
   const subscriptions = consumerDataSet?.find(({ groupName }) => groupName === group)?.subscriptionDataSet ?? [];
   return subscriptions.map(({ topic }) => String(topic)).filter((topic) => !isRetryTopic(topic));
-}
-
-function answerOf(code: number, remark: string | undefined): RemotingResponse {
-  return { code, remark, ext: {}, body: new Uint8Array(0), version: 0 };
 }
 
 function respondError(responder: Responder, error: unknown): void {

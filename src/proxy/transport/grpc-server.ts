@@ -2,7 +2,7 @@
 // RocketMQ, see GrpcServer and ProxyAndTlsProtocolNegotiator.
 
 import type { Socket } from 'node:net';
-import type { Timer } from '../../common/index.ts';
+import { type Timer, Waiter } from '../../common/index.ts';
 import { addressText, MemoryBudget, plainIp } from '../../remoting/index.ts';
 import { RateLimit } from '../rate-limit.ts';
 import { ConnectionWatch, SWEEP_MS, type WatchOptions } from './connection-watch.ts';
@@ -35,7 +35,7 @@ export class GrpcServer {
   readonly #sweeper: Timer;
   readonly #complaints: RateLimit;
   #unlogged = 0;
-  #quiet: (() => void) | undefined;
+  readonly #grace: Waiter;
 
   constructor(options: GrpcServerOptions) {
     this.#health = new Health(options.clock, options.canServe ?? (async () => true));
@@ -46,6 +46,7 @@ export class GrpcServer {
       method: (path) => options.method(path) ?? standard.get(path),
     };
     this.#complaints = new RateLimit(options.clock, MAX_COMPLAINTS_PER_SECOND, MAX_COMPLAINTS);
+    this.#grace = new Waiter(options.clock);
     this.#sweeper = options.clock.every(SWEEP_MS, () => this.#sweep());
   }
 
@@ -63,7 +64,7 @@ export class GrpcServer {
       complain: (text) => this.#complain(text, connection),
       gone: () => {
         this.#connections.delete(connection);
-        if (this.#connections.size === 0) this.#quiet?.();
+        if (this.#connections.size === 0) this.#grace.wakeAll();
       },
     });
     this.#connections.set(connection, new ConnectionWatch(connection, this.#options));
@@ -75,14 +76,9 @@ export class GrpcServer {
     this.#health.stop();
     if (graceMs === 0) for (const connection of [...this.#connections.keys()]) connection.abandon();
     if (graceMs === 0 || this.#connections.size === 0) return;
-    await new Promise<void>((resolve) => {
-      const timer = this.#options.clock.after(graceMs, resolve);
-      this.#quiet = () => {
-        timer.cancel();
-        resolve();
-      };
-      for (const connection of [...this.#connections.keys()]) connection.close();
-    });
+    const graceEnded = this.#grace.sleep(graceMs);
+    for (const connection of [...this.#connections.keys()]) connection.close();
+    await graceEnded;
     for (const connection of [...this.#connections.keys()]) connection.destroy();
   }
 
