@@ -1,7 +1,7 @@
 // Makes a self-signed certificate for servers that have none. RocketMQ's clients accept any certificate by default.
 // node:crypto makes the key and the signature; the certificate around them is a few nested lists in DER (RFC 5280).
 
-import { generateKeyPairSync, randomBytes, sign } from 'node:crypto';
+import { generateKeyPairSync, randomBytes, sign, X509Certificate } from 'node:crypto';
 
 export interface KeyAndCertificate {
   /** The key and the certificate are PEM texts. */
@@ -43,7 +43,10 @@ export function selfSignedCertificate(nowMs: number): KeyAndCertificate {
     publicKey.export({ type: 'spki', format: 'der' }),
   );
   const cert = der(SEQUENCE, content, algorithm, bits(sign('sha256', content, privateKey)));
-  return { key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string, cert: pem(cert) };
+  return {
+    key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string,
+    cert: new X509Certificate(cert).toString(),
+  };
 }
 
 function bits(bytes: Buffer): Buffer {
@@ -66,9 +69,4 @@ function der(tag: number, ...parts: Buffer[]): Buffer {
   const head =
     length < 0x80 ? [tag, length] : length < 0x100 ? [tag, 0x81, length] : [tag, 0x82, length >> 8, length & 0xff];
   return Buffer.concat([Buffer.from(head), content]);
-}
-
-function pem(bytes: Buffer): string {
-  const lines = bytes.toString('base64').match(/.{1,64}/g)!;
-  return `-----BEGIN CERTIFICATE-----\n${lines.join('\n')}\n-----END CERTIFICATE-----\n`;
 }
