@@ -29,9 +29,9 @@ export function encodeProgress(state: TimerState): Uint8Array {
 /**
  * Returns the present progress, saved or not. A slave may adopt it only once it has copied the log to its present end.
  */
-export function encodeLiveProgress(state: TimerState, isHolding: boolean): Uint8Array {
+export function encodeLiveProgress(state: TimerState, isRecovering: boolean): Uint8Array {
   const bytes = encodeProgress(state);
-  if (state.follows || isHolding) return bytes;
+  if (state.follows || isRecovering) return bytes;
   writeI64(viewOf(bytes), READ_TIME_AT, state.appendedMs());
   writeI64(viewOf(bytes), MASTER_OFFSET_AT, state.queueOffset);
   return bytes;

@@ -9,10 +9,10 @@ import { errorText, within } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { rollSlot, TimerMagic, TimerSlot } from '../../store/index.ts';
-import { copyLater, selectLater } from '../store-reads.ts';
 import { dueUnits } from './due-units.ts';
 import type { PeerProgress } from './peer-progress.ts';
 import { RecordFetch } from './record-fetch.ts';
+import { RolledCopies } from './rolled-copies.ts';
 import { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
@@ -20,13 +20,8 @@ import type { TimerState } from './timer-state.ts';
 const WAIT_MS = 50;
 /** The master's slot is usually within this many ticks of the one that follows from the store time. */
 const NEAR_TICKS = 3;
-/** These two limit one read of the queue. */
-const READ_MESSAGES = 256;
-const READ_BYTES = 1024 * 1024;
 const MAX_COPIES = 100_000;
 const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
-const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
-const IDENTITY = [PropertyName.UNIQ_KEY, PropertyName.TIMER_DEL_UNIQKEY, PropertyName.TIMER_OUT_MS].map(nameBytes);
 
 type Progress = Pick<PeerProgress, 'readMs' | 'queueOffset'>;
 
@@ -36,10 +31,7 @@ export class RollCheck {
   readonly #slot = new TimerSlot();
   /** The slots that may be passed, each with the position of its last unit at the time of the check. */
   readonly #checked = new Map<number, number>();
-  /** The queue offset of each message's newest copy in the range [#from, #to) of the queue. */
-  readonly #copies = new Map<string, number>();
-  #from = 0;
-  #to = 0;
+  readonly #copies: RolledCopies;
   #master: Progress = { readMs: 0, queueOffset: 0 };
   /** The check in progress. It yields whenever it must wait for the master. */
   #steps: AsyncGenerator<void> | undefined;
@@ -48,6 +40,7 @@ export class RollCheck {
 
   constructor(state: TimerState) {
     this.#state = state;
+    this.#copies = new RolledCopies(state);
   }
 
   /** Returns the time, at most `readMs`, before which the slave may skip all slots. */
@@ -108,53 +101,24 @@ export class RollCheck {
   /** Ends when the master has stored the message again, or has delivered it. */
   async *#untilRolled(message: TimerRecord, slotMs: number): AsyncGenerator<void> {
     const state = this.#state;
-    const [identity, dueMs] = [identityOf(message), state.tick(message.number(TIMER_OUT_MS))];
-    const isDone = () => dueMs < this.#master.readMs || (this.#copies.get(identity) ?? -1) > message.queueOffset;
+    const dueMs = state.tick(message.number(TIMER_OUT_MS));
+    const isDone = () => dueMs < this.#master.readMs || this.#copies.has(message);
     if (isDone()) return;
     const nearMs = NEAR_TICKS * state.precisionMs;
     const usualMs = rollSlot(dueMs, state.tick(message.storeTimestamp), state.slots.windowMs, state.precisionMs);
     const usual = await state.store.offsetInQueueByTime(TIMER_TOPIC, 0, usualMs - nearMs, 'LOWER');
-    this.#cover(Math.max(usual, message.queueOffset));
+    this.#copies.cover(Math.max(usual, message.queueOffset));
     for (let isWide = false; !isDone(); ) {
-      if (this.#isFollowing && (await this.#readOn())) continue;
+      // A copy beyond the master's position may not be durable here.
+      if (this.#isFollowing && (await this.#copies.readOn(this.#master.queueOffset, MAX_COPIES))) continue;
       if (isWide) this.#warn(`the master has not rolled the message ${message.messageId} yet`);
       if (isWide || this.#master.readMs <= slotMs + nearMs) yield;
       else {
         // The master's slot may have been earlier than usual.
         isWide = true;
-        this.#cover(message.queueOffset);
+        this.#copies.cover(message.queueOffset);
       }
     }
-  }
-
-  /** Makes the search include the queue from `offset` on. */
-  #cover(offset: number): void {
-    if (offset >= this.#from && offset <= this.#to) return;
-    this.#copies.clear();
-    this.#from = offset;
-    this.#to = offset;
-  }
-
-  /** Returns false at the master's position. A copy beyond it may not be durable here. */
-  async #readOn(): Promise<boolean> {
-    const { store } = this.#state;
-    const count = Math.min(READ_MESSAGES, this.#master.queueOffset - this.#to);
-    if (count <= 0) return false;
-    const result = await selectLater(store, TIMER_TOPIC, 0, this.#to, count, READ_BYTES);
-    if (result.nextBeginOffset <= this.#to) return false;
-    const [bytes, copy] = [new Uint8Array(result.totalBytes), new TimerRecord()];
-    if (result.count > 0) await copyLater(store, result, bytes);
-    if (this.#copies.size >= MAX_COPIES) {
-      this.#copies.clear();
-      this.#from = this.#to;
-    }
-    for (let i = 0, at = 0; i < result.count; at += result.sizes[i++]!) {
-      if (copy.open(bytes, at, at + result.sizes[i]!) && copy.properties.find(TIMER_ROLL_TIMES) >= 0)
-        this.#copies.set(identityOf(copy), copy.queueOffset);
-    }
-    this.#to = result.nextBeginOffset;
-    await this.#state.turn();
-    return true;
   }
 
   get #isFollowing(): boolean {
@@ -166,9 +130,4 @@ export class RollCheck {
     const text = `timer: a failover would repeat the timed messages since ${new Date(readMs).toISOString()}: ${reason}`;
     if (this.#isFollowing) seldom.warn('roll', text);
   }
-}
-
-/** Returns what a message shares with its copies. Not every client sets UNIQ_KEY. */
-function identityOf({ properties, realTopic, record }: TimerRecord): string {
-  return `${IDENTITY.map((name) => properties.get(name))} ${realTopic.name} ${record.bornTimestamp} ${record.bodyCrc}`;
 }

@@ -160,7 +160,7 @@ export class TimerMessageService implements RetentionFloor {
    * copied the log up to where it ends now.
    */
   liveProgress(): Uint8Array | undefined {
-    return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isHolding);
+    return this.#work && encodeLiveProgress(this.#work.state, this.#work.queue.isRecovering);
   }
 
   get dataVersion(): { stateVersion: number } | undefined {

@@ -5,8 +5,9 @@ import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../store/index.ts';
+import { RolledCopies } from './rolled-copies.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
-import { NO_TOPIC, type SlotMessage, TimerRecord } from './timer-record.ts';
+import { NO_TOPIC, TimerRecord } from './timer-record.ts';
 import { RETRY_MS, type TimerState } from './timer-state.ts';
 
 /** The time in ms between a put and the next read. */
@@ -19,13 +20,8 @@ const NEVER_ENQUEUED = '9223372036854775807';
 /** Larger read buffers are not kept for the next read. */
 const KEPT_BYTES = 256 * 1024;
 const TIMER_OUT_MS = nameBytes(PropertyName.TIMER_OUT_MS);
-const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
 const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const NO_BYTES = Buffer.alloc(0);
-
-interface Held extends SlotMessage {
-  readonly dueMs: number;
-}
 
 export class TimerQueue {
   readonly #state: TimerState;
@@ -41,10 +37,11 @@ export class TimerQueue {
   /**
    * This is used while the queue is read again after a start, for example because timer files were lost. A message that
    * was due beyond the wheel's range may have been stored again since, for another round. That copy comes later in the
-   * queue, and only one of the two may go into the wheel. So such messages wait here, by UNIQ_KEY, until the copy is
-   * found or the queue ends.
+   * queue, and only one of the two may go into the wheel. So the first such message starts a search for copies.
+   * Retention, recovery and RocketMQ rely on units in the order of the queue, so nothing is linked until it has ended.
    */
-  #held: Map<string, Held> | undefined;
+  #copies: RolledCopies | undefined;
+  #isSearching = false;
   #looking = false;
   #blocked = false;
   #timer: Timer | undefined;
@@ -62,7 +59,7 @@ export class TimerQueue {
     this.#knownOffset = knownOffset;
     this.#handledMs = readMs;
     this.#wake = wake;
-    if (state.catchingUp) this.#held = new Map();
+    if (state.catchingUp) this.#copies = new RolledCopies(state);
   }
 
   /**
@@ -73,14 +70,14 @@ export class TimerQueue {
     return this.#blocked;
   }
 
-  /** Whether messages may be waiting in `#held`, and so are not in the wheel yet. */
-  get isHolding(): boolean {
-    return this.#held !== undefined;
+  /** Whether the queue is being read up to where it ended at the start. The saved progress stays as it is meanwhile. */
+  get isRecovering(): boolean {
+    return this.#copies !== undefined;
   }
 
   /** Whether the wheel has all messages that the master had read, as far as `adopt` has told. */
   get hasReadKnown(): boolean {
-    return this.#state.queueOffset >= this.#knownOffset && !this.isHolding;
+    return this.#state.queueOffset >= this.#knownOffset && !this.isRecovering;
   }
 
   /** Reads the queue after a delay of `ms`, unless a read is in progress or planned. */
@@ -92,6 +89,8 @@ export class TimerQueue {
    * Takes another broker's progress: it has read the messages before `offset`, and delivered those due before `readMs`.
    */
   adopt(offset: number, readMs: number): void {
+    // What was found beyond that offset may have been truncated.
+    if (this.#copies !== undefined && offset < this.#knownOffset) this.#copies = new RolledCopies(this.#state);
     this.#knownOffset = offset;
     this.#handledMs = readMs;
   }
@@ -142,6 +141,7 @@ export class TimerQueue {
       this.#look();
     };
     if (state.timeline?.isFull) return void state.timeline.rows.timer.write().then(() => again(), again);
+    if (this.#isSearching) return void this.#search(this.#copies!).then(() => again(), again);
     const request = {
       topic: TIMER_TOPIC,
       queueId: 0,
@@ -158,9 +158,10 @@ export class TimerQueue {
       if (!store.copyRecords(result, this.#bytes, 0, again)) return;
       const reached = this.#take(this.#bytes, next);
       if (this.#bytes.length > KEPT_BYTES) this.#bytes = NO_BYTES;
-      if (this.#late.length === 0) return this.#taken(reached, reached === next);
+      const goesOn = reached === next || this.#isSearching;
+      if (this.#late.length === 0) return this.#taken(reached, goesOn);
       void this.#settleLate().then((settled) => {
-        if (settled) this.#taken(reached, reached === next);
+        if (settled) this.#taken(reached, goesOn);
         else this.#looking = false;
       });
     } else if (next > state.queueOffset) {
@@ -195,16 +196,11 @@ export class TimerQueue {
     if (!state.catchingUp) this.#wake();
   }
 
-  /**
-   * Everything that was in the queue at startup has been read. Messages still held back have no copy, so they go into
-   * the wheel.
-   */
+  /** Everything that was in the queue at startup has been read. */
   #caughtUp(): void {
     this.#state.catchUpTo = 0;
-    if (this.#held === undefined) return;
-    const held = this.#held;
-    this.#held = undefined;
-    for (const message of held.values()) this.#state.slots.link(message, message.dueMs);
+    this.#copies = undefined;
+    this.#isSearching = false;
   }
 
   /**
@@ -242,7 +238,11 @@ export class TimerQueue {
       state.catchUpTo = 0;
       return false;
     }
-    if (this.#held !== undefined && !this.#holds(this.#held, message, slotMs)) return true;
+    if (this.#copies !== undefined && this.#mayBeRolled(message, slotMs)) {
+      if (this.#copies.has(message)) return true;
+      this.#isSearching = this.#copies.to < this.#searchEnd;
+      if (this.#isSearching) return false;
+    }
     if (slotMs < state.openFrom) {
       if (message.isOrder) return true;
       if (slotMs !== state.slotMs) return this.#deliverLate(message);
@@ -294,19 +294,23 @@ export class TimerQueue {
     return this.#record;
   }
 
-  /**
-   * Returns true if the message can go into the wheel now. Otherwise it is added to `held`; see `#held` for the reason.
-   */
-  #holds(held: Map<string, Held>, message: TimerRecord, dueMs: number): boolean {
-    const { catchUpTo, precisionMs, slots } = this.#state;
-    const key = message.properties.get(UNIQ_KEY);
-    if (key === undefined) return true;
-    const identity = `${message.isOrder ? '-' : '+'}${key}`;
-    // This is the copy for the next round; it comes later in the queue than the original.
-    if (message.properties.find(TIMER_ROLL_TIMES) >= 0) held.delete(identity);
-    if (message.queueOffset >= catchUpTo || dueMs - message.storeTimestamp < slots.windowMs - precisionMs) return true;
-    const { isOrder, physicalOffset, realTopic, storeSize, storeTimestamp } = message;
-    held.set(identity, { isOrder, physicalOffset, realTopic, storeSize, storeTimestamp, dueMs });
-    return false;
+  /** Without an id, equal messages can't be told from each other. They count as not rolled, which may repeat them. */
+  #mayBeRolled({ properties, storeTimestamp }: TimerRecord, slotMs: number): boolean {
+    const { precisionMs, slots } = this.#state;
+    return slotMs - storeTimestamp >= slots.windowMs - precisionMs && properties.find(UNIQ_KEY) >= 0;
+  }
+
+  /** On a slave, a copy that its master has not read may still be truncated. */
+  get #searchEnd(): number {
+    const { catchUpTo, follows } = this.#state;
+    return follows ? Math.min(catchUpTo, this.#knownOffset) : catchUpTo;
+  }
+
+  /** Takes one step of the search for copies. */
+  async #search(copies: RolledCopies): Promise<void> {
+    const end = this.#searchEnd;
+    copies.cover(this.#state.queueOffset);
+    this.#isSearching = await copies.readOn(end);
+    if (!this.#isSearching) copies.to = Math.max(copies.to, end);
   }
 }

@@ -34,24 +34,15 @@ export interface RealTopic {
   readonly isGood: boolean;
 }
 
-/** The part of a message that the wheel needs. */
-export interface SlotMessage {
-  readonly realTopic: RealTopic;
-  /** Whether it is a delete order for another message. */
-  readonly isOrder: boolean;
-  readonly physicalOffset: number;
-  readonly storeSize: number;
-  readonly storeTimestamp: number;
-}
-
 /** Stands for a missing topic. */
 export const NO_TOPIC: RealTopic = { name: '', bytes: NO_BYTES, hash: 0, isGood: false };
 
-export class TimerRecord implements SlotMessage {
+export class TimerRecord {
   readonly record: RecordView = new RecordView();
   /** The properties are in the order of the record. A delivery changes them. */
   readonly properties: PropertyTable = new PropertyTable();
   realTopic: RealTopic = NO_TOPIC;
+  /** Whether it is a delete order for another message. */
   isOrder = false;
   bytes: Uint8Array = NO_BYTES;
   #view = viewOf(NO_BYTES);

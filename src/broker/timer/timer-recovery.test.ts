@@ -232,3 +232,38 @@ test('timers survive a Java broker that stopped before the first flush of its ti
   assert.deepEqual(await w.bodies(), ['delivered', 'waiting']);
   await w.stop();
 });
+
+for (const how of ['has not read them', 'has lost its files'] as const) {
+  const restart = async (w: TimerWorld): Promise<void> => {
+    if (how === 'has lost its files') await w.pass(2000);
+    await w.stop();
+    if (how === 'has lost its files') w.fs.removeTree('/store/timerlog');
+    await w.start();
+  };
+
+  test(`long timers with the same id all arrive after a start that ${how}`, async () => {
+    const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+    await w.pass(2000);
+    for (const body of ['first', 'second'])
+      await w.send({ UNIQ_KEY: 'K', TIMER_DELIVER_MS: String(w.clock.now() + 40_000) }, body);
+    await restart(w);
+    await w.pass(50_000, 250);
+    assert.deepEqual(await w.bodies(), ['first', 'second']);
+    await w.stop();
+  });
+
+  test(`retention keeps a long timer before short ones after a start that ${how}`, async () => {
+    const files = { mappedFileSizeCommitLog: 2000, fileReservedTime: 0, deleteWhen: '' };
+    const w = await new TimerWorld({ timerRollWindowSlot: 60 }, files).start();
+    await w.pass(2000);
+    await w.at(w.clock.now() + 100_000, 'long');
+    for (const body of numbered(4)) await w.send({ UNIQ_KEY: body }, body.padEnd(600), 'Filler');
+    await w.at(w.clock.now() + 30_000, 'short');
+    await restart(w);
+    await w.pass(12_000);
+    w.broker.context.store.retention.request();
+    await w.pass(100_000, 250);
+    assert.deepEqual([w.broker.context.timer.figures.delivered, w.broker.logger.texts('error')], [2, []]);
+    await w.stop();
+  });
+}

@@ -80,7 +80,7 @@ export class TimerSaving implements TimerProgress {
     while (this.#flushing !== undefined) await this.#flushing;
     if (!this.#state.running) return;
     this.forgetPending();
-    if (!this.#queue.isHolding) this.#safe = this.#mark(0);
+    if (!this.#queue.isRecovering) this.#safe = this.#mark(0);
     this.begin();
     await this.#flushing;
   }
@@ -92,7 +92,7 @@ export class TimerSaving implements TimerProgress {
     this.#settlePending();
     this.#pending = undefined;
     // If the last sync failed, or the queue is still being read after a loss, the last safe positions are saved.
-    if (state.sink.isSafe && !this.#queue.isHolding) {
+    if (state.sink.isSafe && !this.#queue.isRecovering) {
       await leave?.();
       state.advance();
       this.#safe = this.#mark(0);
@@ -110,7 +110,7 @@ export class TimerSaving implements TimerProgress {
     this.#settlePending();
     if (this.#pending === undefined) {
       state.advance();
-      const mark = this.#queue.isHolding ? { ...this.#safe, end: wrote } : this.#mark(wrote);
+      const mark = this.#queue.isRecovering ? { ...this.#safe, end: wrote } : this.#mark(wrote);
       if (state.sink.isSafe) {
         this.#safe = mark;
         state.changed = false;
@@ -146,7 +146,7 @@ export class TimerSaving implements TimerProgress {
   async #write(isLast = false): Promise<void> {
     const { checkpoint, clock, config, queueOffset, timeline } = this.#state;
     const safe = this.#safe;
-    const rowsOffset = this.#queue.isHolding ? undefined : Math.min(safe.queueOffset, queueOffset);
+    const rowsOffset = this.#queue.isRecovering ? undefined : Math.min(safe.queueOffset, queueOffset);
     if (timeline !== undefined) await timeline.save(safe.rowsMs);
     try {
       if (this.#checkpointWaits) await checkpoint.flush();

@@ -3,7 +3,7 @@
 
 import { rollSlot, rollWindow, TimerMagic, TimerSlot, TimerUnit } from '../../store/index.ts';
 import type { DueUnits } from './due-units.ts';
-import type { SlotMessage } from './timer-record.ts';
+import type { TimerRecord } from './timer-record.ts';
 import type { TimerState } from './timer-state.ts';
 
 /** Messages that are overdue by more than this (seven days) all go into one slot. */
@@ -68,7 +68,7 @@ export class TimerSlots {
   }
 
   /** Returns whether the slot for a due time still holds undelivered messages from the wheel's previous revolution. */
-  isOccupied({ storeTimestamp }: SlotMessage, dueMs: number): boolean {
+  isOccupied({ storeTimestamp }: TimerRecord, dueMs: number): boolean {
     const { wheel, readMs, writeMs } = this.#state;
     const slotMs = this.#slotOf(dueMs, storeTimestamp);
     const occupant = wheel.occupant(slotMs);
@@ -76,7 +76,7 @@ export class TimerSlots {
   }
 
   /** Puts a message into its slot. */
-  link({ isOrder, physicalOffset, realTopic, storeSize, storeTimestamp }: SlotMessage, dueMs: number): void {
+  link({ isOrder, physicalOffset, realTopic, storeSize, storeTimestamp }: TimerRecord, dueMs: number): void {
     const slotMs = this.#slotOf(dueMs, storeTimestamp);
     const magic = TimerMagic.DEFAULT | (this.#rolls ? TimerMagic.ROLL : 0) | (isOrder ? TimerMagic.DELETE : 0);
     const count = isOrder ? -1 : 1;

@@ -324,8 +324,8 @@ export class TimerLog {
   }
 
   /**
-   * Returns the newest record that the oldest file names. That is not its last unit's if that unit was postponed, or was
-   * held back while the queue was read again.
+   * Returns the newest record that the oldest file names. That is not its last unit's if that unit was postponed, or is
+   * that of a long timer, which earlier versions linked last when they read the queue again.
    */
   #scanFirst(unit: TimerUnit): number {
     const end = this.#first + this.fileSize;
