@@ -55,6 +55,13 @@ test('a replica that is out of sync is elected only after unclean elections are 
   await world.ask(controller, 'UPDATE_CONTROLLER_CONFIG', {}, 'enableElectUncleanMaster=true');
   world.clock.advance(100);
   assert.equal(await world.master(controller), '2@3');
+  assert.deepEqual(
+    world.logger
+      .texts('warn')
+      .join()
+      .match(/broker \d is elected from outside/g),
+    ['broker 2 is elected from outside'],
+  );
 });
 
 test('a master that restarts before its heartbeat expires does not continue its epoch', async (t) => {

@@ -364,14 +364,19 @@ export class Controller {
     return Object.hasOwn(known, id) ? known[id] : undefined;
   }
 
-  #announceMaster(set: ReplicaSet, epochBefore: number): void {
+  #announceMaster(set: ReplicaSet, before: ReplicaSet | undefined): void {
     const { logger } = this.#options.deps;
     const { brokerName, masterBrokerId, masterEpoch } = set;
     const result = masterBrokerId === undefined ? 'no_master_elected' : 'new_master_elected';
     this.#options.events?.electionEnded(set.clusterName, brokerName, result);
+    const { masterEpoch: epochBefore = 0, syncStateSet: inSync = [] } = before ?? {};
     if (masterEpoch > epochBefore + 1) {
       logger.warn(
         `${brokerName}: this controller had lost its state, and continues from the epochs that the brokers know`,
+      );
+    } else if (masterBrokerId !== undefined && inSync.length > 0 && !inSync.includes(masterBrokerId)) {
+      logger.warn(
+        `${brokerName}: broker ${masterBrokerId} is elected from outside the sync state set [${inSync}]. What only those brokers had is lost, and consumers that have read it can skip as many new messages: move their groups back with "gantry reset"`,
       );
     }
     if (masterBrokerId === undefined) {

@@ -8,7 +8,7 @@ import type { ReplicaSet } from './replica-set.ts';
 import type { Decide } from './requests.ts';
 
 type Member = Pick<GroupMember, 'catchUp' | 'commit' | 'isLeader'>;
-type MasterChanged = (set: ReplicaSet, epochBefore: number) => void;
+type MasterChanged = (set: ReplicaSet, before: ReplicaSet | undefined) => void;
 
 const MAX_WAITING = 10_000;
 
@@ -61,11 +61,11 @@ export class DecisionQueue {
     const decision = decide(this.#core);
     if (decision.change === undefined) return decision;
     const { brokerName, set } = decision.change;
-    const epochBefore = this.#core.sets.get(brokerName)?.masterEpoch ?? 0;
+    const before = this.#core.sets.get(brokerName);
     if (!(await this.#member.commit(JSON.stringify(decision.change)))) {
       return refusal('SYSTEM_ERROR', 'this controller lost the lead; the change may or may not take effect');
     }
-    if (set !== undefined && set.masterEpoch > epochBefore) this.#masterChanged(set, epochBefore);
+    if (set !== undefined && set.masterEpoch > (before?.masterEpoch ?? 0)) this.#masterChanged(set, before);
     return decision;
   }
 }
