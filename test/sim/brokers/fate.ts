@@ -13,7 +13,16 @@ import {
 import { GantryError } from '../../../src/common/index.ts';
 import type { MessageFate } from '../../../src/protocol/index.ts';
 import { checkFate, isFinal, newParcel, type Parcel } from './fate-rules.ts';
-import { createGroup, createTopic, type Feature, mayHaveExpired, nameIn, pick, type World } from './model/feature.ts';
+import {
+  createGroup,
+  createTopic,
+  type Feature,
+  mayHaveExpired,
+  moveBack,
+  nameIn,
+  pick,
+  type World,
+} from './model/feature.ts';
 import { attempt, REQUEST_MS } from './operator.ts';
 import { HOUR_MS } from './set-up.ts';
 
@@ -108,9 +117,8 @@ export class Fates implements Feature {
     for (const parcel of this.state.parcels.values()) parcel.mayHaveVanished = true;
   }
 
-  async rewind(toMs: number): Promise<void> {
-    const { operator } = this.#world;
-    await operator.insist('a reset', () => operator.admin.resetOffset('sorters', TOPIC, toMs, false));
+  rewind(toMs: number): Promise<void> {
+    return moveBack(this.#world, 'sorters', TOPIC, toMs);
   }
 
   /** The deployment ends with one member that wants everything. Each parcel must then come to an end. */

@@ -8,7 +8,7 @@ import type { ExtFields } from '../../../../src/remoting/index.ts';
 import { BrokerTransactions } from '../../../../src/tools/transactions.ts';
 import { attempt } from '../operator.ts';
 import { HOUR_MS, MAX_SKEW_MS, SETTLE_MS } from '../set-up.ts';
-import { createGroup, createTopic, type Feature, nameIn, pick, queueOf, type World } from './feature.ts';
+import { createGroup, createTopic, type Feature, moveBack, nameIn, pick, queueOf, type World } from './feature.ts';
 import type { Queues } from './queues.ts';
 
 const GROUP = 'listeners';
@@ -106,9 +106,7 @@ export class Deliveries implements Feature {
   }
 
   async rewind(toMs: number): Promise<void> {
-    const { operator } = this.#world;
-    for (const topic of [...PLAIN_TOPICS, TOPIC])
-      await operator.insist('a reset', () => operator.admin.resetOffset(GROUP, topic, toMs, false));
+    for (const topic of [...PLAIN_TOPICS, TOPIC]) await moveBack(this.#world, GROUP, topic, toMs);
   }
 
   settled(): void {

@@ -8,6 +8,7 @@ import type { ClientInstance, ClientOptions, MessageQueue, TransactionProducer }
 import type { Random } from '../../../../src/common/index.ts';
 import { decodeMessages } from '../../../../src/message/index.ts';
 import { TOOLS_GROUP } from '../../../../src/protocol/index.ts';
+import { applyReset, planReset } from '../../../../src/survey/index.ts';
 import type { Trace } from '../machine.ts';
 import type { Operator } from '../operator.ts';
 import type { SetUp } from '../set-up.ts';
@@ -87,6 +88,14 @@ export async function deleteGroup({ operator }: World, group: string): Promise<v
   await operator.insist(`deleting ${group}`, (brokerAddr) =>
     operator.admin.deleteSubscriptionGroup(group, { brokerAddr, cleanOffset: true }),
   );
+}
+
+/** Resets a group to a time. A queue in which the group has not reached that time keeps its offset. */
+export function moveBack({ operator }: World, group: string, topic: string, toMs: number): Promise<void> {
+  return operator.insist(`moving ${group} back`, async (master) => {
+    for (const move of await planReset(operator.requests, master, { group, topic, to: toMs }))
+      await applyReset(operator.requests, [move], { group, topic, offset: Math.min(move.from, move.to) }, master);
+  });
 }
 
 /** A body begins with the name of its message. The rest only fills the log. */
