@@ -11,6 +11,7 @@ export {
 export { addressText, hostBytes, ipBytes, plainIp, splitAddress } from './address.ts';
 export { decodeBinaryHeader, encodeBinaryHeader } from './binary-header.ts';
 export { refuseBody, withBodyLimit } from './body-limit.ts';
+export { BrokerError, responseName } from './broker-error.ts';
 export { selfSignedCertificate } from './certificate.ts';
 export { COPY_LIMIT } from './channel-output.ts';
 export {
@@ -43,6 +44,7 @@ export { Preamble } from './preamble.ts';
 export { RemotingClient, type RemotingClientOptions } from './remoting-client.ts';
 export * from './route.ts';
 export { type HeldInput, RemotingServer, type RemotingServerOptions } from './server.ts';
+export { type RequestName, ServerRequests } from './server-requests.ts';
 export { type Credentials, signedFields } from './signing.ts';
 export { SlabPool } from './slab-pool.ts';
 export { clientOptionsOf, serverOptionsOf } from './socket-settings.ts';

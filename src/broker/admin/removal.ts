@@ -12,10 +12,10 @@ import {
   RETRY_GROUP_TOPIC_PREFIX,
   retryTopic,
 } from '../../protocol/index.ts';
-import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { RequestCode, ResponseCode, ServerRequests } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { bindTopicOf, isLiteTopic } from '../lite/lite-metadata.ts';
-import { otherBrokers, refused, topicRoute } from '../name-servers.ts';
+import { otherBrokers, topicRoute } from '../name-servers.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
 
 export type TopicRemovalContext = Pick<
@@ -192,12 +192,8 @@ async function unregister({ config, logger, reach }: GroupRemovalContext, topic:
     const others = otherBrokers(await topicRoute(reach, topic, MAX_ASK_MS), config.brokerName);
     if ((await Promise.all(others.map(hasTopic))).includes(true)) return;
     const header = { topic, clusterName: config.brokerClusterName };
-    const deleteAt = (address: string) =>
-      reach.invoke(address, RequestCode.DELETE_TOPIC_IN_NAMESRV, header, null, MAX_ASK_MS);
-    const refusal = (await Promise.all(reach.nameServers().map(deleteAt))).find(
-      ({ code }) => code !== ResponseCode.SUCCESS,
-    );
-    if (refusal !== undefined) throw refused(refusal);
+    const requests = new ServerRequests(reach.invoke, MAX_ASK_MS);
+    await Promise.all(reach.nameServers().map((address) => requests.ask(address, 'DELETE_TOPIC_IN_NAMESRV', header)));
   } catch (error) {
     logger.warn(`topic ${topic} is deleted here, but name servers may still list it: ${errorText(error)}`);
   }

@@ -9,10 +9,10 @@ import {
   type JsonObject,
   parseJson,
   type RemotingResponse,
-  RequestCode,
+  type RequestName,
   ResponseCode,
+  ServerRequests,
 } from '../../remoting/index.ts';
-import { BrokerError } from '../connection/client-errors.ts';
 import { queueEntries } from '../message/queue-json.ts';
 import { compareQueues, type MessageQueue } from '../message/queues.ts';
 
@@ -26,7 +26,7 @@ export interface QueueRange extends MessageQueue {
 /** A queue in the answer to GET_CONSUME_STATS. */
 export type QueueProgress = Record<'brokerOffset' | 'consumerOffset' | 'pullOffset', number>;
 
-export type Request = keyof typeof RequestCode;
+export type Request = RequestName;
 type Fields = ExtFields | null;
 
 export const TIMEOUT_MS = 10_000;
@@ -71,18 +71,14 @@ export function topicFields(topic: string, given: Partial<TopicShape> = {}): Top
   };
 }
 
-export class AdminRequests {
-  readonly #invoke: Invoke;
-  readonly #timeoutMs: number;
-
+export class AdminRequests extends ServerRequests {
   constructor(invoke: Invoke, timeoutMs: number = TIMEOUT_MS) {
-    this.#invoke = invoke;
-    this.#timeoutMs = timeoutMs;
+    super(invoke, timeoutMs);
   }
 
   /** Returns a copy that has another time limit. */
   within(timeoutMs: number): AdminRequests {
-    return new AdminRequests(this.#invoke, timeoutMs);
+    return new AdminRequests(this.invoke, timeoutMs);
   }
 
   /** Returns a copy that sends each request only once, and gives the same outcome to all who ask again. */
@@ -90,21 +86,8 @@ export class AdminRequests {
     const outcomes = new Map<string, Promise<RemotingResponse>>();
     return new AdminRequests((...request) => {
       const key = JSON.stringify(request);
-      return getOrCreate(outcomes, key, () => this.#invoke(...request));
-    }, this.#timeoutMs);
-  }
-
-  /** @throws BrokerError for an answer that is neither a success nor `allowed`. Its text begins with `what`. */
-  async ask(
-    address: string,
-    request: Request,
-    fields: Fields,
-    more: { body?: string | Uint8Array; allowed?: readonly number[]; what?: string } = {},
-  ): Promise<RemotingResponse> {
-    const body = more.body === undefined ? null : Buffer.from(more.body);
-    const answer = await this.#invoke(address, RequestCode[request], fields ?? {}, body, this.#timeoutMs);
-    if (answer.code === ResponseCode.SUCCESS || more.allowed?.includes(answer.code)) return answer;
-    throw new BrokerError(more.what ?? request, address, answer);
+      return getOrCreate(outcomes, key, () => this.invoke(...request));
+    }, this.timeoutMs);
   }
 
   /** Returns the answer's body, or undefined if the broker does not have what was asked for. */

@@ -1,12 +1,13 @@
 // Finds out which replica can take over from this master, and what an operator should know beforehand.
 
 import { errorText } from '../../../common/index.ts';
-import { parseJson, RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { parseJson } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
-import { type NameServers, refused } from '../../name-servers.ts';
+import type { NameServers } from '../../name-servers.ts';
 import type { PopState } from '../../pop/pop-state.ts';
 import type { Elector, Replica } from '../role/elector.ts';
+import { PeerBroker } from '../role/peer-broker.ts';
 import type { Role } from '../role/role.ts';
 import type { Candidate, HandoverPlan, HandoverState } from './types.ts';
 
@@ -74,10 +75,9 @@ async function obstacleOf(
   if (!inSync) return 'it is not in sync';
   if (address === undefined) return 'no name server knows it';
   try {
-    const answer = await reach.invoke(address, RequestCode.GANTRY_GET_HANDOVER, {}, null, PROBE_MS);
-    if (answer.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return FOREIGN;
-    if (answer.code !== ResponseCode.SUCCESS) throw refused(answer, 'it refuses this master: ');
-    const { copiesPopRows, isFollowing } = parseJson(answer.body) as unknown as HandoverState;
+    const body = await new PeerBroker(reach.invoke, address).ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
+    if (body === undefined) return FOREIGN;
+    const { copiesPopRows, isFollowing } = parseJson(body) as unknown as HandoverState;
     if (!copiesPopRows && (config.popConsumerKVServiceEnable || (await pop.openInRows(1)) > 0)) return NO_POP_ROWS;
     return isFollowing ? undefined : 'it does not follow yet';
   } catch (error) {

@@ -5,8 +5,8 @@
 import { GantryError } from '../../../common/index.ts';
 import { type Invoke, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { LogSource, MessageStore } from '../../../store/index.ts';
-import { refused } from '../../name-servers.ts';
 import { answerLater, type HandlerRegistry } from '../../requests/handler-registry.ts';
+import { PeerBroker } from '../role/peer-broker.ts';
 
 /** One answer holds at most MAX_RANGE_BYTES, and at most MAX_READS answers are prepared at the same time. */
 export const MAX_RANGE_BYTES: number = 1024 * 1024;
@@ -30,12 +30,12 @@ export function registerLogRange(registry: HandlerRegistry, store: Pick<MessageS
 }
 
 export function replicaSource(invoke: Invoke, address: string): LogSource {
+  const peer = new PeerBroker(invoke, address);
   return {
     name: `the replica ${address}`,
     async read(offset, length) {
-      const response = await invoke(address, RequestCode.GANTRY_GET_LOG_RANGE, { offset, length }, null, TIMEOUT_MS);
-      if (response.code === ResponseCode.SUCCESS) return response.body;
-      if (response.code !== ResponseCode.REQUEST_CODE_NOT_SUPPORTED) throw refused(response);
+      const bytes = await peer.ifKnown('GANTRY_GET_LOG_RANGE', { offset, length }, TIMEOUT_MS);
+      if (bytes !== undefined) return bytes;
       throw new GantryError('RESPONSE', 'it is a Java broker or an older Gantry');
     },
   };

@@ -124,8 +124,7 @@ export class MemberGroup {
     const { brokerAddress: masterAddress, reach, state, store } = this.#deps;
     const { ha, haAddress: masterHaAddress } = this.#streams;
     const own = { masterAddress, masterHaAddress, masterFlushOffset: store.watermarks.flushed };
-    for (const address of slaves)
-      await new PeerBroker(reach.invoke, address).ask(RequestCode.EXCHANGE_BROKER_HA_INFO, own);
+    for (const address of slaves) await new PeerBroker(reach.invoke, address).ask('EXCHANGE_BROKER_HA_INFO', own);
     const isConnected = (): boolean => ha.runtimeInfo().haConnectionInfo.length >= slaves.length;
     await this.#until(isConnected, `not all of the slaves ${slaves.join(', ')} connect to ${masterHaAddress}`);
     for (const address of slaves) if (!this.#rounds.stopped) await state.takeProgress(address);

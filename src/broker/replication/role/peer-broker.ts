@@ -6,15 +6,15 @@ import {
   type Invoke,
   parseJson,
   type RemotingResponse,
-  RequestCode,
+  type RequestName,
   ResponseCode,
+  ServerRequests,
 } from '../../../remoting/index.ts';
 import { readDataVersion, readInteger, readObject } from '../../json-fields.ts';
-import { refused } from '../../name-servers.ts';
 
 /** A table that is sent in pages: its request, the names of its header fields, and its maps, the main one first. */
 export interface PagedTable {
-  readonly code: number;
+  readonly request: RequestName;
   readonly sequence: string;
   readonly maxCount: string;
   readonly total: string;
@@ -22,7 +22,7 @@ export interface PagedTable {
 }
 
 export const TOPICS: PagedTable = {
-  code: RequestCode.GET_ALL_TOPIC_CONFIG,
+  request: 'GET_ALL_TOPIC_CONFIG',
   sequence: 'topicSeq',
   maxCount: 'maxTopicNum',
   total: 'totalTopicNum',
@@ -30,7 +30,7 @@ export const TOPICS: PagedTable = {
 };
 
 export const GROUPS: PagedTable = {
-  code: RequestCode.GET_ALL_SUBSCRIPTIONGROUP_CONFIG,
+  request: 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG',
   sequence: 'groupSeq',
   maxCount: 'maxGroupNum',
   total: 'totalGroupNum',
@@ -59,28 +59,39 @@ export class PeerBroker {
     this.#invoke = () => Promise.reject(new GantryError('REMOTING_CLOSED', 'the copy was stopped'));
   }
 
-  async ask(code: number, ext: ExtFields = {}, timeoutMs: number = TIMEOUT_MS): Promise<RemotingResponse> {
-    return this.#accepted(code, await this.#invoke(this.address, code, ext, null, timeoutMs));
+  /** An answer with one of the `allowed` codes is no error. */
+  ask(
+    request: RequestName,
+    ext: ExtFields = {},
+    timeoutMs: number = TIMEOUT_MS,
+    allowed: readonly number[] = [],
+  ): Promise<RemotingResponse> {
+    return new ServerRequests(this.#invoke, timeoutMs).ask(this.address, request, ext, { allowed });
   }
 
-  async json(code: number, ext: ExtFields = {}, timeoutMs: number = TIMEOUT_MS): Promise<JsonObject> {
-    return parseJson((await this.ask(code, ext, timeoutMs)).body) as JsonObject;
+  async json(request: RequestName, ext: ExtFields = {}, timeoutMs: number = TIMEOUT_MS): Promise<JsonObject> {
+    return parseJson((await this.ask(request, ext, timeoutMs)).body) as JsonObject;
+  }
+
+  /** Returns the body of an answer, or undefined if the broker is RocketMQ or an older Gantry, and lacks the request. */
+  async ifKnown(request: RequestName, ext: ExtFields, timeoutMs: number = TIMEOUT_MS): Promise<Uint8Array | undefined> {
+    const { body, code } = await this.ask(request, ext, timeoutMs, [ResponseCode.REQUEST_CODE_NOT_SUPPORTED]);
+    return code === ResponseCode.SUCCESS ? body : undefined;
   }
 
   /**
    * Returns the body of an answer, or undefined if the broker lacks the feature, which RocketMQ may report as a system
    * error.
    */
-  async optional(code: number): Promise<Uint8Array | undefined> {
-    const response = await this.#invoke(this.address, code, {}, null, TIMEOUT_MS);
-    const isLacking =
-      response.code === ResponseCode.SYSTEM_ERROR || response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED;
-    return isLacking ? undefined : this.#accepted(code, response).body;
+  async optional(request: RequestName): Promise<Uint8Array | undefined> {
+    const lacking = [ResponseCode.SYSTEM_ERROR, ResponseCode.REQUEST_CODE_NOT_SUPPORTED];
+    const { body, code } = await this.ask(request, {}, TIMEOUT_MS, lacking);
+    return code === ResponseCode.SUCCESS ? body : undefined;
   }
 
   /** Returns a text that changes whenever the table does. */
   async versionOf(table: PagedTable, field = 'dataVersion'): Promise<string> {
-    const page = await this.json(table.code, { [table.sequence]: 0, [table.maxCount]: 1, dataVersion: '' });
+    const page = await this.json(table.request, { [table.sequence]: 0, [table.maxCount]: 1, dataVersion: '' });
     return `${JSON.stringify(readDataVersion({ dataVersion: page[field] ?? null }))}`;
   }
 
@@ -88,7 +99,7 @@ export class PeerBroker {
     const maps = Object.fromEntries(table.maps.map((name) => [name, Object.create(null) as JsonObject]));
     let dataVersion = '';
     for (let count = 0; ; ) {
-      const response = await this.ask(table.code, {
+      const response = await this.ask(table.request, {
         [table.sequence]: count,
         [table.maxCount]: PAGE_ENTRIES,
         dataVersion,
@@ -98,7 +109,7 @@ export class PeerBroker {
       const entries = Object.keys(readObject(page, table.maps[0]) ?? {}).length;
       // After each change of the table, paging must begin again at the first page. So a table that keeps changing can
       // only be read in one piece.
-      if (count > 0 && version !== dataVersion) return this.json(table.code, {}, TABLE_TIMEOUT_MS);
+      if (count > 0 && version !== dataVersion) return this.json(table.request, {}, TABLE_TIMEOUT_MS);
       if (entries === 0) throw new GantryError('RESPONSE', `${table.maps[0]} is incomplete`);
       dataVersion = version;
       count += entries;
@@ -109,20 +120,14 @@ export class PeerBroker {
 
   /** Returns what has changed since the page before this one, or undefined if the broker can only send whole tables. */
   async changes(page: number, kinds: readonly string[], timerMetrics: boolean): Promise<JsonObject | undefined> {
-    const header = { page, kinds: kinds.join(), timerMetrics };
-    const response = await this.#invoke(this.address, RequestCode.GANTRY_GET_STATE_CHANGES, header, null, TIMEOUT_MS);
-    if (response.code === ResponseCode.REQUEST_CODE_NOT_SUPPORTED) return undefined;
-    return parseJson(this.#accepted(RequestCode.GANTRY_GET_STATE_CHANGES, response).body) as JsonObject;
+    const body = await this.ifKnown('GANTRY_GET_STATE_CHANGES', { page, kinds: kinds.join(), timerMetrics });
+    return body && (parseJson(body) as JsonObject);
   }
 
   /** Yields the records of a Gantry broker's compaction log whose queue offsets are below `end`. */
   async *compacted(topic: string, queueId: number, end: number): AsyncGenerator<Uint8Array> {
     for (let offset = 0; offset < end; ) {
-      const { body, ext } = await this.ask(
-        RequestCode.GANTRY_GET_COMPACTED,
-        { topic, queueId, offset, end },
-        TABLE_TIMEOUT_MS,
-      );
+      const { body, ext } = await this.ask('GANTRY_GET_COMPACTED', { topic, queueId, offset, end }, TABLE_TIMEOUT_MS);
       const next = readInteger(ext, 'next') ?? 0;
       if (next <= offset)
         throw new GantryError('RESPONSE', `its compaction log of ${topic} does not continue at ${offset}`);
@@ -136,34 +141,26 @@ export class PeerBroker {
    * information is used instead.
    */
   async logEnd(role: 'master' | 'any'): Promise<number> {
-    const body = await this.optional(RequestCode.GET_BROKER_HA_STATUS);
+    const body = await this.optional('GET_BROKER_HA_STATUS');
     const status = body && (parseJson(body) as JsonObject);
     const isSlave = status?.['master'] === false;
     if (isSlave && role === 'master') throw new GantryError('RESPONSE', NO_MASTER);
     const end =
       status && !isSlave
         ? readInteger(status, 'masterCommitLogMaxOffset')
-        : readInteger(
-            readObject(await this.json(RequestCode.GET_BROKER_RUNTIME_INFO), 'table') ?? {},
-            'commitLogMaxOffset',
-          );
+        : readInteger(readObject(await this.json('GET_BROKER_RUNTIME_INFO'), 'table') ?? {}, 'commitLogMaxOffset');
     if (end === undefined) throw new GantryError('RESPONSE', 'it does not tell where its log ends');
     return end;
   }
 
   /** Returns the end offset and the last bytes of a Gantry broker's log. */
   async logTail(): Promise<{ logEnd: number; bytes: Uint8Array }> {
-    const { body, ext } = await this.ask(RequestCode.GANTRY_GET_LOG_TAIL);
+    const { body, ext } = await this.ask('GANTRY_GET_LOG_TAIL');
     return { logEnd: readInteger(ext, 'logEnd') ?? 0, bytes: body };
   }
 
   /** Returns where the master serves its log, or undefined if the peer is not a master. */
   async haAddress(): Promise<string | undefined> {
-    return (await this.ask(RequestCode.EXCHANGE_BROKER_HA_INFO)).ext['masterHaAddress'];
-  }
-
-  #accepted(code: number, response: RemotingResponse): RemotingResponse {
-    if (response.code !== ResponseCode.SUCCESS) throw refused(response, `${this.address} refuses request ${code}: `);
-    return response;
+    return (await this.ask('EXCHANGE_BROKER_HA_INFO')).ext['masterHaAddress'];
   }
 }

@@ -157,7 +157,7 @@ export class Replication {
   async #noteFlushOffset(masterAddr: string): Promise<void> {
     const { logger, reach } = this.#deps;
     try {
-      const { ext } = await new PeerBroker(reach.invoke, masterAddr).ask(RequestCode.EXCHANGE_BROKER_HA_INFO);
+      const { ext } = await new PeerBroker(reach.invoke, masterAddr).ask('EXCHANGE_BROKER_HA_INFO');
       this.#masterFlushOffset = Number(ext['masterFlushOffset']) || 0;
     } catch (error) {
       logger.warn(`the master ${masterAddr} did not say how far it has flushed: ${errorText(error)}`);
@@ -212,14 +212,14 @@ export class Replication {
   async #masterForks(): Promise<number[]> {
     const { reach, role } = this.#deps;
     if (role.masterAddr === undefined) return [];
-    const status = await new PeerBroker(reach.invoke, role.masterAddr).json(RequestCode.GET_BROKER_HA_STATUS);
+    const status = await new PeerBroker(reach.invoke, role.masterAddr).json('GET_BROKER_HA_STATUS');
     return (readList(status, 'gantryForks') ?? []).map((fork) => toInteger(fork, 'gantryForks'));
   }
 
   async #masterMinimum(): Promise<number | undefined> {
     const { reach, role } = this.#deps;
     if (role.masterAddr === undefined) return undefined;
-    const info = await new PeerBroker(reach.invoke, role.masterAddr).json(RequestCode.GET_BROKER_RUNTIME_INFO);
+    const info = await new PeerBroker(reach.invoke, role.masterAddr).json('GET_BROKER_RUNTIME_INFO');
     const minimum = readInteger(readObject(info, 'table') ?? {}, 'commitLogMinOffset') ?? -1;
     return minimum < 0 ? undefined : minimum;
   }

@@ -4,7 +4,7 @@
 
 import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding } from '../../../common/index.ts';
 import type { Invoke } from '../../../remoting/index.ts';
-import { MASTER_ID, RequestCode } from '../../../remoting/index.ts';
+import { MASTER_ID } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
@@ -193,7 +193,7 @@ export class CopyBack {
       .filter(([, address]) => address !== brokerAddress)
       .map(async ([id, address]) => {
         const { ext } = await new PeerBroker(this.#invoke, address)
-          .ask(RequestCode.EXCHANGE_BROKER_HA_INFO)
+          .ask('EXCHANGE_BROKER_HA_INFO')
           .catch((error: unknown) => {
             if (id !== MASTER_ID && (isAway(error) || (error as GantryError).code === 'REMOTING_TIMEOUT')) silent++;
             throw error;
@@ -250,7 +250,7 @@ export class CopyBack {
 
   async #copyLog(slave: PeerBroker, logEnd: number): Promise<void> {
     const { peerClock, store } = this.#deps;
-    const { ext } = await slave.ask(RequestCode.EXCHANGE_BROKER_HA_INFO, { gantryLend: true });
+    const { ext } = await slave.ask('EXCHANGE_BROKER_HA_INFO', { gantryLend: true });
     this.#ha.setMaster(readText(ext, 'gantryHaAddress'));
     let [reached, reachedAt] = [-1, 0];
     for (; store.watermarks.wrote < logEnd; await pause(peerClock, LOOK_MS)) {

@@ -2,7 +2,6 @@
 // log.
 
 import { type Clock, type JsonObject, parseJson, toJson } from '../../../common/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import type { MessageRequestModeManager } from '../../assignment/message-request-mode-manager.ts';
 import type { ConfigManager } from '../../config-manager.ts';
@@ -63,7 +62,7 @@ export function definitionKinds(deps: DefinitionDependencies): StateKind[] {
     {
       ...tableKind(clock, 'requestModes', 'request modes', requestModes),
       async fetch(peer, seen) {
-        const body = await peer.optional(RequestCode.GET_ALL_MESSAGE_REQUEST_MODE);
+        const body = await peer.optional('GET_ALL_MESSAGE_REQUEST_MODE');
         const text = body && Buffer.from(body).toString();
         if (text === undefined || text === seen.version) return undefined;
         seen.version = text;

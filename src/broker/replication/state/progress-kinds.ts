@@ -2,7 +2,6 @@
 
 import { type Clock, type JsonObject, parseJson, toJson, toJsonBytes } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
 import { encodeRow, groupAt, ROWS } from '../../../tables/index.ts';
 import type { Adoption } from '../../config-manager.ts';
@@ -104,7 +103,7 @@ function offsetKind({ offsets, peerClock: clock, store }: ProgressDependencies):
       offsets.adopt({ offsetTable: entries, dataVersion }, store, 'further');
     },
     async fetch(peer) {
-      const json = await peer.json(RequestCode.GET_ALL_CONSUMER_OFFSET, {}, TABLE_TIMEOUT_MS);
+      const json = await peer.json('GET_ALL_CONSUMER_OFFSET', {}, TABLE_TIMEOUT_MS);
       const part = wholePart({}, { dataVersion: json['dataVersion'] ?? null });
       for (const [key, queues] of offsets.read(json)) part.entries[key] = Object.fromEntries(queues);
       return part;
@@ -129,7 +128,7 @@ function delayKind({ schedule: { offsets } }: ProgressDependencies): StateKind {
     fields: () => ({ delayOffsets: toJson(live()) }),
     adopt: (part) => take(part, 'all'),
     advance: (part) => take(part, 'further'),
-    fetch: async (peer) => wholePart({}, { delayOffsets: await peer.json(RequestCode.GET_ALL_DELAY_OFFSET) }),
+    fetch: async (peer) => wholePart({}, { delayOffsets: await peer.json('GET_ALL_DELAY_OFFSET') }),
     tables: [offsets],
     files: () => [{ name: `config/${offsets.fileName}`, isProgress: true, read: () => toJsonBytes(live()) }],
   };
@@ -160,8 +159,8 @@ function timerKind({ store, timer }: ProgressDependencies): StateKind {
     advance: (part) => take(part, 'further'),
     saveSnapshot: () => timer.saveAdopted(),
     async fetch(peer) {
-      const checkpoint = await peer.optional(RequestCode.GET_TIMER_CHECK_POINT);
-      const metrics = checkpoint && (await peer.optional(RequestCode.GET_TIMER_METRICS));
+      const checkpoint = await peer.optional('GET_TIMER_CHECK_POINT');
+      const metrics = checkpoint && (await peer.optional('GET_TIMER_METRICS'));
       const fields: JsonObject = { timerMetrics: metrics === undefined ? null : parseJson(metrics) };
       return checkpoint && wholePart({}, { ...fields, timer: base64(checkpoint), isForeign: true });
     },

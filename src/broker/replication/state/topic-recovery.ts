@@ -2,7 +2,6 @@
 // topics that a send has created just before a failover, and for deletions by a master that doesn't tell them.
 
 import { errorText, type Logger } from '../../../common/index.ts';
-import { RequestCode } from '../../../remoting/index.ts';
 import { isLightQueue, type MessageStore } from '../../../store/index.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import { TopicConfig } from '../../topic/topic-config.ts';
@@ -63,7 +62,7 @@ export class TopicRecovery {
     if (version === this.#lookedAt) return;
     for (const { name: topic, queueId, lastEnd } of [...this.#unlisted()]) {
       if (lastEnd > this.#knownTo) return;
-      const { ext } = await master.ask(RequestCode.GET_MAX_OFFSET, { topic, queueId });
+      const { ext } = await master.ask('GET_MAX_OFFSET', { topic, queueId });
       if (ext['offset'] !== '0') continue;
       await store.deleteTopics([topic]);
       offsets.removeTopic(topic);
