@@ -318,3 +318,21 @@ test('a record with a queue id that no topic can have is named in the log', asyn
     await b.store.close();
   }
 });
+
+for (const lost of ['all files', 'its last file']) {
+  test(`a batch queue whose messages have expired continues at its end after the loss of ${lost}`, async () => {
+    const b = new Bench(1_700_000_000_000, {}, ['B']);
+    await b.open();
+    await fill(b, 12);
+    await b.put('T', {}, 15_000);
+    await b.store.close();
+    b.dropLogFiles(1);
+    if (lost === 'all files') b.fs.removeTree(FOLDER);
+    else b.fs.remove(`${FOLDER}/${'460'.padStart(20, '0')}`);
+    await b.open();
+    assert.deepEqual([b.store.minOffsetInQueue('B', 0), b.store.maxOffsetInQueue('B', 0)], [24, 24]);
+    assert.equal((await b.putInner('B', 2)).queueOffset, 24);
+    assert.equal((await b.read('B', 0, 24)).messages, 2);
+    await b.store.close();
+  });
+}

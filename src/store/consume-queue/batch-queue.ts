@@ -43,6 +43,11 @@ export class BatchQueue {
     this.stream = stream;
   }
 
+  /** Returns true if the queue has no units. */
+  get isFresh(): boolean {
+    return this.stream.end === this.stream.start && this.maxPhysicalEnd === -1;
+  }
+
   /** Returns the index of the first unit. */
   get firstUnit(): number {
     return this.stream.start / BATCH_UNIT_BYTES;
@@ -141,7 +146,7 @@ export class BatchQueueStore {
     if (physicalOffset + size <= queue.maxPhysicalEnd) return UnitPut.REPEATED;
     if (base < queue.maxOffset) return UnitPut.CONFLICT;
     const { stream } = queue;
-    const isFirst = stream.end === stream.start && queue.maxPhysicalEnd === -1;
+    const isFirst = queue.isFresh;
     const at = stream.extend(BATCH_UNIT_BYTES);
     const view = stream.tailView;
     writeI64(view, at, physicalOffset);

@@ -165,6 +165,19 @@ export class QueueKinds {
     if (this.files !== undefined) this.files.syncLanes = lanes;
   }
 
+  /** Removes all units of a queue, which then begins at 0 again. */
+  clear(queue: AnyQueue): void {
+    if (queue.isBatch) this.batch.clear(queue);
+    else this.queues.clear(queue);
+  }
+
+  /** Empties a queue, and lets it continue at `queueOffset` as if all earlier messages had expired. */
+  continueAt(queue: AnyQueue, queueOffset: number, logMinimum: number): void {
+    this.clear(queue);
+    if (queue.isBatch) this.batch.beginAt(queue, queueOffset, logMinimum);
+    else this.queues.beginAt(queue, queueOffset);
+  }
+
   /** Removes one queue and its folder. */
   removeQueue(queue: AnyQueue): void {
     if (!queue.isBatch) this.queues.removeQueue(queue);

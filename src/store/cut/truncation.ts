@@ -105,8 +105,7 @@ export async function truncate(options: TruncationOptions, offset: number, base?
 }
 
 function moveEmptyLog({ log, kinds, replicas }: TruncationOptions, base: number): void {
-  for (const queue of kinds.queues.all()) if (queue.maxOffset > 0) kinds.queues.clear(queue);
-  for (const queue of kinds.batch.all()) if (queue.maxOffset > 0) kinds.batch.clear(queue);
+  for (const queue of kinds.all()) if (queue.maxOffset > 0) kinds.clear(queue);
   log.moveTo(base);
   if (replicas.isShared) replicas.limit = base;
 }

@@ -131,7 +131,7 @@ function* pieces(source: BoundsSource): Generator<string> {
   let topic: string | undefined;
   for (const queue of queues) {
     // The offsets below a queue's minimum were given out, even if the queue was built again and has no file yet.
-    const units = Math.max(queue.synced, queue.isBatch ? 0 : queue.minOffset);
+    const units = Math.max(queue.synced, queue.minOffset);
     if (units === 0) continue;
     const bound = `"${queue.queueId}":[${units},${physicalEndOf(queue)},${queue.minOffset},${minPhysicalOffsetOf(queue)}]`;
     if (queue.topic === topic) yield `,${bound}`;

@@ -266,19 +266,19 @@ export function continueExpiredQueues(
   logger: Logger,
   logEnd: number = Number.POSITIVE_INFINITY,
 ): void {
-  const store = kinds.queues;
   for (const [topic, queueId, saved] of eachBound(bounds.queues, bounds.earlier)) {
-    if (!canBeFolder(topic) || kinds.isBatch(topic) === true) continue;
+    if (!canBeFolder(topic)) continue;
     const { physicalEnd } = saved;
-    // Messages past the log's end were truncated, and their offsets are reused.
-    const bound = saved.minPhysicalOffset >= logEnd ? saved.minOffset : saved.bound;
-    const queue = store.findOrCreate(topic, queueId);
+    const queue = kinds.findOrCreate(topic, queueId);
+    // Messages past the log's end were truncated, and their offsets are reused. A batch queue saves only the place of
+    // its last record, so it continues after that record only if the record can have expired.
+    const isTruncated = queue.isBatch ? physicalEnd > logMinimum : saved.minPhysicalOffset >= logEnd;
+    const bound = isTruncated ? saved.minOffset : saved.bound;
     if (queue.nextOffset >= bound) continue;
     // The remaining units are older than the lost ones.
     const hasExpired = saved.bound === saved.minOffset || (physicalEnd >= 0 && physicalEnd <= logMinimum);
     if (!queue.isFresh && !(hasExpired && queue.maxPhysicalEnd <= logMinimum)) continue;
-    store.clear(queue);
-    store.beginAt(queue, bound);
+    kinds.continueAt(queue, bound, logMinimum);
     logger.warn(`${topic} queue ${queueId} was lost; its messages are gone from the log, and it continues at ${bound}`);
   }
 }

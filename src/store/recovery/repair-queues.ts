@@ -59,8 +59,7 @@ function separateTopics(store: FoundStore, topics: Iterable<string>): LostUnits[
       // If the log has no message for the queue any more, it continues at its old end.
       const end = { bound: queue.maxOffset, minOffset: queue.maxOffset, physicalEnd: -1, minPhysicalOffset: -1 };
       if (!bounds.known) raiseBound(bounds.earlier, owner, queue.queueId, end);
-      if (queue.isBatch) kinds.batch.clear(queue);
-      else kinds.queues.clear(queue);
+      kinds.clear(queue);
       lost.push({ queue, position: files[0]?.base ?? 0 });
     }
     // With a folder of its own, the topic is not separated again.

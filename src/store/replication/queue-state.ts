@@ -73,11 +73,7 @@ export class QueueState {
         const queue = canBeFolder(topic) ? kinds.findOrCreate(topic, queueId) : undefined;
         if (queue === undefined || queue.maxOffset >= maxOffset) continue;
         if (queue.maxOffset > 0 && (queue.isBatch || queue.maxPhysicalEnd >= 0)) continue;
-        if (queue.isBatch) kinds.batch.beginAt(queue, maxOffset, log.minimum);
-        else {
-          kinds.queues.clear(queue);
-          kinds.queues.beginAt(queue, maxOffset);
-        }
+        kinds.continueAt(queue, maxOffset, log.minimum);
       }
     });
   }
