@@ -336,3 +336,45 @@ for (const lost of ['all files', 'its last file']) {
     await b.store.close();
   });
 }
+
+/** Opens a store in which the only unit of B has the base 19. `cut` is the physical offset of its record. */
+async function withOneUnitLeft(): Promise<{ b: Bench; cut: number }> {
+  const b = new Bench(1_700_000_000_000, {}, ['B']);
+  await b.open();
+  await fill(b, 10);
+  await b.put('T', {}, 15_000);
+  const cut = (await b.putInner('B', 3)).wroteOffset;
+  await b.store.close();
+  b.dropLogFiles(1);
+  await b.open();
+  return { b, cut };
+}
+
+for (const ending of ['nothing', 'a stop', 'a kill']) {
+  test(`a batch queue keeps its offset through a truncation of all its units, followed by ${ending}`, async () => {
+    const { b, cut } = await withOneUnitLeft();
+    assert.equal(await b.store.truncateTo(cut), true);
+    if (ending === 'a stop') await b.store.close();
+    if (ending === 'a kill') b.fs.kill(new SeededRandom(1));
+    if (ending !== 'nothing') await b.open();
+    assert.deepEqual([b.store.minOffsetInQueue('B', 0), b.store.maxOffsetInQueue('B', 0)], [19, 19]);
+    assert.equal((await b.putInner('B', 2)).queueOffset, 19);
+    assert.equal((await b.read('B', 0, 19)).messages, 2);
+    await b.store.close();
+  });
+}
+
+test('a batch queue keeps its offset wherever the power fails in a truncation of all its units', async () => {
+  for (let operations = 0, isOver = false; !isOver; operations++) {
+    const { b, cut } = await withOneUnitLeft();
+    b.fs.powerOffAfter(operations);
+    b.store.truncateTo(cut).catch(() => {});
+    for (let i = 0; i < 200; i++) await turn();
+    isOver = !b.fs.isDown;
+    b.fs.powerCut(new SeededRandom(operations));
+    const store = await b.open();
+    assert.equal(store.maxOffsetInQueue('B', 0), store.watermarks.wrote > cut ? 22 : 19, `after ${operations}`);
+    if (isOver) assert.equal(store.watermarks.wrote, cut);
+    await store.close();
+  }
+});

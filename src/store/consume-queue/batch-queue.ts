@@ -171,7 +171,7 @@ export class BatchQueueStore {
    * instead. That record ends where the log begins, and is therefore treated as expired.
    */
   beginAt(queue: BatchQueue, queueOffset: number, logMinimum: number): void {
-    if (logMinimum === 0) return;
+    if (logMinimum === 0 || queueOffset === 0) return;
     this.put(queue, logMinimum - 1, 1, 0, 0, queueOffset - 1, 1);
     queue.minOffset = queueOffset;
   }
@@ -304,13 +304,20 @@ export class BatchQueueStore {
     this.#cutUnits(queue, (unit) => unit.physicalOffset < physicalOffset);
   }
 
-  /** Drops units whose record does not end at or below `logEnd`. */
-  cutToLog(queue: BatchQueue, logEnd: number): void {
+  /**
+   * Drops units whose record does not end at or below `logEnd`. If none is left, the queue continues where it began,
+   * because the queue offsets of expired messages must not be reused.
+   */
+  cutToLog(queue: BatchQueue, logEnd: number, logMinimum: number): void {
     if (queue.maxPhysicalEnd <= logEnd) return;
-    const before = queue.endUnit;
+    const before = queue.endUnit - queue.firstUnit;
+    const { queueOffset } = this.minimumAt(queue, logMinimum);
     this.#cutUnits(queue, (unit) => unit.physicalOffset + unit.size <= logEnd);
+    const left = queue.endUnit - queue.firstUnit;
+    // The end is below the minimum when an empty log is moved. Its queues begin anew then.
+    if (left === 0 && logEnd >= logMinimum) this.beginAt(queue, queueOffset, logMinimum);
     this.#logger.warn(
-      `${queue.topic} queue ${queue.queueId}: ${before - queue.endUnit} units point beyond the log's end ${logEnd}; the queue ends at ${queue.maxOffset} now`,
+      `${queue.topic} queue ${queue.queueId}: ${before - left} units point beyond the log's end ${logEnd}; the queue ends at ${queue.maxOffset} now`,
     );
   }
 

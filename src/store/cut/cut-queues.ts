@@ -16,18 +16,17 @@ import {
 } from '../consume-queue/index.ts';
 
 /**
- * Drops units whose records don't end at or below `logEnd`. From a plain queue it also drops units of records at or
+ * Drops the units of a plain queue whose records don't end at or below `logEnd`. It also drops units of records at or
  * after `dispatchFrom`. The caller passes `dispatchFrom` only if the scan dispatched none of these records to the
  * queue. If the queue still has units for them, a power failure has damaged the record properties that named the queue.
  */
 export function cutToLog(
-  { queues: store, batch }: QueueKinds,
-  queue: AnyQueue,
+  { queues: store }: QueueKinds,
+  queue: ConsumeQueue,
   logEnd: number,
   logger: Logger,
   dispatchFrom: number = Number.POSITIVE_INFINITY,
 ): void {
-  if (queue.isBatch) return batch.cutToLog(queue, logEnd);
   const before = queue.maxOffset;
   const isKept = queue.maxPhysicalEnd <= Math.min(logEnd, dispatchFrom);
   const end = isKept ? before : provenEnd(store, queue, before, logEnd, dispatchFrom);

@@ -63,7 +63,8 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     }
     await derived.logCutTo(offset);
     await derived.writeCheckpoint();
-    for (const queue of kinds.all()) cutToLog(kinds, queue, offset, logger);
+    for (const queue of kinds.queues.all()) cutToLog(kinds, queue, offset, logger);
+    for (const queue of kinds.batch.all()) kinds.batch.cutToLog(queue, offset, log.minimum);
     kinds.queues.doubtFrom?.(offset);
     await kinds.queues.syncCuts?.();
     await index?.truncateTo(offset);

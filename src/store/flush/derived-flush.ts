@@ -295,7 +295,7 @@ export class DerivedFlush {
     this.#checkpointed = Math.min(this.#checkpointed, end);
     // A truncation to 0 is also used before an empty log moves to another offset. Its queues begin anew, so nothing of
     // them is kept.
-    dropQueueBounds(this.#deps, end === 0 ? [] : kinds.queues.all());
+    dropQueueBounds(this.#deps, end === 0 ? [] : kinds.all());
     this.durableTo = Math.min(this.durableTo, end);
     if (checkpoint.logicsPhysicalOffset <= end) return;
     checkpoint.logicsPhysicalOffset = end;

@@ -121,7 +121,7 @@ export async function fitDerivedFiles(recovery: Recovery, scan: ScanResult, disp
       fitPlainQueue(recovery, queue, scan, dispatchFrom, minimum);
       continue;
     }
-    cutToLog(kinds, queue, scan.end, logger);
+    kinds.batch.cutToLog(queue, scan.end, minimum);
     // After the truncation, a batch queue may turn out to belong to a deleted topic.
     if (queue.maxPhysicalEnd >= 0 && queue.maxPhysicalEnd <= deleted.endOf(queue.topic)) kinds.removeQueue(queue);
     else kinds.batch.correctMinimum(queue, minimum);

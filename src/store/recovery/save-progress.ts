@@ -67,7 +67,7 @@ export class ProgressSaver {
     const { kinds, index, logger } = this.#input;
     // After the rewritten units, the files may still hold old units, some of them torn. The next start would
     // trust these.
-    for (const queue of kinds.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
+    for (const queue of kinds.queues.all()) cutToLog(kinds, queue, Number.POSITIVE_INFINITY, logger);
     await kinds.queues.syncCuts?.();
     await promised((done) => kinds.flush(done));
     // A failed index does not matter here, since its own progress is saved with the bounds.
