@@ -96,10 +96,10 @@ export class LogDispatcher {
     return this.#queues.ignoredProperties;
   }
 
-  /** Continues at `offset`: everything below is dispatched. */
+  /** Continues at `offset`: everything below is dispatched. An index that lags still has to catch up. */
   startAt(offset: number): void {
+    this.indexed = this.indexed < this.dispatched ? Math.min(this.indexed, offset) : offset;
     this.dispatched = offset;
-    this.indexed = offset;
     this.recordsEnd = 0;
     this.#waitsFor = 0;
     this.times.cut(offset);

@@ -25,3 +25,21 @@ test('an index that has failed goes on behind the files that retention has remov
   assert.equal(store.unwritableReason, undefined);
   await store.close();
 });
+
+test('an index that has failed gets the keys that it lacks after a truncation', async (t) => {
+  const b = new Bench(1_700_000_000_000);
+  const store = await b.open();
+  const fault = t.mock.method(IndexService.prototype, 'beginMessage', () => {
+    throw new GantryError('DISK_FULL', 'no space is left');
+  });
+  for (let i = 0; i < 3; i++) await b.put('T', { KEYS: 'k' });
+  const cut = await b.put('T', { KEYS: 'k' });
+  assert.equal(await store.truncateTo(cut.wroteOffset), true);
+
+  fault.mock.restore();
+  b.clock.advance(1000);
+  for (let i = 0; i < 2; i++) await b.put('T', { KEYS: 'k' });
+  await until(() => store.watermarks.indexed === store.watermarks.wrote);
+  assert.equal((await store.queryMessage('T', 'k', 32, 0, b.clock.now(), 'K')).records.length, 5);
+  await store.close();
+});
