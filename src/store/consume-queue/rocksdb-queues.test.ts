@@ -201,3 +201,17 @@ test('statRocksDBCQIntervalSec says how often the files are reported', async () 
   assert.equal(logger.texts('debug').filter((text) => text === 'consume queues in RocksDB').length, 2);
   await store.close();
 });
+
+test('a queue that is emptied during a sync of cuts is made durable by the next one', async () => {
+  const disk = new Disk();
+  const store = await disk.send(BOTH, 'T', 3);
+  const rows = store.doubleWrite!.sides.defaultRocksDB;
+  await new Promise((resolve) => rows.flush(resolve));
+  rows.clear(rows.find('T', 0)!);
+  const first = rows.syncCuts();
+  rows.clear(rows.find('%LMQ%T', 0)!);
+  await first;
+  await rows.syncCuts();
+  assert.equal(rows.isDurable, true);
+  await store.close();
+});

@@ -54,7 +54,9 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   #flushed = 0;
   /** The running flush will make this the checkpoint. */
   #nextCheckpoint = 0;
-  #hasCuts = false;
+  /** Cuts and removals are counted, because a sync covers only those that were made before it began. */
+  #cuts = 0;
+  #syncedCuts = 0;
   #isSweeping = false;
   #deletedRows = 0;
   #timers: Array<{ cancel(): void }> = [];
@@ -262,7 +264,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     this.#writer.putBound(queue, 'max', unitOffset(viewOf(last), 0), end - 1);
     this.#beginRowsAt(queue, first);
     this.#oldEnds.delete(queue);
-    this.#hasCuts = true;
+    this.#cuts++;
   }
 
   dropTail(queue: ConsumeQueue, queueOffset: number, maxPhysicalEnd: number): void {
@@ -287,8 +289,9 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
   }
 
   async syncCuts(): Promise<void> {
-    if (this.#hasCuts) await this.#sync();
-    this.#hasCuts = false;
+    const cuts = this.#cuts;
+    if (cuts > this.#syncedCuts) await this.#sync();
+    this.#syncedCuts = cuts;
   }
 
   clear(queue: ConsumeQueue): void {
@@ -297,7 +300,7 @@ export class RocksDbQueues extends QueueTable implements QueueStore {
     if (queue.firstRow < 0) return;
     this.#deletedRows += rowsEnd - queue.firstRow;
     this.#writer.deleteQueue(queue);
-    this.#hasCuts = true;
+    this.#cuts++;
     queue.firstRow = -1;
   }
 
