@@ -24,6 +24,7 @@ import { IndexLayout, type IndexOptions, IndexService, scanAhead } from './index
 import { loadLogFiles, logFoldersOf } from './ledger/ledger-folders.ts';
 import { withTopicFolders } from './names/index.ts';
 import type { DeletedTopics } from './notes/deleted-topics.ts';
+import { storeTimeAt } from './recovery/claims.ts';
 import { type RecoveryReport, Stopwatch } from './recovery/report.ts';
 import { SAVE_EVERY_MS } from './recovery/save-progress.ts';
 import { startStore } from './recovery/start.ts';
@@ -243,6 +244,7 @@ function indexOptionsOf(saved: SavedStore, lastExitClean: boolean): IndexOptions
     lastExitClean,
     indexMsgTimestamp: checkpoint.indexMsgTimestamp,
     maxPhysicalOffset: files.at(-1)?.end ?? 0,
+    storeTimeOf: (offset) => storeTimeAt(files, offset),
     onSealed: (endTimestamp) => {
       checkpoint.indexMsgTimestamp = endTimestamp;
     },

@@ -4,8 +4,8 @@
 import { peekI64, viewOf } from '../../common/index.ts';
 import { ENTRY_HEAD_BYTES, headBytesAt, MAGIC_V1, MAGIC_V2, PHYSICAL_OFFSET_AT } from '../../message/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
-import { storeTimeIn } from '../consume-queue/index.ts';
-import type { SegmentFile } from '../segment/index.ts';
+import { STORE_TIME_HEAD_BYTES, storeTimeIn } from '../consume-queue/index.ts';
+import { type SegmentFile, segmentAt } from '../segment/index.ts';
 
 /** Whether the bytes at an offset look like the head of a record. */
 export function recordBeginsAt(file: SegmentFile, offset: number): boolean {
@@ -14,6 +14,16 @@ export function recordBeginsAt(file: SegmentFile, offset: number): boolean {
   const view = viewOf(head);
   const magic = view.getInt32(4);
   return (magic === MAGIC_V1 || magic === MAGIC_V2) && peekI64(view, PHYSICAL_OFFSET_AT) === offset;
+}
+
+/** Returns the store time of the record at an offset, or undefined if there is none. @throws GantryError IO. */
+export function storeTimeAt(files: readonly SegmentFile[], offset: number): number | undefined {
+  const file = segmentAt(files, offset);
+  if (file === undefined || !recordBeginsAt(file, offset)) return undefined;
+  const head = new Uint8Array(STORE_TIME_HEAD_BYTES);
+  file.handle().readSync(head, 0, head.length, offset - file.base);
+  const time = storeTimeIn(viewOf(head), 0);
+  return time > 0 ? time : undefined;
 }
 
 /**
