@@ -3,7 +3,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../common/index.ts';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { startBroker } from '../../testing/index.ts';
+import { FakeCluster } from '../fake-cluster.test.support.ts';
 import { type MessageQueue, PullConsumer, PushConsumer, type ReceivedMessage, replayDeadLetters } from '../index.ts';
 import { Producer } from '../producer/producer.ts';
 
@@ -98,3 +100,21 @@ test('after a replay has failed, the next one repeats nothing and leaves nothing
   assert.equal(await replayDeadLetters(options), 2);
   assert.deepEqual((await server.messages('Again')).map((message) => message.text()).sort(), bodies);
 });
+
+for (const status of ['FLUSH_SLAVE_TIMEOUT', 'FLUSH_DISK_TIMEOUT'] as const) {
+  test(`a dead letter whose copy gets ${status} is left for the next replay`, async (t) => {
+    const cluster = await FakeCluster.open({ '%DLQ%G': 1, '%RETRY%G': 1 });
+    t.after(() => cluster.close());
+    cluster.broker.append('%DLQ%G', 0, 'dead');
+    let isDurable = false;
+    cluster.broker.answer = ({ code }) => {
+      if (code === RequestCode.GET_MIN_OFFSET) return { code: 0, ext: { offset: 0 } };
+      if (code !== RequestCode.SEND_MESSAGE_V2 || isDurable) return undefined;
+      return { code: ResponseCode[status], ext: { msgId: 'M', queueId: 0, queueOffset: 0 } };
+    };
+    const options = { namesrvAddr: cluster.options().namesrvAddr!, group: 'G', logger: silentLogger };
+    await assert.rejects(replayDeadLetters(options), new RegExp(status));
+    isDurable = true;
+    assert.equal(await replayDeadLetters(options), 1);
+  });
+}

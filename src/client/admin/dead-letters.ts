@@ -8,7 +8,7 @@ import { INNER_PRODUCER_GROUP, isRetryTopic, retryTopic } from '../../protocol/i
 import { CLIENT_RULES, type ClientOptions, clientOptionsIn } from '../connection/client-options.ts';
 import { checkOptions } from '../connection/closable.ts';
 import { PullConsumer } from '../consumer/pull-consumer.ts';
-import { copyOf, deadLetterTopic } from '../consumer/send-back.ts';
+import { copyOf, deadLetterTopic, expectDurable } from '../consumer/send-back.ts';
 import type { EncodedMessage } from '../message/message-encoder.ts';
 import { RECEIVED, type ReceivedMessage, type SendResult } from '../message/message-types.ts';
 import { type MessageQueue, queueKey } from '../message/queues.ts';
@@ -71,7 +71,7 @@ const POLL_MS = 3000;
  * @example
  * const count = await replayDeadLetters({ namesrvAddr: '127.0.0.1:9876', group: 'GID_orders' });
  * @throws GantryError CONFIG_VALUE, NO_ROUTE, CLIENT_STATE (the group consumes in order, so `topic` is needed),
- * REMOTING_...; BrokerError
+ * RESPONSE (a copy is not stored safely, so the next call sends it again), REMOTING_...; BrokerError
  */
 export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   const options = checkOptions('replayDeadLetters', given, RULES);
@@ -113,6 +113,7 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
       let result: SendResult;
       try {
         result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
+        expectDurable(result);
       } catch (error) {
         // The next call begins with this message, and repeats none of those before it.
         consumer.seek(message.queue, message.queueOffset);

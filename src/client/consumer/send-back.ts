@@ -8,7 +8,7 @@ import { isLogicBroker, RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
 import type { ClientInstance } from '../connection/client-instance.ts';
 import { type EncodedMessage, propertyText } from '../message/message-encoder.ts';
-import type { ReceivedMessage } from '../message/message-types.ts';
+import type { ReceivedMessage, SendResult } from '../message/message-types.ts';
 import { queueText } from '../message/queues.ts';
 import { SendKernel } from '../producer/send-kernel.ts';
 
@@ -92,16 +92,21 @@ export class SendBack {
     if (!properties.has(PropertyName.ORIGIN_MESSAGE_ID)) properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.msgId);
     properties.set(PropertyName.RETRY_TOPIC, message.topic);
     properties.set(PropertyName.DELAY, String(3 + message.reconsumeTimes));
-    const { status } = await this.#kernel.send({
+    const result = await this.#kernel.send({
       ...copyOf(message, retryTopic(this.#group), properties),
       reconsumeTimes: message.reconsumeTimes + 1,
       maxReconsumeTimes: this.#maxReconsumeTimes,
     });
-    // The master may be partitioned, and lose the copy, while the offset is committed at its successor.
-    // SLAVE_NOT_AVAILABLE is accepted: it comes from a fixed master, and each further attempt would store another copy.
-    if (status === 'FLUSH_SLAVE_TIMEOUT' || status === 'FLUSH_DISK_TIMEOUT')
-      throw new GantryError('RESPONSE', `the copy of message ${message.msgId} is not durable: ${status}`);
+    expectDurable(result);
   }
+}
+
+/** Throws unless a copy is stored safely enough for the offset of its original to be committed. */
+export function expectDurable({ msgId, status }: SendResult): void {
+  // The master may be partitioned, and lose the copy, while the offset is committed at its successor.
+  // SLAVE_NOT_AVAILABLE is accepted: it comes from a fixed master, and each further attempt would store another copy.
+  if (status === 'FLUSH_SLAVE_TIMEOUT' || status === 'FLUSH_DISK_TIMEOUT')
+    throw new GantryError('RESPONSE', `the copy of message ${msgId} is not durable: ${status}`);
 }
 
 /** Encodes a received message for another topic. */
