@@ -118,3 +118,23 @@ for (const status of ['FLUSH_SLAVE_TIMEOUT', 'FLUSH_DISK_TIMEOUT'] as const) {
     assert.equal(await replayDeadLetters(options), 1);
   });
 }
+
+test('a dead letter whose copy is dropped as a duplicate is left for the next replay', async (t) => {
+  const server = await startBroker({ topics: ['Orders'], config: { gantrySendDeduplicationEnable: true } });
+  t.after(() => server.stop());
+  await server.publish('Orders', 'a');
+  const client = { namesrvAddr: server.namesrvAddress, group: GROUP, logger: silentLogger };
+  const consumer = new PushConsumer({
+    ...client,
+    consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET',
+    maxReconsumeTimes: 0,
+    listener: async () => 'RECONSUME_LATER',
+  });
+  consumer.subscribe('Orders');
+  await consumer.start();
+  await read(client.namesrvAddr, 'GID_look', `%DLQ%${GROUP}`, 1);
+  await consumer.close();
+  await assert.rejects(replayDeadLetters({ ...client, topic: 'Orders' }), /de-duplication/);
+  assert.equal((await server.messages('Orders')).length, 1);
+  assert.equal(await replayDeadLetters(client), 1);
+});

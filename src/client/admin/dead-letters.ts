@@ -3,7 +3,7 @@
 
 import { types } from 'node:util';
 import { checkArgument, GantryError, is, isRecord, type Rule, type Rules } from '../../common/index.ts';
-import { normalTopicOf, PropertyName } from '../../message/index.ts';
+import { decodeOffsetMessageId, normalTopicOf, PropertyName } from '../../message/index.ts';
 import { INNER_PRODUCER_GROUP, isRetryTopic, retryTopic } from '../../protocol/index.ts';
 import { CLIENT_RULES, type ClientOptions, clientOptionsIn } from '../connection/client-options.ts';
 import { checkOptions } from '../connection/closable.ts';
@@ -114,6 +114,7 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
       try {
         result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
         expectDurable(result);
+        if (options.topic !== undefined) expectNew(result, message);
       } catch (error) {
         // The next call begins with this message, and repeats none of those before it.
         consumer.seek(message.queue, message.queueOffset);
@@ -141,6 +142,12 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
   } finally {
     await consumer.close();
   }
+}
+
+/** A broker that takes a copy for a repeated send answers with the original's position, before the dead letter. */
+function expectNew({ msgId, offsetMsgId, queue }: SendResult, dead: ReceivedMessage): void {
+  if (queue.brokerName === dead.queue.brokerName && decodeOffsetMessageId(offsetMsgId).offset < dead.physicalOffset)
+    throw new GantryError('RESPONSE', `send de-duplication dropped the copy of message ${msgId}; try again later`);
 }
 
 /**
