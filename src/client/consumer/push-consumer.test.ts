@@ -605,3 +605,25 @@ test('settings that make no sense are refused', () => {
     assert.throws(() => new PushConsumer({ ...base, ...bad }), { code: 'CONFIG_VALUE' });
   }
 });
+
+for (const [level, maxTimes, delay] of [
+  [-1, '0', '3'],
+  [7, '16', '7'],
+] as const) {
+  test(`the copy that replaces a failed send-back obeys the delay level ${level}`, async (t) => {
+    const { cluster } = await rig(t, {
+      listener: async (_messages, context) => {
+        context.delayLevelWhenNextConsume = level;
+        return 'RECONSUME_LATER';
+      },
+      before: ({ broker, topics }) => {
+        topics.set('%RETRY%G', 1);
+        broker.answer = ({ code }) => (code === RequestCode.CONSUMER_SEND_MSG_BACK ? { code: 1 } : undefined);
+        broker.append('T', 0, 'bad');
+      },
+    });
+    await cluster.until('a copy', () => cluster.broker.of(RequestCode.SEND_MESSAGE_V2).length > 0);
+    const { ext } = cluster.broker.of(RequestCode.SEND_MESSAGE_V2)[0]!;
+    assert.deepEqual([ext['j'], ext['l'], parseProperties(ext['i']!).get('DELAY')], ['1', maxTimes, delay]);
+  });
+}

@@ -49,7 +49,7 @@ export class SendBack {
       this.#client.logger.warn(
         `message ${message.msgId} of ${queueText(message.queue)} could not be sent back, a copy goes to the retry topic: ${errorText(error)}`,
       );
-      await this.sendCopy(message);
+      await this.sendCopy(message, delayLevel);
     }
   }
 
@@ -79,10 +79,10 @@ export class SendBack {
 
   /**
    * Sends a copy to the retry topic. The broker makes it a dead letter if it has no tries left. Ordered consumers
-   * always call this method instead of `sendBack`.
+   * always call this method instead of `sendBack`. Unlike in RocketMQ, the copy obeys `delayLevel` too.
    * @throws as SendKernel.send, and if the copy is not durable
    */
-  async sendCopy(message: ReceivedMessage): Promise<void> {
+  async sendCopy(message: ReceivedMessage, delayLevel = 0): Promise<void> {
     const properties = new Map(message.properties);
     for (const name of NOTED_HERE) properties.delete(name);
     properties.delete(PropertyName.TRAN_MSG);
@@ -91,11 +91,11 @@ export class SendBack {
     properties.delete(PropertyName.MAX_RECONSUME_TIMES);
     if (!properties.has(PropertyName.ORIGIN_MESSAGE_ID)) properties.set(PropertyName.ORIGIN_MESSAGE_ID, message.msgId);
     properties.set(PropertyName.RETRY_TOPIC, message.topic);
-    properties.set(PropertyName.DELAY, String(3 + message.reconsumeTimes));
+    properties.set(PropertyName.DELAY, String(delayLevel > 0 ? delayLevel : 3 + message.reconsumeTimes));
     const result = await this.#kernel.send({
       ...copyOf(message, retryTopic(this.#group), properties),
       reconsumeTimes: message.reconsumeTimes + 1,
-      maxReconsumeTimes: this.#maxReconsumeTimes,
+      maxReconsumeTimes: delayLevel < 0 ? 0 : this.#maxReconsumeTimes,
     });
     expectDurable(result);
   }
