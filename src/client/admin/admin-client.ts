@@ -322,7 +322,8 @@ export class AdminClient extends Closable {
    */
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
     checkArgument('group', group, is.text);
-    for (const address of await this.#masters(retryTopic(group))) {
+    const { brokerDatas } = await this.#route(retryTopic(group));
+    for (const address of brokerDatas.flatMap((broker) => servingAddress(broker) ?? [])) {
       const more = { what: `the members of ${group}`, allowed: [ResponseCode.CONSUMER_NOT_ONLINE] };
       const answer = await this.#requests.ask(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group }, more);
       if (answer.code === ResponseCode.SUCCESS) return parseConsumerConnection(json(answer));
@@ -514,9 +515,12 @@ export class AdminClient extends Closable {
     throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
   }
 
+  /** @throws GantryError NO_ROUTE if a broker has only slaves, because a result without it would look complete. */
   async #masters(topic: string): Promise<string[]> {
     const { brokerDatas } = await this.#route(topic);
-    return brokerDatas.flatMap(({ brokerAddrs }) => brokerAddrs[MASTER_ID] ?? []);
+    return Promise.all(
+      brokerDatas.map(({ brokerName }) => this.client.masterAddress({ topic, brokerName, queueId: 0 })),
+    );
   }
 
   async #targets(target: Target): Promise<string[]> {
@@ -524,6 +528,8 @@ export class AdminClient extends Closable {
     const { clusters, brokers } = await this.clusterInfo();
     const names = target.cluster === undefined ? Object.keys(brokers) : (clusters[target.cluster] ?? []);
     const addresses = names.flatMap((name) => brokers[name]?.brokerAddrs[MASTER_ID] ?? []);
+    for (const name of names.filter((one) => brokers[one]?.brokerAddrs[MASTER_ID] === undefined))
+      this.client.logger.warn(`${name} has no master and is left out; repeat this change when it is back`);
     if (addresses.length > 0) return addresses;
     const which = target.cluster === undefined ? 'no cluster' : `no cluster ${target.cluster}`;
     throw new GantryError(
