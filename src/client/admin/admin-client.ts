@@ -336,6 +336,9 @@ export class AdminClient extends Closable {
    * `dryRun` nothing is changed. Only Gantry's brokers support that, so a dry run is refused if the topic is on any
    * other kind of broker. If the user may not read a broker's runtime figures, the client can't check its kind, and
    * only warns.
+   *
+   * With `force` false, offsets only move back, but only on brokers with `useServerSideResetOffset=false`. As in
+   * RocketMQ, the default server-side reset ignores `force`, and may skip messages. A dry run ignores it too.
    * @throws as `topicQueues`, and GantryError CONFIG_UNSUPPORTED
    */
   async resetOffset(
