@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { StoredMessage } from '../../message/index.ts';
+import { type StoredMessage, SysFlag } from '../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { type AckTarget, PutMessageStatus, putStatusName } from '../../store/index.ts';
@@ -303,4 +303,39 @@ test('refusals: unknown group, no message there, a broker that takes nothing, a 
   w.broker.clock.advance(10_000);
   const full = await w.giveBack();
   assert.deepEqual([full.code, full.remark], [1, 'SERVICE_NOT_AVAILABLE']);
+});
+
+const STORED_ID = '7F000001131F4E0E2F2A952F840E0000';
+const OTHER_ID = '7F000001131F4E0E2F2A952F840E0001';
+
+test('a send-back is refused if another message has taken its offset', async () => {
+  for (const properties of [new Map([['UNIQ_KEY', STORED_ID]]), new Map()]) {
+    const w = await World.open({ properties });
+    const { store } = w.broker.context;
+    const { wrote } = store.watermarks;
+    for (const originMsgId of [OTHER_ID, `01${OTHER_ID}`])
+      assert.equal((await w.giveBack({ originMsgId })).code, ResponseCode.SYSTEM_ERROR);
+    assert.equal(store.watermarks.wrote, wrote);
+  }
+});
+
+test('a send-back may name its message by any of its ids, or by none', async () => {
+  const w = await World.open({
+    properties: new Map([
+      ['UNIQ_KEY', STORED_ID],
+      ['ORIGIN_MESSAGE_ID', OTHER_ID],
+    ]),
+  });
+  const byOtherHost = `0A00000200002A9F${w.offset.toString(16).padStart(16, '0')}`;
+  for (const originMsgId of [STORED_ID, STORED_ID.toLowerCase(), OTHER_ID, byOtherHost, '', 'null'])
+    assert.equal((await w.giveBack({ originMsgId, originTopic: 'Other' })).code, 0, originMsgId);
+});
+
+test('a send-back may name a member of an inner batch', async (t) => {
+  const w = await World.open();
+  const { store } = w.broker.context;
+  const record = Buffer.from((await store.recordAt(w.offset))!);
+  record.writeInt32BE(SysFlag.INNER_BATCH, 36);
+  t.mock.method(store, 'recordAt', async () => record);
+  assert.deepEqual((await w.giveBack({ originMsgId: OTHER_ID })).remark, (await w.giveBack()).remark);
 });

@@ -1,7 +1,7 @@
 // A consumer returns a message that failed. A delayed copy goes to the group's retry topic, or after too
 // many tries to its dead-letter topic. RocketMQ calls this AbstractSendMessageProcessor#consumerSendMsgBack.
 
-import { PropertyName, type StoredMessage } from '../../message/index.ts';
+import { PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { dlqTopic, retryTopic, SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import { PeerVersion, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { PutMessageStatus, type PutResult, putStatusName } from '../../store/index.ts';
@@ -19,6 +19,8 @@ type Context = Pick<
 >;
 
 const DLQ_QUEUES = 1;
+/** The ids that clients and brokers generate have this form. */
+const GENERATED_ID = /^[0-9A-F]{32,}$/;
 
 export function registerSendBack(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.CONSUMER_SEND_MSG_BACK, (request) => sendBack(context, request));
@@ -41,6 +43,7 @@ function sendBack(context: Context, request: Request): void {
   const offset = header.long('offset');
   const delayLevel = header.int('delayLevel');
   const ownMax = header.intOr('maxReconsumeTimes', Number.NaN);
+  const originId = header.get('originMsgId')?.toUpperCase() ?? '';
   const group = context.groups.findOrCreate(name);
   if (group === undefined) {
     refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, byMissingGroup(`subscription group not exist, ${name}`, name));
@@ -72,7 +75,8 @@ function sendBack(context: Context, request: Request): void {
   const queueId = context.random.int(Math.max(1, Math.min(group.retryQueueNums, topic.readQueueNums)));
   answerLater(request, async (responder) => {
     const message = await messageAt(context.store, wish.offset);
-    if (message === undefined) refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${wish.offset}`);
+    if (message === undefined || isOtherMessage(message, originId))
+      refuse(ResponseCode.SYSTEM_ERROR, `look message by offset failed, ${wish.offset}`);
     const copy = makeCopy(context, message, wish, queueId);
     for (const name of [retry, copy.topic]) await context.topics.durable(name);
     putInternal(context.store, copy, context.storeHost, (status, result, reason) => {
@@ -85,6 +89,17 @@ function sendBack(context: Context, request: Request): void {
       responder.respond(ResponseCode.SUCCESS);
     });
   });
+}
+
+/**
+ * Returns whether the consumer certainly means another message, whose offset was used again after a truncation.
+ * RocketMQ does not check this. Clients fill the id differently or leave it out, so every doubtful case passes. That
+ * includes an inner batch, whose members have ids of their own.
+ */
+function isOtherMessage({ messageId, offsetMessageId, properties, sysFlag }: StoredMessage, id: string): boolean {
+  // The last 16 digits of a broker's id are the offset. Clients may encode the host before them in another way.
+  if (!GENERATED_ID.test(id) || id.endsWith(offsetMessageId.slice(-16)) || sysFlag & SysFlag.INNER_BATCH) return false;
+  return ![messageId, properties.get(PropertyName.ORIGIN_MESSAGE_ID)].some((own) => own?.toUpperCase().includes(id));
 }
 
 /**
