@@ -121,7 +121,7 @@ async function retriesOn(broker: Broker, group: string): Promise<number> {
   for (const queueId of queuesOf(broker, SCHEDULE_TOPIC)) {
     const waiting = await read(broker, SCHEDULE_TOPIC, queueId, schedule.offsets.of(queueId + 1));
     for (const { properties } of waiting) {
-      if (properties.get(PropertyName.REAL_TOPIC)?.startsWith(retryTopic(group))) count++;
+      if (properties.get(PropertyName.REAL_TOPIC) === retryTopic(group)) count++;
     }
   }
   return count;

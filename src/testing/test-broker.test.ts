@@ -271,3 +271,11 @@ test('gRPC clients find the broker, too, also after a restart', async (t) => {
     ['a', 'b'],
   );
 });
+
+test('a group does not wait for the retries of a group whose name begins with its own', async (t) => {
+  const broker = await started(t, { clock: new FakeClock(Date.now()), topics: ['Orders', '%RETRY%G2'] });
+  await (await producing(t, broker)).send({ topic: '%RETRY%G2', body: 'a', delayLevel: 18 });
+  const options = { topic: 'Orders', timeoutMs: 1 };
+  await assert.rejects(broker.waitUntilConsumed('G2', options), /1 messages wait for their next try/);
+  await broker.waitUntilConsumed('G', options);
+});
