@@ -1,6 +1,7 @@
 // All commands follow one grammar. The released spellings still work, but the help does not show them.
 
 import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import type { Command, Option } from 'commander';
 import { buildProgram } from '../cli.ts';
@@ -121,4 +122,17 @@ test('the help begins with the dozen everyday commands', () => {
   const [, first] = /\n\nEveryday commands:\n(.*?)\n\n/s.exec(helpOf(program).replace(/\n\nOptions:.*?\n\n/s, '\n\n'))!;
   assert.equal(first!.split('\n').length, 12);
   assert.match(first!, /^ {2}start .*^ {2}doctor .*^ {2}produce /ms);
+});
+
+test('no command loads the survey, the client or a server before its action runs', () => {
+  const folder = new URL('.', import.meta.url);
+  const eager = /^import [^;]*\.\.\/(survey|client|broker|proxy|namesrv)\/index\.js/m;
+  const files = readdirSync(folder, { encoding: 'utf8', recursive: true }).filter((name) =>
+    /(?<!\.test)\.js$/.test(name),
+  );
+  assert.ok(files.includes('lag.js'));
+  assert.deepEqual(
+    files.filter((name) => eager.test(readFileSync(new URL(name, folder), 'utf8'))),
+    [],
+  );
 });
