@@ -81,3 +81,28 @@ test('a client whose connection has closed gets no renewal, and soon leaves its 
   renewal.close();
   sessions.close();
 });
+
+test('a client that signs off during a renewal releases the new handle before its link closes', async () => {
+  const clock = new FakeClock();
+  const events: string[] = [];
+  const link = {
+    async ask({ ext }: BrokerRequest) {
+      events.push(`${ext['suspend'] ? 'release' : 'renew'} ${String(ext['extraInfo']).split(' ')[1]}`);
+      return { code: 0, ext: { popTime: String(clock.now()) } };
+    },
+    close: () => events.push('close'),
+  };
+  const brokers = { connect: () => link } as unknown as Brokers;
+  const deps = { brokers, config: defaultProxyConfig(), clock, logger: silentLogger };
+  const renewal = new AutoRenewal(deps);
+  const sessions = new ClientSessions(deps, (gone) => renewal.release(gone));
+  const session = sessions.of({ headers: { 'x-mq-client-id': 'c' }, peer: {} } as never);
+  const handle = readHandle(`5 ${clock.now()} 10000 0 0 broker-a 1 7 4096`);
+  renewal.add(session, { group: 'g', topic: 't', messageId: 'id', handle, liteTopic: null }, 0);
+  clock.advance(5000);
+  sessions.end(session);
+  await new Promise((resolve) => setImmediate(resolve));
+  assert.deepEqual(events, [`renew ${handle.popTime}`, `release ${clock.now()}`, 'close']);
+  renewal.close();
+  sessions.close();
+});

@@ -76,13 +76,14 @@ export class AutoRenewal {
     return count;
   }
 
-  /** Releases the messages of a client that is gone, without counting an attempt. */
-  release(session: ClientSession): void {
+  /** Releases the messages of a client that is gone, without counting an attempt. Resolves when all are sent. */
+  async release(session: ClientSession): Promise<void> {
     const { invisibleTimeMillisWhenClear } = this.#deps.config;
     const messages = this.#clients.get(session);
     this.#clients.delete(session);
-    for (const { held } of messages?.values() ?? []) {
-      void changeInvisibleTime(this.#deps, session, held, invisibleTimeMillisWhenClear, true).catch(() => {});
+    for (const entry of messages?.values() ?? []) {
+      if (entry.renewing !== undefined) await entry.renewing;
+      void changeInvisibleTime(this.#deps, session, entry.held, invisibleTimeMillisWhenClear, true).catch(() => {});
     }
   }
 

@@ -22,10 +22,10 @@ export class ClientSessions {
   readonly #deps: ClientsDependencies;
   readonly #sessions = new Map<string, ClientSession>();
   readonly #sweeper: Timer;
-  readonly #gone: (session: ClientSession) => void;
+  readonly #gone: (session: ClientSession) => unknown;
 
   /** `gone` is called for each client that has signed off or is presumed gone. */
-  constructor(deps: ClientsDependencies, gone: (session: ClientSession) => void) {
+  constructor(deps: ClientsDependencies, gone: (session: ClientSession) => unknown) {
     this.#gone = gone;
     this.#deps = deps;
     this.#sweeper = deps.clock.every(SWEEP_MS, () => this.#sweep());
@@ -52,8 +52,8 @@ export class ClientSessions {
   end(session: ClientSession): void {
     if (this.#sessions.get(session.clientId) !== session) return;
     this.#sessions.delete(session.clientId);
-    this.#gone(session);
-    session.close();
+    // Closing the link fails its open requests, and `gone` may need the answer to a renewal.
+    void Promise.resolve(this.#gone(session)).then(() => session.close());
   }
 
   close(): void {
