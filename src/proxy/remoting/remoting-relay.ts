@@ -7,7 +7,7 @@
 
 import type { Socket } from 'node:net';
 import { RemotingGuard } from '../../auth/index.ts';
-import { errorText, GantryError } from '../../common/index.ts';
+import { attempt, errorText, GantryError } from '../../common/index.ts';
 import { messageTypeOf, parseProperties } from '../../message/index.ts';
 import { isRetryOrDeadLetterTopic, isRetryTopic, LOGIC_BROKER_PREFIX, retryTopic } from '../../protocol/index.ts';
 import {
@@ -291,7 +291,8 @@ export class RemotingRelay {
   async #tellAll(client: Client, request: KeptRequest): Answer {
     const { clock, logger } = this.#deps;
     let refusal: RemotingResponse | undefined;
-    client.heartbeat = request.code === RequestCode.HEART_BEAT ? request : undefined;
+    if (request.code === RequestCode.HEART_BEAT) client.heartbeat = request;
+    else client.heartbeat &&= attempt(() => withoutGroups(client.heartbeat!, request));
     const requests = this.#otherBrokers().map(async (name) => {
       try {
         const answer = await this.#ask(client, request, name);
@@ -313,6 +314,14 @@ export class RemotingRelay {
     const route = await routeThrough(this.#deps, name, topic, proxyAddress(channel, host));
     return answerOf(ResponseCode.SUCCESS, undefined, toJsonBytes(route));
   }
+}
+
+/** Returns a heartbeat without the groups that an UNREGISTER_CLIENT request names. Throws if it is malformed. */
+function withoutGroups(heartbeat: KeptRequest, { ext }: KeptRequest): KeptRequest {
+  const data = parseJson(heartbeat.body) as Record<string, Array<{ groupName?: string }>>;
+  for (const role of ['consumer', 'producer'])
+    data[`${role}DataSet`] &&= data[`${role}DataSet`]!.filter(({ groupName }) => groupName !== ext[`${role}Group`]);
+  return { ...heartbeat, body: toJsonBytes(data) };
 }
 
 /** Returns the topics that a group subscribes to in a heartbeat, without its retry topic. */
