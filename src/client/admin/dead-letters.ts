@@ -110,24 +110,20 @@ export async function replayDeadLetters(given: ReplayOptions): Promise<number> {
         consumer.seek(message.queue, message.queueOffset);
         continue;
       }
-      let result: SendResult;
+      let next = message.queueOffset;
       try {
-        result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
+        const result = await kernel.send(deadLetterCopy(message, options.topic ?? retryTopicOf(message, group)));
         expectDurable(result);
         if (options.topic !== undefined) expectNew(result, message);
+        next++;
+        options.onSent?.(message, result);
       } catch (error) {
-        // The next call begins with this message, and repeats none of those before it.
-        consumer.seek(message.queue, message.queueOffset);
+        // The next call begins with the first message that was not stored, and repeats none of those before it.
+        consumer.seek(message.queue, next);
         await consumer.commit();
         throw error;
       }
       sent++;
-      try {
-        options.onSent?.(message, result);
-      } catch (error) {
-        await consumer.commit();
-        throw error;
-      }
       if (sent % 100 === 0) await consumer.commit();
     }
     await consumer.commit();
