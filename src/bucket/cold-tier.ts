@@ -295,10 +295,11 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   #lookUps(log: BucketLog): LookUpDependencies {
-    const { fileSize, start, end, gaps } = log.manifest;
+    const { fileSize, start, end, gaps, writer } = log.manifest;
     return {
       ...this.#sections,
       fileSize,
+      writer,
       onSearchCut: (text) => this.#seldom.warn('search', text),
       rangeAround: (position) => {
         if (!log.has(position, position + 1)) return undefined;

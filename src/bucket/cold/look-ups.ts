@@ -15,6 +15,8 @@ const MAX_SEARCHED_SECTIONS = 1024;
 
 export interface LookUpDependencies extends SectionDependencies {
   readonly fileSize: number;
+  /** The writer of the log's manifest. Under another writer, a fork may have put other bytes at the same offsets. */
+  readonly writer: string;
   /**
    * Returns the gap-free range of the bucket's log around a physical offset, or undefined if the bucket lacks that
    * offset.
@@ -57,7 +59,7 @@ async function recordInLog(deps: LookUpDependencies, position: number): Promise<
   if (position + MIN_RECORD_BYTES > limit) return undefined;
   const aligned = position - (position % NEIGHBOURHOOD_BYTES);
   const [from, to] = [Math.max(aligned, range[0]), Math.min(aligned + NEIGHBOURHOOD_BYTES + MIN_RECORD_BYTES, limit)];
-  const around = await deps.cache.load(`log ${from} ${to}`, () => deps.readLog(from, to));
+  const around = await deps.cache.load(`log ${deps.writer} ${from} ${to}`, () => deps.readLog(from, to));
   // The caller may name any offset, so more is fetched only if a record begins there whose own physical-offset field
   // matches.
   const view = viewOf(around.subarray(position - from));

@@ -14,6 +14,8 @@ const MAX_PLACES = 4096;
 
 /** Where a queue was read last. The next read usually goes on there. */
 interface Place {
+  /** The epoch of the catalog. In another epoch, a fork may have given the same queue offsets to other messages. */
+  readonly epoch: number;
   readonly folder: string;
   readonly section: number;
   /** The key of the extract in the cache. */
@@ -54,8 +56,9 @@ export class QueueReads {
   async read(catalog: Catalog, queue: ColdQueue, request: GetRequest): Promise<OlderRun> {
     const { offset, filter } = request;
     const { cache } = this.#deps;
+    const { epoch } = catalog;
     const place = this.#places.get(queue.id);
-    if (place !== undefined && offset >= place.from && offset < place.end) {
+    if (place?.epoch === epoch && offset >= place.from && offset < place.end) {
       // This marks the extract that was read ahead as used. The cache would otherwise drop it just before it is needed.
       if (place.nextKey !== undefined) cache.get(place.nextKey);
       const extract = cache.get<Extract>(place.key);
@@ -85,7 +88,7 @@ export class QueueReads {
       const [from, end] = [extract.units.queueOffset(0), extract.units.end(extract.units.length - 1)];
       if (this.#places.size >= MAX_PLACES) this.#places.clear();
       const { folder } = chainOf(catalog, queue, offset);
-      const reached: Place = { folder, section: section.number, key, from, end, nextKey: undefined };
+      const reached: Place = { epoch, folder, section: section.number, key, from, end, nextKey: undefined };
       this.#places.set(queue.id, reached);
       // If this fails, the read that wants these records meets the same failure and reports it.
       if (isSequential && filter.all) this.#readAhead(catalog, queue, reached, window).catch(() => {});

@@ -313,3 +313,40 @@ test('one topic of a hundred takes a GET for 100 messages at most, and the cache
   }
   assert.ok(world.cold.cachedBytes > gantryColdCacheBytes / 2);
 });
+
+for (const way of ['queue offset', 'physical offset']) {
+  test(`a slave that follows a fork serves nothing that it has cached of the replaced log: by ${way}`, async (t) => {
+    const world = await ColdWorld.start(t);
+    await world.setTopic('T');
+    await world.fill('T', 200);
+    await world.settle();
+    const untilMs = world.clock.now() + HOUR_MS / 2;
+    world.group.aheadMs += HOUR_MS;
+    await world.fill('T', 10);
+    await world.freeze();
+    const { physicalOffset } = (await world.drain('T'))[200]!;
+    await world.broker.stop();
+    const fs = new MemoryFileSystem({ clock: world.clock, directories: ['/store'] });
+    await restoreStore(world.bucket, '/store', { untilMs }, { fs, clock: world.clock, logger: world.group.logger });
+    // This master leaves the bucket alone for now. The slave's log begins past the bucket's, so it can't compare them.
+    world.broker = await world.add({ fs, config: { gantryBucket: '' } });
+    await world.fill('T', 10, { bytes: 10 });
+    await world.fill('Filler', 8, { bytes: FILE_BYTES / 3 });
+    const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE', syncFromLastFile: true } });
+    await world.group.copied(world.broker, slave);
+    const { cold } = slave.internals.backup!;
+    const filter = { all: true, codes: new Set<number>() };
+    const request = { topic: 'T', queueId: 0, offset: 200, maxMessages: 1, maxBytes: FILE_BYTES, filter };
+    const length = async (): Promise<number> => {
+      const bytes =
+        way === 'queue offset' ? (await cold.read(request)).records[0]?.bytes : await cold.recordAt(physicalOffset);
+      return decodeMessages(bytes!)[0]!.body.length;
+    };
+    assert.equal(await length(), 400);
+
+    await world.restart({ config: { gantryBucketTakeOver: 1 } });
+    await world.settle();
+    await cold.refresh();
+    assert.equal(await length(), 10);
+  });
+}
