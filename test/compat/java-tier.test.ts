@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test';
 import { gunzipSync } from 'node:zlib';
 import { Broker } from '../../src/broker/index.ts';
 import { Group } from '../../src/broker/replication/role/group.test.support.ts';
-import { type Bucket, restoreStore } from '../../src/bucket/index.ts';
+import { type Bucket, readTierList, restoreStore } from '../../src/bucket/index.ts';
 import { MemoryBucket } from '../../src/bucket/target/memory-bucket.test.support.ts';
 import { readBrokerSettings } from '../../src/common/config/index.ts';
 import { FakeClock, silentLogger, systemClock } from '../../src/common/index.ts';
@@ -239,6 +239,27 @@ test('with the list it learns which topics of the tier were deleted', async (t) 
   const notes = slave.broker.internals.logger.findings!.list().map(({ text }) => text);
   assert.match(notes.join(), /The tier that Java wrote has no messages left/);
 });
+
+for (const isRewritten of [false, true]) {
+  const outcome = isRewritten ? 'ignores it if Java has written the topic again' : 'adopts it';
+  test(`if only the master's tier remembers a deletion, a slave with a list ${outcome}`, async (t) => {
+    const first = await takeOver(t);
+    const [message] = decodeMessages((await first.pull(0, 0)).body);
+    await first.broker.stop();
+    const { id } = readTierList(first.fs, '/j/store', first.broker.internals.config).topics.get('Tiered')!;
+    const deleted = [['Tiered', isRewritten ? id + 1 : id]];
+    writeWhole(first.fs, '/j/store/gantry/java-tier.json', JSON.stringify({ version: 1, deleted }));
+    const namesrvAddrs = await new Group(t).namesrvAddr();
+    const master = await takeOver(t, first.fs, { namesrvAddrs });
+    const fields = { topic: 'Later', defaultTopic: 'TBW102', perm: 6, topicFilterType: 'SINGLE_TAG' };
+    await master.ask(RequestCode.UPDATE_AND_CREATE_TOPIC, { ...fields, readQueueNums: 1, writeQueueNums: 1 });
+    const slave = await takeOver(t, javasDisk(), { namesrvAddrs, brokerId: 1 });
+    await until(() => slave.broker.internals.topics.has('Later'), { step: () => slave.clock.advance(10) });
+    await slave.broker.stop();
+    const { store } = await takeOver(t, slave.fs);
+    assert.equal((await store.recordAt(message!.physicalOffset)) !== undefined, isRewritten);
+  });
+}
 
 test('a store without the list of the tier says so, and does not advise to remove the files', async (t) => {
   const fs = new MemoryFileSystem({ clock: systemClock });

@@ -126,13 +126,20 @@ export class JavaTier implements OlderMessages {
 
   /**
    * Takes the master's list if this store has none, as on a new replica. A list of its own stays, because each Java
-   * broker may have written a tier of its own.
+   * broker may have written a tier of its own. The master's deletions apply to either list, since its store forgets
+   * them once their part of the log has expired.
    * @throws FieldError, GantryError IO, DISK_FULL
    */
   async adopt(copy: JsonObject): Promise<void> {
     const { config, fs, logger, store } = this.#deps;
-    if (this.#list.json !== undefined || !isRecord(copy['list'])) return;
+    if (!isRecord(copy['list'])) return;
     const list = listOf(fs, copy['list'] as JsonObject, config);
+    if (this.#list.json !== undefined) {
+      // The ids are those of the master's list. A topic with another id there was written by Java after the deletion.
+      for (const [topic, id] of copy['deleted'] as Array<[string, number]>)
+        if (id === this.#idOf(topic, list)) this.#forget(topic);
+      return;
+    }
     this.#readNote(copy);
     // The deletions go first, so that no crash leaves a list without them.
     this.#saveNote();
@@ -257,8 +264,8 @@ export class JavaTier implements OlderMessages {
     this.#saveNote();
   }
 
-  #idOf(topic: string): number {
-    return this.#list.topics.get(topic)?.id ?? -1;
+  #idOf(topic: string, list = this.#list): number {
+    return list.topics.get(topic)?.id ?? -1;
   }
 
   /** Returns the result of `work`. If it fails, the failure is also reported to `doctor`. */

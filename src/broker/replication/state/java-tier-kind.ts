@@ -13,7 +13,7 @@ export class JavaTierKind implements StateKind {
   readonly needsLog = false;
   /** The tier, once a broker that reads one has opened it. */
   tier: JavaTier | undefined;
-  /** Gantry never changes the list, and a replica that has it follows later deletions of topics by itself. */
+  /** Gantry never changes the list, and after its first pass a replica follows deletions of topics by itself. */
   readonly entries: Entries = {
     keys: () => (this.tier?.copy === undefined ? [] : ['tier']),
     entry: () => this.tier?.copy,
