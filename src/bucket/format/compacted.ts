@@ -14,6 +14,14 @@ export interface CompactedQueue {
 
 export const COMPACTED_LIST = 'list';
 
+/**
+ * Returns whether a copy may have been made before the deletion of a topic. `deletedAt` is 0 if there was none. A
+ * deletion need not add to the log, so one at `covers` may be later than the copy.
+ */
+export function mayPredate({ covers }: CompactedCopy, deletedAt: number): boolean {
+  return deletedAt > 0 && deletedAt >= covers;
+}
+
 /** @throws BucketDamage, BucketError */
 export async function readCompactedList(bucket: Bucket, { folder }: CompactedCopy): Promise<CompactedQueue[]> {
   const key = `${folder}/${COMPACTED_LIST}`;

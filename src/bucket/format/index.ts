@@ -1,6 +1,6 @@
 export { addSums, BLOCK_BYTES, firstBlock, logBytesOf, objectBytes, scanBlocks } from './blocks.ts';
 export { BucketLog, sharedEnd } from './bucket-log.ts';
-export { COMPACTED_LIST, type CompactedQueue, readCompactedList, readCompactedQueue } from './compacted.ts';
+export { COMPACTED_LIST, type CompactedQueue, mayPredate, readCompactedList, readCompactedQueue } from './compacted.ts';
 export { BucketDamage, getNeeded, unlessDamaged } from './damage.ts';
 export { earlierManifests, manifestNames, newestManifest } from './find-manifest.ts';
 export { LogIndex } from './log-index.ts';

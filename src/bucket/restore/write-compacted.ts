@@ -4,7 +4,7 @@ import { isRecord, parseJson } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import type { StoreSettings } from '../../offline/index.ts';
 import { seedCompactionLog } from '../../store/index.ts';
-import { readCompactedList, readCompactedQueue } from '../format/index.ts';
+import { mayPredate, readCompactedList, readCompactedQueue } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 
 /** Returns whether the log and the copy of the compaction logs together have every key of the compacted topics. */
@@ -22,7 +22,7 @@ export async function writeCompacted(fs: FileSystem, settings: StoreSettings, pl
   const topics = fieldOf(plan, 'config/topics.json', 'topicConfigTable');
   const deletedAt = fieldOf(plan, 'gantry/deleted-topics.json', 'ends');
   for (const queue of await readCompactedList(bucket, copy)) {
-    if (!Object.hasOwn(topics, queue.topic) || Number(deletedAt[queue.topic]) > copy.covers) continue;
+    if (!Object.hasOwn(topics, queue.topic) || mayPredate(copy, Number(deletedAt[queue.topic] ?? 0))) continue;
     await seedCompactionLog(fs, settings, queue, readCompactedQueue(bucket, copy, queue));
   }
 }

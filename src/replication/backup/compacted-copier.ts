@@ -8,6 +8,7 @@ import {
   type CompactedQueue,
   compactedFolder,
   encodeDocument,
+  mayPredate,
 } from '../../bucket/format/index.ts';
 import { crc32 } from '../../common/index.ts';
 import { DEFAULT_SIZES, type UploadDependencies } from './source.ts';
@@ -33,6 +34,9 @@ export class CompactedCopier {
     this.#writer = writer;
     this.#check = check;
     this.copy = inherited;
+    // The previous writer may have ended before it had replaced a stale copy.
+    if (inherited?.topics.some((topic) => mayPredate(inherited, deps.compacted?.deletedBelow(topic) ?? 0)))
+      this.#isStale = true;
   }
 
   topicDeleted(topic: string): void {

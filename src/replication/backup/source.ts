@@ -16,7 +16,7 @@ export interface TableSource {
   read(): Promise<Uint8Array | undefined> | Uint8Array | undefined;
 }
 
-export interface CompactedSource {
+export interface CompactedSource extends Pick<MessageStore, 'deletedBelow'> {
   queues(): ReadonlyArray<{ readonly topic: string; readonly queueId: number }>;
   /**
    * Yields the compaction log of a queue as far as it is dispatched. Each chunk holds whole records, and has about

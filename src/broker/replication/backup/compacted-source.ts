@@ -17,6 +17,7 @@ export function compactedSource({
     return found?.isCompacted === true && !found.isBatchQueue;
   };
   return {
+    deletedBelow: (topic) => store.deletedBelow(topic),
     queues: () => (store.compaction === undefined ? [] : [...store.queues()].filter(({ topic }) => isCompacted(topic))),
     async *records(topic, queueId, chunkBytes) {
       const end = store.maxOffsetInQueue(topic, queueId);
