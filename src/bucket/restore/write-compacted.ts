@@ -8,10 +8,12 @@ import { mayPredate, readCompactedList, readCompactedQueue } from '../format/ind
 import type { RestorePlan } from './plan.ts';
 
 /** Returns whether the log and the copy of the compaction logs together have every key of the compacted topics. */
-export function hasAllKeys({ newest, from, end }: RestorePlan): boolean {
+export function hasAllKeys({ newest, tablesOf, from, end }: RestorePlan): boolean {
   const covers = newest.compacted?.covers ?? 0;
+  // A deletion need not add to the log. So a copy that is newer than the tables may lack a topic that they still have.
+  const isTooNew = covers === end ? tablesOf.compacted?.folder !== newest.compacted?.folder : covers > end;
   // A copy that is newer than the end of the log lacks the values that were replaced in between.
-  return from === 0 || (from <= covers && covers <= end);
+  return from === 0 || (from <= covers && !isTooNew);
 }
 
 /** @throws BucketDamage, BucketError, GantryError IO, DISK_FULL */

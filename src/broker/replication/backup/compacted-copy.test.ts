@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { restoreStore } from '../../../bucket/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
+import { HOUR_MS } from '../role/group.test.support.ts';
 import { ColdWorld, FILE_BYTES } from './cold-world.test.support.ts';
 
 /** The bucket has the three messages of Keys only in its copy, which covers the whole log. */
@@ -67,4 +68,14 @@ test('the next writer replaces a copy that has a deleted topic', async (t) => {
   await world.broker.internals.store.deleteTopics(['Keys']);
   await world.restart();
   await untilReplaced(world);
+});
+
+test('a restore to just before a deletion warns if the copy was replaced since', async (t) => {
+  const world = await withCopy(t);
+  const untilMs = world.clock.now() + HOUR_MS / 2;
+  world.group.aheadMs += HOUR_MS;
+  await world.broker.internals.store.deleteTopics(['Keys']);
+  await untilReplaced(world);
+  await restore(world, { untilMs });
+  assert.ok(world.logged(/Keys, keys may be missing/));
 });
