@@ -4,9 +4,10 @@
 // queue where the group has no offset.
 
 import { getOrCreate, type JsonObject, type PrettyBean, type PrettyDocument, PrettyTable } from '../../common/index.ts';
+import type { PopCheckPoint } from '../../message/index.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import { KeyedManager } from '../entry-table.ts';
-import { readInteger, readList, readTable, toInteger } from '../json-fields.ts';
+import { readInteger, readList, readObject, readTable, toInteger } from '../json-fields.ts';
 
 /** How long a deleted group, and the start of a group in a deleted topic, are remembered. */
 const MAX_REMEMBERED_MS = 30 * 86_400_000;
@@ -18,6 +19,8 @@ interface TopicStart {
   topicDeletedMs?: number;
   /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
+  /** The earliest time of the group's pops since the topic was deleted at the position `deletedBelow` of the log. */
+  firstPop?: { deletedBelow: number; ms: number } | undefined;
 }
 
 interface GroupStart {
@@ -66,6 +69,24 @@ export class GroupStarts extends KeyedManager {
     if (entry?.deletedMs === undefined || entry.deletedMs <= popTime) return;
     entry.deletedMs = popTime;
     this.#changed(group);
+  }
+
+  /**
+   * Called for each new check point of a group that has offsets in the topic. A check point doesn't say whether it was
+   * made before or after a deletion of its topic, so the earliest pop time since the deletion is noted.
+   */
+  poppedFrom(ck: PopCheckPoint, deletedBelow: number): void {
+    if (!this.isBeforeFirstPop(ck, deletedBelow)) return;
+    const { topics } = this.#of(ck.group);
+    const start = { sinceMs: 0, topicDeletedMs: ck.popTime, staleQueues: [], ...topics.get(ck.topic) };
+    topics.set(ck.topic, { ...start, firstPop: { deletedBelow, ms: ck.popTime } });
+    this.#changed(ck.group);
+  }
+
+  /** Returns whether the topic was deleted, and no pop that was noted since has a time as early as this one. */
+  isBeforeFirstPop({ group, popTime, topic }: PopCheckPoint, deletedBelow: number): boolean {
+    const first = this.#table.get(group)?.topics.get(topic)?.firstPop;
+    return deletedBelow > 0 && (first?.deletedBelow !== deletedBelow || popTime < first.ms);
   }
 
   /** Forgets the group's starts, so that it is treated as new in every topic. */
@@ -163,5 +184,7 @@ function readTopicStart(json: JsonObject): TopicStart {
   const topicDeletedMs = readInteger(json, 'topicDeletedMs');
   if (topicDeletedMs === undefined) return { sinceMs };
   const staleQueues = (readList(json, 'staleQueues') ?? []).map((queueId) => toInteger(queueId, 'staleQueues'));
-  return { sinceMs, topicDeletedMs, staleQueues };
+  const pop = readObject(json, 'firstPop');
+  const firstPop = pop && { deletedBelow: readInteger(pop, 'deletedBelow') ?? 0, ms: readInteger(pop, 'ms') ?? 0 };
+  return { sinceMs, topicDeletedMs, staleQueues, firstPop };
 }

@@ -108,7 +108,7 @@ export class ChangeInvisibleTimeProcessor {
   }
 
   #change(request: Request, change: Change): void {
-    const { clock, config, logger, pop, traffic } = this.#context;
+    const { clock, config, logger, offsets, pop, store, traffic } = this.#context;
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
     const { revive } = pop;
     const now = clock.now();
@@ -140,6 +140,8 @@ export class ChangeInvisibleTimeProcessor {
       rePutTimes: undefined,
       suspend: change.suspend,
     };
+    // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
+    if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     if (!revive.checkPoint(ck, handle.reviveQueueId)) {
       request.respond(ResponseCode.SYSTEM_ERROR, notStored(revive.reason), NO_FIELDS);
       return;

@@ -401,7 +401,7 @@ export class QueueVisit {
 
   /** Returns false if the check point could not be stored. */
   #takeWithCheckPoint(result: GetResult): boolean {
-    const { config, pop: pops, store } = this.#deps.context;
+    const { config, offsets, pop: pops, store } = this.#deps.context;
     const pop = this.#pop;
     const queue = this.#queue;
     const { offset } = this.#request;
@@ -429,6 +429,7 @@ export class QueueVisit {
       rePutTimes: undefined,
       suspend: false,
     };
+    offsets.starts.poppedFrom(ck, store.deletedBelow(ck.topic));
     const { popRefusal } = pops.revive.log.sink;
     if (popRefusal !== undefined) {
       if (!pops.unstored.add(ck, queue, nextBeginOffset)) {

@@ -59,8 +59,10 @@ export class MessageReviver {
       return NEVER;
     }
     // If a topic is deleted and created again, its offsets restart at 0. So a message that was stored after the pop is
-    // not the one that was popped.
-    if (deps.store.deletedBelow(ck.topic) > 0 && message.storeTimestamp > ck.popTime) return GONE;
+    // not the one that was popped. The two times may come from different clocks, so they decide only if the pop is also
+    // older than all known pops of the new topic.
+    const isOld = deps.offsets.starts.isBeforeFirstPop(ck, deps.store.deletedBelow(ck.topic));
+    if (isOld && message.storeTimestamp > ck.popTime) return GONE;
     if (isDone) {
       this.#state.counts.done++;
       return DONE;
