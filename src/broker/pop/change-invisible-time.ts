@@ -141,6 +141,7 @@ export class ChangeInvisibleTimeProcessor {
       suspend: change.suspend,
     };
     // The new pop time is earlier than the old one if the clock was set back, or that of the last master was ahead.
+    offsets.starts.popped(group, popTime);
     if (offsets.query(group, topic, queueId) >= 0) offsets.starts.poppedFrom(ck, store.deletedBelow(topic));
     if (!revive.checkPoint(ck, handle.reviveQueueId)) {
       request.respond(ResponseCode.SYSTEM_ERROR, notStored(revive.reason), NO_FIELDS);

@@ -60,3 +60,13 @@ for (const popConsumerKVServiceEnable of [false, true]) {
     assert.deepEqual(await revived(w), []);
   });
 }
+
+test('a message of a recreated group comes back after a change before the time of the deletion', async () => {
+  const w = await opened();
+  w.context.offsets.starts.groupDeleted('G');
+  await w.send(['m']);
+  const [popped] = (await w.pop(SHORT)).popped;
+  w.clock.jump(-3000);
+  assert.equal((await w.change(popped!, 2000)).code, 0);
+  assert.deepEqual(await revived(w), ['m']);
+});
