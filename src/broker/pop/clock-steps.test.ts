@@ -70,3 +70,13 @@ test('a message of a recreated group comes back after a change before the time o
   assert.equal((await w.change(popped!, 2000)).code, 0);
   assert.deepEqual(await revived(w), ['m']);
 });
+
+test('pops before the time of the start are no longer in flight once they are acknowledged or expired', async () => {
+  const w = await opened();
+  await w.send(['a', 'b']);
+  w.clock.jump(-3000);
+  await w.ack((await w.pop(SHORT)).popped[0]!);
+  assert.equal(w.context.pop.queues.inFlight('T', 'G', 0), 1);
+  assert.deepEqual(await revived(w), ['b']);
+  assert.equal(w.context.pop.queues.inFlight('T', 'G', 0), 0);
+});

@@ -39,7 +39,7 @@ export class PopQueues {
    * When the broker started. Pops from before that time are not counted in `inFlight`. RocketMQ calls this
    * shouldStartTime.
    */
-  readonly #startMs: number;
+  #startMs: number;
   readonly #upkeep: InTurns;
   #timer: Timer | undefined;
 
@@ -122,6 +122,11 @@ export class PopQueues {
     return this.find(topic, group, queueId)?.inFlight ?? 0;
   }
 
+  /** Notes a new pop time. If the clock was set back, it must not be taken for one from before the start. */
+  notePopTime(popTime: number): void {
+    this.#startMs = Math.min(this.#startMs, popTime);
+  }
+
   /** Counts `count` messages of a pop as no longer in flight, because they are acknowledged. */
   landed(topic: string, group: string, queueId: number, popTime: number, count: number): void {
     this.failing.acknowledged(topic, group);
@@ -139,11 +144,11 @@ export class PopQueues {
 
   /** Notes that a message of the pop at `popTime` has a new check point. `hasFailed` means that it waits for a retry. */
   changed(popTime: number, ck: PopCheckPoint, address: string, hasFailed: boolean): void {
-    const { topic, group, queueId } = ck;
-    const open = this.find(topic, group, queueId)?.open;
+    const open = this.find(ck.topic, ck.group, ck.queueId)?.open;
+    this.notePopTime(ck.popTime);
     open?.remove(popTime, 1);
     open?.add(ck.popTime, ck.startOffset, 1, ck.popTime + ck.invisibleTimeMs, address, hasFailed);
-    if (hasFailed) this.failing.failed(topic, group, popTime, 'reported');
+    if (hasFailed) this.failing.failed(ck.topic, ck.group, popTime, 'reported');
   }
 
   #lower(queue: PopQueue | undefined, popTime: number, count: number): void {

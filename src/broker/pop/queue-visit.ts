@@ -344,6 +344,7 @@ export class QueueVisit {
     // A batch that is stored as one record is acknowledged as one message, so it counts once here. RocketMQ counts each
     // of its members, so in RocketMQ the count keeps growing until it blocks the queue.
     if (!this.#isAgain) {
+      context.pop.queues.notePopTime(pop.popTime);
       this.#queue.inFlight += count;
       const untilMs = pop.popTime + pop.wants.invisibleTimeMs;
       this.#queue.open.add(pop.popTime, result.queueOffsets[0]!, count, untilMs, pop.channel.remoteAddress);
