@@ -18,6 +18,8 @@ const KEPT_MS = 600_000;
 /** By its own clock, an earlier master may have revived what is due this long after the start. */
 const MAX_SKEW_MS = 5000;
 
+type Copy = Pick<StoredMessage, 'physicalOffset' | 'storeTimestamp'>;
+
 export class EarlierCopies {
   readonly #deps: ReviveDependencies;
   readonly #startMs: number;
@@ -26,8 +28,8 @@ export class EarlierCopies {
   readonly #maxCopies: number;
   #kept = 0;
   #usedMs = 0;
-  /** Records, for each retry topic and queue, when the newest copy of a message was stored. */
-  #queues = new Map<string, Promise<Map<string, number>>>();
+  /** Records, for each retry topic and queue, where and when the newest copy of a message was stored. */
+  #queues = new Map<string, Promise<Map<string, Copy>>>();
 
   constructor(deps: ReviveDependencies, maxCopies: number = MAX_COPIES) {
     this.#deps = deps;
@@ -61,12 +63,14 @@ export class EarlierCopies {
       // After a read error, the next message tries again.
       copies.catch(() => this.#queues.delete(queue));
     }
-    return ((await copies).get(nameOf(key, tries, message.bodyCrc)) ?? -1) >= reviveMs;
+    const copy = (await copies).get(nameOf(key, tries, message.bodyCrc));
+    // A suspended retry keeps its count, so it looks like its own copy if the clock that stored it was ahead.
+    return copy !== undefined && copy.physicalOffset !== message.physicalOffset && copy.storeTimestamp >= reviveMs;
   }
 
-  async #read(topic: string, queueId: number): Promise<Map<string, number>> {
+  async #read(topic: string, queueId: number): Promise<Map<string, Copy>> {
     const { store } = this.#deps;
-    const copies = new Map<string, number>();
+    const copies = new Map<string, Copy>();
     const end = store.maxOffsetInQueue(topic, queueId);
     let at = Math.max(store.minOffsetInQueue(topic, queueId), end - MAX_MESSAGES);
     while (at < end) {
@@ -75,7 +79,7 @@ export class EarlierCopies {
         const { bodyCrc, physicalOffset, properties, reconsumeTimes, storeTimestamp } = copy;
         const key = properties.get(PropertyName.UNIQ_KEY);
         if (key !== undefined && physicalOffset < this.#startEnd)
-          copies.set(nameOf(key, reconsumeTimes, bodyCrc), storeTimestamp);
+          copies.set(nameOf(key, reconsumeTimes, bodyCrc), { physicalOffset, storeTimestamp });
       }
       if (result.nextBeginOffset <= at) break;
       at = result.nextBeginOffset;

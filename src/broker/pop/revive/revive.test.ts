@@ -214,7 +214,8 @@ test('what an earlier run has revived is remembered of so many messages alone', 
     ['R1', true],
   ] as const) {
     const [message] = await w.drain(topic);
-    assert.equal(await copies.has(topic, 0, message!, 0, message!.storeTimestamp), isKnown, topic);
+    const original = { ...message!, physicalOffset: -1 };
+    assert.equal(await copies.has(topic, 0, original, 0, message!.storeTimestamp), isKnown, topic);
   }
   await w.stop();
 });
@@ -407,4 +408,17 @@ test('disappearTimeAfterStart: nothing comes back until that time is over', asyn
   assert.deepEqual(await w.revivedBodies(), []);
   await w.pass(15_000, 500);
   assert.deepEqual(await w.revivedBodies(), ['m0']);
+});
+
+test('a suspended retry that a master with a later clock has stored is not taken for its own copy', async () => {
+  const w = await new ReviveWorld().start();
+  const topic = '%RETRY%G_T';
+  w.make(['T', topic]);
+  await w.send(1, topic);
+  await w.stop();
+  w.clock.jump(-4000);
+  await w.start();
+  await w.pop([0], { topic, suspend: true, invisibleTimeMs: 1000 });
+  await w.pass(ROUNDS_MS, 100);
+  assert.deepEqual(await w.revivedBodies(), ['m0', 'm0']);
 });
