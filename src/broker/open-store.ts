@@ -40,7 +40,7 @@ export async function openStore(
   if (config.timerWheelEnable) checkTimerFiles(fs, root, config.mappedFileSizeTimerLog);
   const filters = new ConsumerFilterManager(files, config);
   filters.check();
-  const filterBits: FilterBits = (topic, bytes, start, end) => filters.bitsOf(topic, bytes, start, end);
+  const filterBits: FilterBits = filters.bitsOf.bind(filters);
   const store = await MessageStore.open(storeConfig, {
     ...deps,
     isBatchTopic: (topic) => topics.select(topic)?.isBatchQueue,

@@ -64,6 +64,8 @@ export class ConsumerFilterManager extends ConfigManager {
   readonly #bloom: BloomFilter;
   #topics = new Map<string, Map<string, ConsumerFilterData>>();
   readonly #bits: Uint8Array;
+  /** The newest store time of a message that has got bits. It is in the future if a master's clock was ahead. */
+  #newestMs = 0;
   #prepared: Prepared = NONE_PREPARED;
 
   /** @throws GantryError CONFIG_VALUE if the settings don't allow a bloom filter. */
@@ -133,10 +135,11 @@ export class ConsumerFilterManager extends ConfigManager {
    * Returns the filter bits of a message: those of each group whose filter matches, or undefined if no group filters
    * the topic. The returned bytes are reused by the next call. RocketMQ calls this CommitLogDispatcherCalcBitMap.
    */
-  bitsOf(topic: string, bytes: Uint8Array, start: number, end: number): Uint8Array | undefined {
+  bitsOf(topic: string, bytes: Uint8Array, start: number, end: number, storeTimestamp = 0): Uint8Array | undefined {
     if (!this.#config.enableCalcFilterBitMap) return undefined;
     const groups = this.#topics.get(topic);
     if (groups === undefined || groups.size === 0) return undefined;
+    this.#newestMs = Math.max(this.#newestMs, storeTimestamp);
     const bits = this.#bits.fill(0);
     for (const { filter, bloomFilterData } of groups.values()) {
       if (filter?.matches(bytes, start, end)) setBits(bits, bloomFilterData.bitPos);
@@ -188,7 +191,7 @@ export class ConsumerFilterManager extends ConfigManager {
       return;
     }
     const groups = innerMap(this.#topics, topic);
-    const bornTime = clock.now();
+    const bornTime = Math.max(clock.now(), this.#newestMs);
     groups.set(group, {
       consumerGroup: group,
       topic,
@@ -224,7 +227,7 @@ export class ConsumerFilterManager extends ConfigManager {
   }
 
   #die(data: ConsumerFilterData): void {
-    data.deadTime = this.deps.clock.now();
+    data.deadTime = Math.max(this.deps.clock.now(), data.bornTime);
     this.markChanged();
   }
 

@@ -407,3 +407,26 @@ test('with filter bits a message that matched nobody is passed over by its ext u
   );
   assert.ok(set);
 });
+
+test('a changed filter ignores the bits of a message that was stored by a clock that was ahead', async () => {
+  const [ahead, clock] = [new FakeClock(), new FakeClock()];
+  const fs = new MemoryFileSystem({ clock, directories: ['/store/config'] });
+  const config = { enableCalcFilterBitMap: true };
+  const filters = new ConsumerFilterManager(
+    { fs, clock, logger: silentLogger, folder: '/store/config' },
+    { ...config, expectConsumerNumUseFilter: 32, maxErrorRateOfBloomFilter: 20, filterDataCleanTimeSpan: 1 },
+  );
+  const broker = await Broker.open({
+    fs,
+    clock: ahead,
+    filters,
+    broker: config,
+    store: { enableConsumeQueueExt: true },
+  });
+  await broker.heartbeat('n > 3', 1);
+  ahead.advance(500);
+  await broker.put({ n: '1' });
+  await broker.heartbeat('n < 3', 2);
+  assert.equal((await broker.pull({ sysFlag: 0, subVersion: 2 })).code, ResponseCode.SUCCESS);
+  await broker.close();
+});

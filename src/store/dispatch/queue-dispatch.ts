@@ -44,7 +44,13 @@ export type ArrivalListener = (
  * Returns the filter bits of a record with the properties `bytes[start, end)`, or undefined. The result is used before
  * the next call.
  */
-export type FilterBits = (topic: string, bytes: Uint8Array, start: number, end: number) => Uint8Array | undefined;
+export type FilterBits = (
+  topic: string,
+  bytes: Uint8Array,
+  start: number,
+  end: number,
+  storeTimestamp?: number,
+) => Uint8Array | undefined;
 
 const SET_ASIDE_FINDING_MS = 3_600_000;
 /** A gap in a queue up to this many units is filled without a check. */
@@ -159,7 +165,13 @@ export class QueueDispatch {
     }
     if (outcome !== UnitPut.APPENDED && outcome !== UnitPut.REPEATED) this.#disorder(record, queue, offset, outcome);
     if (ext !== undefined && (outcome === UnitPut.APPENDED || outcome === UnitPut.AFTER_GAP)) {
-      const bits = this.#deps.filterBits?.(topic, bytes, record.propertiesStart, record.propertiesEnd);
+      const bits = this.#deps.filterBits?.(
+        topic,
+        bytes,
+        record.propertiesStart,
+        record.propertiesEnd,
+        record.storeTimestamp,
+      );
       ext.put(queue, tagsCode, record.storeTimestamp, bits);
     }
     if (queue.watched) this.#arrived(bytes, topic, record, queue.queueId, queue.maxOffset, tagsCode);
