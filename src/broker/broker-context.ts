@@ -202,6 +202,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const revive = new PopReviveService({ ...shared, timer, checkPoints: pop.revive, queues: pop.queues });
   for (const floor of [schedule, transactions, timer, revive]) store.retention.addFloor(floor, true);
   const locks = new RebalanceLockManager(peerClock, logger, config);
+  const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
+  store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
   const context = {
     ...shared,
@@ -233,7 +235,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     unread,
     slowConsumers: new SlowConsumers(config, groups, clock, logger),
     doubleWriteCheck: new DoubleWriteCheck(store, clock, logger),
-    broadcasts: new BroadcastOffsetManager(config, clock, consumers, offsets),
+    broadcasts,
     coldData: new ColdDataControl(clock, config, store.config, coldLimits),
     lite: new LiteService(shared),
     drain: new DrainMark({ fs, logger, config, root: store.config.storePathRootDir, changed: () => topics.touchAll() }),

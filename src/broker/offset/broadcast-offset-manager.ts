@@ -85,6 +85,11 @@ export class BroadcastOffsetManager {
     this.#offsets.removeGroup(broadcastGroup(group));
   }
 
+  /** Forgets the clients' offsets in one topic or in all, because queue offsets may be reused. Pulls note them anew. */
+  forget(topic?: string): void {
+    for (const [key, known] of this.#groups) if (known.topic === (topic ?? known.topic)) this.#groups.delete(key);
+  }
+
   /** Commits the lowest offset of each queue, and removes clients that are gone. */
   scan(): void {
     const now = this.#clock.now();

@@ -401,3 +401,14 @@ test('a wall clock that is set changes nothing about how long a pull waits', asy
   }
   setup.hold.stop();
 });
+
+test('broadcast: the offsets of clients do not outlast the deletion of their topic', async () => {
+  const setup = await open(10, {}, 'BROADCASTING');
+  const { broadcasts, offsets, store } = setup.broker.context;
+  await pull(setup, { queueOffset: 7 });
+  await store.deleteTopics(['T']);
+  await put(setup.broker, 10);
+  await pull(setup, { queueOffset: 2 });
+  broadcasts.scan();
+  assert.equal(offsets.query('G@broadcast', 'T', 0), 2);
+});
