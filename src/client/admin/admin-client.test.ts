@@ -15,22 +15,26 @@ async function duringElection(t: TestContext): Promise<{ admin: AdminClient; clu
   return { admin, cluster };
 }
 
-test('a reset and the figures of a topic are refused until each of its brokers has a master', async (t) => {
+test('a reset is refused until each broker of its topic has a master', async (t) => {
   const { admin, cluster } = await duringElection(t);
   const resets = () => cluster.brokers.map((broker) => broker.of(RequestCode.INVOKE_BROKER_TO_RESET_OFFSET).length);
   await assert.rejects(admin.resetOffset('G', 'T', 0), { code: 'NO_ROUTE' });
-  await assert.rejects(admin.consumerProgress('G'), { code: 'NO_ROUTE' });
-  await assert.rejects(admin.topicStats('T'), { code: 'NO_ROUTE' });
   assert.deepEqual(resets(), [0, 0]);
   cluster.addresses.delete('b');
   await admin.resetOffset('G', 'T', 0);
   assert.deepEqual(resets(), [1, 1]);
 });
 
-test('without a master, a slave is asked for the members of a group', async (t) => {
+test('without a master, a slave is asked for the members of a group, its progress and the figures of a topic', async (t) => {
   const { admin, cluster } = await duringElection(t);
   cluster.addresses.set('a', { 1: cluster.broker.address });
   assert.notEqual(await admin.consumerConnection('G'), undefined);
+  await Promise.all([admin.consumerProgress('G'), admin.topicStats('T')]);
+  for (const code of [RequestCode.GET_CONSUME_STATS, RequestCode.GET_TOPIC_STATS_INFO])
+    assert.deepEqual(
+      cluster.brokers.map((broker) => broker.of(code).length),
+      [1, 1],
+    );
 });
 
 test('a change that leaves out a broker without a master warns of it', async (t) => {

@@ -289,7 +289,7 @@ export class AdminClient extends Closable {
   /** Returns the first offset, the next offset and the last store time of each queue. @throws as `topicQueues` */
   async topicStats(topic: string): Promise<QueueStats[]> {
     const stats: QueueStats[] = [];
-    for (const address of await this.#masters(topic)) {
+    for (const address of await this.#serving(topic)) {
       const response = await this.#broker(`the state of ${topic}`, address, 'GET_TOPIC_STATS_INFO', {
         topic,
       });
@@ -306,7 +306,7 @@ export class AdminClient extends Closable {
     checkArgument('group', group, is.text);
     const queues: ConsumerProgress['queues'] = [];
     let consumeTps = 0;
-    for (const address of await this.#masters(topic ?? retryTopic(group))) {
+    for (const address of await this.#serving(topic ?? retryTopic(group))) {
       const header = { consumerGroup: group, topic };
       const response = await this.#broker(`the progress of ${group}`, address, 'GET_CONSUME_STATS', header);
       const progress = parseConsumerProgress(json(response));
@@ -322,8 +322,7 @@ export class AdminClient extends Closable {
    */
   async consumerConnection(group: string): Promise<ConsumerConnection | undefined> {
     checkArgument('group', group, is.text);
-    const { brokerDatas } = await this.#route(retryTopic(group));
-    for (const address of brokerDatas.flatMap((broker) => servingAddress(broker) ?? [])) {
+    for (const address of await this.#serving(retryTopic(group))) {
       const more = { what: `the members of ${group}`, allowed: [ResponseCode.CONSUMER_NOT_ONLINE] };
       const answer = await this.#requests.ask(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group }, more);
       if (answer.code === ResponseCode.SUCCESS) return parseConsumerConnection(json(answer));
@@ -518,7 +517,12 @@ export class AdminClient extends Closable {
     throw new GantryError('NO_ROUTE', `the name server ${this.client.nameServers.current} knows no topic ${topic}`);
   }
 
-  /** @throws GantryError NO_ROUTE if a broker has only slaves, because a result without it would look complete. */
+  /** Returns the master of each broker that has a topic, or else a slave. */
+  async #serving(topic: string): Promise<string[]> {
+    return (await this.#route(topic)).brokerDatas.flatMap((broker) => servingAddress(broker) ?? []);
+  }
+
+  /** @throws GantryError NO_ROUTE if a broker has only slaves, because a reset without it would look complete. */
   async #masters(topic: string): Promise<string[]> {
     const { brokerDatas } = await this.#route(topic);
     return Promise.all(
