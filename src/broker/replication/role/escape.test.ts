@@ -113,3 +113,16 @@ test('any number of delayed messages pass one that no other master takes, and a 
   await cluster.until(() => stored(other) === 40);
   assert.doesNotMatch(cluster.logger.texts('warn').join('\n'), /refusing refuses/);
 });
+
+test('a master that copies back from an acting slave delivers the timed message that was set aside', async (t) => {
+  const { cluster, readers, master, fail } = await pair(t);
+  await readers.send(master, TOPIC, ['m'], 0, { TIMER_DELAY_SEC: '600' });
+  await fail();
+  cluster.aheadMs += HOUR_MS;
+  await cluster.until(() => cluster.logger.texts('warn').some((line) => line.includes('wait for the master')));
+  const back = await cluster.start(ACTING);
+  await cluster.until(() => back.internals.role.isOnline);
+  await readers.send(back, 'Later', ['m'], 0, { TIMER_DELAY_SEC: '5' });
+  await readers.hurry(() => stored(back, 'Later') === 1);
+  assert.equal(stored(back), 1);
+});

@@ -149,7 +149,9 @@ function timerKind({ store, timer }: ProgressDependencies): StateKind {
     title: 'timer',
     needsLog: true,
     fields(withStatistics) {
-      const progress = timer.liveProgress();
+      // The timer of a slave that acts as master passes the messages that no other master takes. Only its saved progress
+      // stays before them.
+      const progress = timer.log.sink === store ? timer.liveProgress() : timer.checkpoint;
       return {
         timer: progress && `"${base64(progress)}"`,
         timerMetrics: withStatistics && timer.enabled ? timer.metrics.text() : undefined,
