@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { recallHandleOf } from '../../../message/index.ts';
+import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
+import { messagesOf, selectLater } from '../../store-reads.ts';
 import { INVISIBLE_MS, Readers } from '../../subscription/cluster-readers.test.support.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 
@@ -126,3 +129,29 @@ test('a master that copies back from an acting slave delivers the timed message 
   await readers.hurry(() => stored(back, 'Later') === 1);
   assert.equal(stored(back), 1);
 });
+
+for (const names of [['other'], ['other', 'third']]) {
+  test(`a recall follows its long timer to one of ${names.length} masters that de-duplicate sends`, async (t) => {
+    const config = { ...ACTING, recallMessageEnable: true, timerRollWindowSlot: 600 };
+    const { cluster, readers, master, slave, fail } = await pair(t, config);
+    const others = await Promise.all(
+      names.map((brokerName) => cluster.start({ ...OTHER, brokerName, gantrySendDeduplicationEnable: true })),
+    );
+    for (const other of others) await readers.makeTopic(other, TOPIC);
+    await readers.send(master, TOPIC, ['m'], 0, { TIMER_DELAY_SEC: '7200' });
+    await cluster.copied(master, slave);
+    const { store, timer } = slave.internals;
+    const [timed] = await messagesOf(store, await selectLater(store, TIMER_TOPIC, 0, 0, 1, 1));
+    const recallHandle = recallHandleOf(timed!.properties, master.internals.config.brokerName);
+    await readers.ok(master, RequestCode.RECALL_MESSAGE, { topic: TOPIC, recallHandle });
+    await cluster.until(() => timer.position!.queueOffset === 2);
+    await fail();
+    cluster.aheadMs += HOUR_MS;
+    await cluster.until(() => timer.figures.rolled === 2 && timer.log.isSafe);
+    cluster.aheadMs += 2 * HOUR_MS;
+    const total = (figure: 'deleted' | 'delivered'): number =>
+      others.reduce((sum, other) => sum + other.internals.timer.figures[figure], 0);
+    await cluster.until(() => total('deleted') + total('delivered') > 0);
+    assert.deepEqual([total('deleted'), total('delivered')], [1, 0]);
+  });
+}
