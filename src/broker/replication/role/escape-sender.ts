@@ -34,12 +34,6 @@ interface Target {
 
 const SEND_TIMEOUT_MS = 3000;
 const ROUTE_KEPT_MS = 1000;
-const STORED: readonly number[] = [
-  ResponseCode.SUCCESS,
-  ResponseCode.FLUSH_DISK_TIMEOUT,
-  ResponseCode.FLUSH_SLAVE_TIMEOUT,
-  ResponseCode.SLAVE_NOT_AVAILABLE,
-];
 
 export class EscapeSender {
   readonly #deps: EscapeDependencies;
@@ -93,7 +87,9 @@ export class EscapeSender {
       bname: brokerName,
     };
     const response = await reach.invoke(address, RequestCode.SEND_MESSAGE, header, body, SEND_TIMEOUT_MS);
-    if (!STORED.includes(response.code)) throw refused(response, `${brokerName} refuses a message of ${topic}: `);
+    // A message that is stored, but not synced or replicated, can still be lost there. So it is sent again.
+    if (response.code !== ResponseCode.SUCCESS)
+      throw refused(response, `${brokerName} refuses a message of ${topic}: `);
   }
 
   /**

@@ -155,3 +155,22 @@ for (const names of [['other'], ['other', 'third']]) {
     assert.deepEqual([total('deleted'), total('delivered')], [1, 0]);
   });
 }
+
+test('a message that the other master could not replicate still waits for the master', async (t) => {
+  const { cluster, readers, master, slave, fail } = await pair(t);
+  const other = await cluster.start(OTHER);
+  await readers.makeTopic(other, TOPIC);
+  other.server.setGate((request, handle) => {
+    if (request.code === RequestCode.SEND_MESSAGE) request.respond(ResponseCode.FLUSH_SLAVE_TIMEOUT);
+    else handle(request);
+  });
+  await readers.send(master, TOPIC, ['m'], 0, { DELAY: '1' });
+  await fail();
+  const { log } = slave.internals.schedule;
+  const { committed } = log.watermarks;
+  cluster.aheadMs += 1.5 * HOUR_MS;
+  await cluster.until(() => log.watermarks.committed > committed);
+  assert.equal(log.isSafe, false);
+  const back = await cluster.start(ACTING, {}, master);
+  await cluster.until(() => stored(back) === 1);
+});
