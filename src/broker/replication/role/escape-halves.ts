@@ -2,17 +2,19 @@
 // asks the producer.
 
 import { nextTurn, Rounds } from '../../../common/index.ts';
-import type { StoredMessage } from '../../../message/index.ts';
+import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { TRANS_GROUP, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
 import { originOf } from '../../transaction/half-message.ts';
 import { offsetsIn } from '../../transaction/op-batches.ts';
+import type { Outcomes } from '../../transaction/outcomes.ts';
 import type { EscapeSender } from './escape-sender.ts';
 
 interface Dependencies extends PeerDependencies {
   readonly offsets: ConsumerOffsetManager;
+  readonly transactions: { readonly outcomes: Outcomes };
 }
 
 /** Brokers store all half messages in this queue. */
@@ -23,7 +25,7 @@ const RETRY_MS = 3000;
 
 /** Works until all half messages are handed over, or the returned object is stopped. */
 export function escapeHalves(deps: Dependencies, sender: EscapeSender): Rounds {
-  const { logger, offsets, peerClock: clock } = deps;
+  const { logger, offsets, peerClock: clock, transactions } = deps;
   /** The queue offsets of the half messages that are ended or handed over. */
   const ended = new Set<number>();
   const work = async (): Promise<void> => {
@@ -33,6 +35,10 @@ export function escapeHalves(deps: Dependencies, sender: EscapeSender): Rounds {
     }
     for await (const half of unread(deps, TRANS_HALF_TOPIC)) {
       if (rounds.stopped) return;
+      // No record names a copy that has ended with its original, or with another copy (transaction-check.ts).
+      const original = Number(half.properties.get(PropertyName.TRAN_PREPARED_QUEUE_OFFSET));
+      const endsWithOriginal = original < half.queueOffset && ended.has(original);
+      if (endsWithOriginal || transactions.outcomes.of(half) !== undefined) ended.add(half.queueOffset);
       try {
         if (originOf(half) === undefined && !ended.has(half.queueOffset)) {
           logger.error(`half message ${half.messageId} names no producer: set aside`);

@@ -1,11 +1,13 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { recallHandleOf } from '../../../message/index.ts';
-import { TIMER_TOPIC } from '../../../protocol/index.ts';
+import { TIMER_TOPIC, TRANS_GROUP, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
+import { putInternal } from '../../internal-put.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
 import { INVISIBLE_MS, Readers } from '../../subscription/cluster-readers.test.support.ts';
+import { renewed } from '../../transaction/half-message.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from './group.test.support.ts';
 
 const ACTING = { enableSlaveActingMaster: true, enableRemoteEscape: true, totalReplicas: 2 };
@@ -173,4 +175,23 @@ test('a message that the other master could not replicate still waits for the ma
   assert.equal(log.isSafe, false);
   const back = await cluster.start(ACTING, {}, master);
   await cluster.until(() => stored(back) === 1);
+});
+
+test('an acting slave hands over one copy of an open transaction, and none of an ended one', async (t) => {
+  const { cluster, readers, master, slave, fail } = await pair(t);
+  const other = await cluster.start(OTHER);
+  await readers.makeTopic(other, TOPIC);
+  await readers.send(master, TOPIC, ['ended', 'rolled back', 'open'], 0, { TRAN_MSG: 'true', PGROUP: 'P' });
+  await cluster.until(() => stored(master, TRANS_HALF_TOPIC) === 3);
+  const { store, storeHost, transactions } = master.internals;
+  const halves = await messagesOf(store, await selectLater(store, TRANS_HALF_TOPIC, 0, 0, 3, 65_536));
+  for (const half of halves)
+    putInternal(store, renewed(half, { TRAN_PREPARED_QUEUE_OFFSET: String(half.queueOffset) }), storeHost, () => {});
+  transactions.ended(0, 0, TOPIC);
+  transactions.ops.flush();
+  transactions.outcomes.set(halves[1]!, { commit: false, by: 'operator' });
+  await cluster.until(() => slave.internals.transactions.outcomes.rollbacks.size === 1);
+  await fail();
+  await cluster.until(() => slave.internals.offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0) === 6);
+  assert.equal(other.internals.store.maxOffsetInQueue(TRANS_HALF_TOPIC, 0, false), 1);
 });
