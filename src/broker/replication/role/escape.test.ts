@@ -195,3 +195,23 @@ test('an acting slave hands over one copy of an open transaction, and none of an
   await cluster.until(() => slave.internals.offsets.query(TRANS_GROUP, TRANS_HALF_TOPIC, 0) === 6);
   assert.equal(other.internals.store.maxOffsetInQueue(TRANS_HALF_TOPIC, 0, false), 1);
 });
+
+test('a slave that has the log but no progress yet does not act as master', async (t) => {
+  const cluster = new Group(t);
+  const master = await cluster.start(ACTING);
+  await cluster.send(master, { DELAY: '1' });
+  cluster.aheadMs += 1.5 * HOUR_MS;
+  await cluster.until(() => stored(master) === 1);
+  master.server.setGate((request, handle) => {
+    if (request.code === RequestCode.GANTRY_GET_STATE_CHANGES) request.respond(ResponseCode.SYSTEM_BUSY);
+    else handle(request);
+  });
+  const slave = await cluster.start({ ...ACTING, brokerId: 1 }, { brokerRole: 'SLAVE' });
+  const { role } = slave.internals;
+  await cluster.copied(master, slave);
+  await master.stop();
+  await cluster.until(() => role.isOnline && role.members.size === 0);
+  const rounds = t.mock.method(role, 'act');
+  await cluster.until(() => rounds.mock.callCount() >= 3);
+  assert.equal(role.isActing, false);
+});

@@ -119,6 +119,7 @@ export class Group {
   async startSlave(config: Partial<BrokerConfig> = {}, before?: Broker): Promise<Broker> {
     const slave = await this.start({ brokerId: 1, ...config }, { brokerRole: 'SLAVE' }, before);
     await this.until(() => slave.internals.role.hasMaster);
+    if (config.enableSlaveActingMaster) await this.until(() => !slave.internals.state.lacksSnapshot);
     return slave;
   }
 

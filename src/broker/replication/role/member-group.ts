@@ -18,7 +18,7 @@ export type MemberGroupDependencies = Pick<
   Member,
   'config' | 'peerClock' | 'logger' | 'store' | 'role' | 'reach' | 'brokerAddress'
 > & {
-  readonly state: Pick<StateFollower, 'takeProgress'>;
+  readonly state: Pick<StateFollower, 'takeProgress'> & { readonly lacksSnapshot: boolean };
 };
 
 /** The part of the broker that copies the log. The class Replication implements it. */
@@ -89,7 +89,7 @@ export class MemberGroup {
   }
 
   async #look(): Promise<void> {
-    const { brokerAddress, config, peerClock, role, store } = this.#deps;
+    const { brokerAddress, config, peerClock, role, state, store } = this.#deps;
     const registered = await this.#members();
     if (this.#rounds.stopped) return;
     const others = new Map([...registered].filter(([id, at]) => id !== config.brokerId && at !== brokerAddress));
@@ -102,7 +102,8 @@ export class MemberGroup {
     // A name server that has just started may not know the master yet, although this slave still receives its log.
     const isAway = registered.size > 0 && !role.hasMaster;
     const isFirst = [...others.keys()].every((id) => id > config.brokerId);
-    await role.act(isAway && isFirst && peerClock.monotonic() >= this.#expectedUntil);
+    // Without its master's progress, a slave would deliver all delayed and timed messages of its log again.
+    await role.act(isAway && isFirst && !state.lacksSnapshot && peerClock.monotonic() >= this.#expectedUntil);
   }
 
   async #goOnline(others: ReadonlyMap<number, string>): Promise<void> {

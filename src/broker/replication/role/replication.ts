@@ -27,7 +27,6 @@ import { watchRoute } from './route-watch.ts';
 export type ReplicationDependencies = ControllerRoleDependencies &
   MemberGroupDependencies & {
     readonly settings: { onChange(keys: ['lockInStrictMode'], listener: () => void): void };
-    readonly state: { readonly lacksSnapshot: boolean };
     readonly topics: { readonly size: number };
   };
 
