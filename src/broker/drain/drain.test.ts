@@ -4,6 +4,7 @@ import { writeWhole } from '../../io/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
 import { GROUP, Group, HOUR_MS, TOPIC } from '../replication/role/group.test.support.ts';
+import { Readers } from '../subscription/cluster-readers.test.support.ts';
 import type { DrainState } from './drain-requests.ts';
 
 async function stateOf(group: Group, broker: Broker): Promise<DrainState> {
@@ -78,4 +79,23 @@ test('what holds a drain up is named, also a pop from before a restart', async (
   });
   assert.match(found.get('G')!.text, /in T; no consumer is connected/);
   assert.match(found.get('timers')!.text, /for T; one is due only at/);
+});
+
+test('unread messages hold a drain up also in a queue that was taken away', async (t) => {
+  const group = new Group(t);
+  const broker = await group.start();
+  const resize = async (queues: number): Promise<void> => {
+    const topic = { topic: TOPIC, defaultTopic: 'TBW102', perm: 6, topicFilterType: 'SINGLE_TAG', order: false };
+    const header = { ...topic, readQueueNums: queues, writeQueueNums: queues };
+    assert.equal((await group.ask(broker, RequestCode.UPDATE_AND_CREATE_TOPIC, header)).code, 0);
+  };
+  await resize(2);
+  await new Readers(group).send(broker, TOPIC, ['m'], 1);
+  await group.until(() => broker.internals.store.maxOffsetInQueue(TOPIC, 1) === 1);
+  await resize(1);
+  const { remains } = await stateOf(group, broker);
+  assert.deepEqual(
+    remains.map(({ count, name }) => [name, count]),
+    [[TOPIC, 1]],
+  );
 });

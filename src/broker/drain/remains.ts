@@ -70,10 +70,13 @@ async function ofUnreadTopics(source: RemainsSource, groups: readonly GroupSnaps
   const unread = (await topicSnapshots(source)).filter(
     ({ kind, topic }) => (kind !== 'system' || topic === TRANS_CHECK_MAX_TIME_TOPIC) && !read.has(topic),
   );
-  return unread.map(({ kind, messages, topic }) => ({
+  return unread.map(({ kind, topic }) => ({
     kind: 'topic',
     name: topic,
-    count: messages,
+    // The store is asked, because a topic no longer lists the queues that were taken away from it.
+    count: source.store.replication.queues
+      .endsOf(topic)
+      .reduce((sum, { maxOffset, queueId }) => sum + maxOffset - source.store.minOffsetInQueue(topic, queueId), 0),
     text: UNREAD[kind],
     // A new retry topic is not stuck: its consumer finds it when it next fetches routes.
     isStuck: kind !== 'retry',
