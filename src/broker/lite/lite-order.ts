@@ -24,8 +24,8 @@ class Popped extends OrderInfo {
 export class LiteOrder {
   readonly #clock: Clock;
   readonly #table = new Map<string, Popped>();
-  /** Pops before this time belong to an earlier run of the broker and are not in the table. */
-  readonly #since: number;
+  /** Pops before this time belong to an earlier run of the broker or to another master, and are not in the table. */
+  #since: number;
   readonly #onFree: (queue: string, group: string) => void;
 
   /** `onFree` is called when the messages of a queue may be delivered again. */
@@ -127,7 +127,9 @@ export class LiteOrder {
     }
   }
 
-  stop(): void {
+  /** Forgets all pops, at a stop or a change of role. */
+  forget(): void {
+    this.#since = this.#clock.now();
     for (const popped of this.#table.values()) popped.timer?.cancel();
     this.#table.clear();
   }

@@ -96,7 +96,7 @@ export class LiteService {
     for (const timer of this.#timers) timer.cancel();
     this.hold.stop();
     this.events.stop();
-    this.order.stop();
+    this.order.forget();
     await this.lifecycle.stop();
   }
 }

@@ -191,8 +191,9 @@ export class LiteSubscriptions {
     }
   }
 
-  /** Is called at a change of role, since clients tell only the current master when they unsubscribe. */
+  /** Is called at a change of role, since clients tell only the current master when they unsubscribe or acknowledge. */
   forget(): void {
+    this.#options.order.forget();
     for (const clientId of [...this.#clients.keys()]) this.removeAll(clientId);
   }
 

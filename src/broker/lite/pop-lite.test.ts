@@ -258,3 +258,19 @@ test('messages of lite topics that are popped and acknowledged are counted for t
   }
   traffic.stop();
 });
+
+for (const hasLed of [false, true])
+  test(`a new master that ${hasLed ? 'has' : 'has not'} led before takes the acknowledgement of its predecessor's pop`, async () => {
+    const world = await LiteWorld.open();
+    await world.subscribe('c1', ['a']);
+    await world.sends('a', 'a0');
+    if (hasLed) await world.pop('c1');
+    await world.pass(1000);
+    const handle = `0 ${world.broker.clock.now()} 10000 999 0 broker-a 0 0`;
+    const { lite, offsets } = world.broker.context;
+    offsets.commit('master', 'G', '%LMQ%$P$a', 0, 0);
+    await world.pass(1000);
+    lite.subscriptions.forget();
+    const { code } = await world.ack({ body: 'a0', lite: 'a', offset: 0, handle, count: 0 });
+    assert.deepEqual([code, world.offsetOf('a')], [0, 1]);
+  });
