@@ -171,3 +171,15 @@ test('a lite topic that is deleted while a pop reads it: the pop has nothing of 
   await world.sends('a', 'again');
   assert.deepEqual((await world.pop('c1')).bodies, ['again']);
 });
+
+test('a lite topic that another master has deleted and made again does not expire by its earlier age', async () => {
+  const world = await LiteWorld.open();
+  const { lite, store } = world.broker.context;
+  world.makeTopic('P', { '+lite.topic.expiration': '20' });
+  await world.sends('a', 'old');
+  await later(world, 20);
+  await store.deleteTopics(['%LMQ%$P$a']);
+  await world.sends('a', 'new');
+  await later(world, 2);
+  assert.equal(lite.endOf('%LMQ%$P$a'), 1);
+});

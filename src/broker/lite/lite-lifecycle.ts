@@ -40,7 +40,7 @@ interface Seen {
 
 export class LiteLifecycle {
   readonly #options: LiteLifecycleOptions;
-  /** The results of the last check, so that each last message is read only once. */
+  /** The results of the last check, so that not every check reads each last message. */
   #seen = new Map<string, Seen>();
   /** How many checks in a row have found a queue empty. */
   #empty = new Map<string, number>();
@@ -128,10 +128,12 @@ export class LiteLifecycle {
       }
       if (minutes <= 0) continue;
       const before = this.#seen.get(queue);
-      const time = before?.end === end ? before.time : await store.messageStoreTimestamp(queue, 0, end - 1);
+      const oldest = clock.now() - Math.max(config.minLiteTTl - 1, minutes * MINUTE_MS);
+      // After a truncation or another master's deletion, a newer message can have the same offset.
+      const isAlive = before?.end === end && before.time >= oldest;
+      const time = isAlive ? before.time : await store.messageStoreTimestamp(queue, 0, end - 1);
       seen.set(queue, { end, time });
-      const silent = clock.now() - time;
-      if (silent >= config.minLiteTTl && silent > minutes * MINUTE_MS) expired.push(queue);
+      if (time < oldest) expired.push(queue);
     }
     this.#seen = seen;
     this.#empty = empty;
