@@ -82,14 +82,14 @@ export class SlotDelivery {
         const missing = due.offsets[from + k]! < unreadAt ? MAY_BE_RECALLED : this.#open(batch, k);
         const isOrder = ordered?.units.has(from + k);
         const end = isOrder ? DROPPED : this.#handleUnit(due, from + k, missing, deletes, cancelled, lateFrom);
-        if (end !== RETRY) {
-          ends[k++] = end;
-          if (k < batch.length) continue;
-          const lost = await delivery.firstLost(ends);
-          if (lost < 0) break;
+        if (end !== RETRY) ends[k++] = end;
+        if (end !== RETRY && k < batch.length) continue;
+        const lost = await delivery.firstLost(ends);
+        if (lost >= 0) {
           this.#takeBack(batch, ends, lost);
           k = lost;
-        }
+        } else if (end !== RETRY) break;
+        ends.fill(0);
         if (!state.running) return this.#leaveRest(deletes, slotMs, due, from + k);
         await state.pause(RETRY_MS);
       }

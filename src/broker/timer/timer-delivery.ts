@@ -149,7 +149,7 @@ export class TimerDelivery {
 
   /**
    * Waits until deliveries are written, given their ends in the CommitLog. Returns the index of the first lost one, or
-   * -1.
+   * -1. It must be called before any pause, since other records take the offsets of lost ones.
    */
   async firstLost(ends: readonly number[]): Promise<number> {
     const { sink, seldom } = this.#state;

@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { nameBytes } from '../../message/index.ts';
 import { TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { PutMessageStatus } from '../../store/index.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
 import { numbered } from '../clock-world.test.support.ts';
 import { applyDelayLevel } from '../internal-put.ts';
@@ -262,3 +263,28 @@ test('figures that are counted anew while messages come and go are right at the 
   assert.equal(timer.metrics.count('T'), 5001);
   await w.stop();
 });
+
+for (const isLate of [false, true])
+  test(`${isLate ? 'late' : 'due'} deliveries whose write fails while the next one is refused are made again`, async (t) => {
+    const w = await new TimerWorld({ timerStopEnqueue: isLate, timerStopDequeue: !isLate }).start();
+    const { config, store, timer } = w.broker.context;
+    for (const body of numbered(6)) await w.at(w.clock.now() + 1500, body);
+    await w.pass(5000);
+    const failWrite = () => w.fs.fail({ operation: 'write', path: 'commitlog', code: 'DISK_FULL' });
+    // Late messages meet the refusal while they are repeated.
+    if (isLate) failWrite();
+    let taken = 0;
+    t.mock.method(timer.log, 'put', (...[request, result]: Parameters<typeof store.put>) => {
+      store.put(request, result);
+      if (result.status !== PutMessageStatus.PUT_OK || ++taken !== (isLate ? 8 : 2)) return;
+      failWrite();
+      const refuse: typeof store.put = (_request, refused) => {
+        refused.status = PutMessageStatus.OS_PAGE_CACHE_BUSY;
+      };
+      t.mock.method(store, 'put', refuse, { times: 1 });
+    });
+    Object.assign(config, { timerStopEnqueue: false, timerStopDequeue: false });
+    await w.pass(40_000, 250);
+    assert.deepEqual(await w.bodies(), numbered(6));
+    await w.stop();
+  });

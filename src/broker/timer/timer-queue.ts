@@ -275,18 +275,16 @@ export class TimerQueue {
    * false if a stop interrupted it.
    */
   async #settleLate(): Promise<boolean> {
-    while (this.#late.length > 0) {
+    for (const again: Uint8Array[] = []; ; ) {
       const lost = await this.#delivery.firstLost(this.#lateEnds);
-      const again = lost < 0 ? [] : this.#late.slice(lost);
+      if (lost >= 0) again.unshift(...this.#late.slice(lost));
       this.#late = [];
       this.#lateEnds = [];
-      for (let k = 0; k < again.length; ) {
-        await this.#state.pause(RETRY_MS);
-        if (!this.#state.running || this.#state.follows) return false;
-        while (k < again.length && this.#deliverLate(this.#opened(again[k]!))) k++;
-      }
+      if (again.length === 0) return true;
+      await this.#state.pause(RETRY_MS);
+      if (!this.#state.running || this.#state.follows) return false;
+      while (again.length > 0 && this.#deliverLate(this.#opened(again[0]!))) again.shift();
     }
-    return true;
   }
 
   #opened(bytes: Uint8Array): TimerRecord {
