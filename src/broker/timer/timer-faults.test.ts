@@ -288,3 +288,20 @@ for (const isLate of [false, true])
     assert.deepEqual(await w.bodies(), numbered(6));
     await w.stop();
   });
+
+test('retention counts the timers before a file of the timer log that begins with a postponed one', async (t) => {
+  const { read } = RecordFetch.prototype;
+  t.mock.method(RecordFetch.prototype, 'read', async function (this: RecordFetch, ...args: Parameters<typeof read>) {
+    const fetched = await read.apply(this, args);
+    fetched.lacks(0, { isLater: true, reason: 'the disk fails' });
+    return fetched;
+  });
+  const w = await new TimerWorld().start();
+  const { store, timer } = w.broker.context;
+  await w.at(w.clock.now() + 2000, 'postponed');
+  const start = store.watermarks.wrote;
+  for (const body of numbered(19)) await w.at(w.clock.now() + 60_000, body);
+  await w.pass(5000);
+  assert.equal(timer.needed({ start, end: store.watermarks.wrote, forced: false, moves: [] }), 19);
+  await w.stop();
+});

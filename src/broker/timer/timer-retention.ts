@@ -112,8 +112,9 @@ export class TimerRetention {
     const { log } = this.#progress;
     const unit = new TimerUnit();
     let base = log.first;
-    while (base + log.fileSize < log.end && log.read(base + log.fileSize, unit) && unit.offset <= offset)
-      base += log.fileSize;
+    // A postponed unit follows those of newer records, so it says nothing about the files before it.
+    for (let at = base + log.fileSize; at < log.end && log.read(at, unit) && unit.offset <= offset; at += log.fileSize)
+      if (!unit.isPostponed) base = at;
     return base;
   }
 }
