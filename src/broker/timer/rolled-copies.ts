@@ -11,7 +11,8 @@ import type { TimerState } from './timer-state.ts';
 const READ_MESSAGES = 256;
 const READ_BYTES = 1024 * 1024;
 const TIMER_ROLL_TIMES = nameBytes(PropertyName.TIMER_ROLL_TIMES);
-const IDENTITY = [PropertyName.UNIQ_KEY, PropertyName.TIMER_DEL_UNIQKEY, PropertyName.TIMER_OUT_MS].map(nameBytes);
+const { REAL_QID, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, UNIQ_KEY } = PropertyName;
+const IDENTITY = [UNIQ_KEY, TIMER_DEL_UNIQKEY, TIMER_OUT_MS, REAL_QID].map(nameBytes);
 
 export class RolledCopies {
   /** The queue offsets [#from, to) have been read. */

@@ -305,3 +305,19 @@ test('retention counts the timers before a file of the timer log that begins wit
   assert.equal(timer.needed({ start, end: store.watermarks.wrote, forced: false, moves: [] }), 19);
   await w.stop();
 });
+
+test('a long timer that was sent to two queues reaches both after the timer log is lost', async () => {
+  const w = await new TimerWorld({ timerRollWindowSlot: 20 }).start();
+  const shared = { UNIQ_KEY: 'K', TIMER_OUT_MS: String(w.clock.now() + 60_000), REAL_TOPIC: 'T' };
+  for (const queue of ['0', '1']) {
+    const properties = new Map(Object.entries({ ...shared, REAL_QID: queue }));
+    await w.broker.put(messageWith({ topic: TIMER_TOPIC, properties }));
+  }
+  await w.pass(25_000, 500);
+  await w.stop();
+  w.fs.removeTree('/store/timerlog');
+  await w.start();
+  await w.pass(40_000, 500);
+  assert.deepEqual([(await w.drain('T', 0)).length, (await w.drain('T', 1)).length], [1, 1]);
+  await w.stop();
+});
