@@ -321,3 +321,19 @@ test('a long timer that was sent to two queues reaches both after the timer log 
   assert.deepEqual([(await w.drain('T', 0)).length, (await w.drain('T', 1)).length], [1, 1]);
   await w.stop();
 });
+
+test('deliveries are saved after a start with timerStopEnqueue and unread messages', async () => {
+  const w = await new TimerWorld().start();
+  await w.at(w.clock.now() + 10_000, 'read');
+  await w.pass(2000);
+  w.broker.context.config.timerStopEnqueue = true;
+  await w.at(w.clock.now() + 10_000, 'unread');
+  for (const timerStopEnqueue of [true, false]) {
+    await w.stop();
+    Object.assign(w.config, { timerStopEnqueue });
+    await w.start();
+    await w.pass(15_000, 500);
+  }
+  assert.deepEqual(await w.bodies(), ['read', 'unread']);
+  await w.stop();
+});

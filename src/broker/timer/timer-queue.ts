@@ -113,6 +113,8 @@ export class TimerQueue {
     if (!state.running || this.#looking) return;
     if (state.takesNothing) {
       state.catchUpTo = 0;
+      // No progress is saved during a recovery, so it must not wait for messages that were never read.
+      if (state.queueOffset >= this.#knownOffset) this.#caughtUp();
       return this.#wake();
     }
     if (state.follows && state.queueOffset >= this.#knownOffset) return this.#caughtUp();
