@@ -213,3 +213,25 @@ test('a slave delivers no row, follows a cut of its log, and as master delivers 
   assert.deepEqual([timer.figures.delivered, timer.figures.setAside], [1, 0]);
   assert.ok(Buffer.from((await store.recordAt(wrote))!).includes('kept'));
 });
+
+for (const topic of ['T', 'U'])
+  test(`a recall that names the topic ${topic} spares another topic's message with that id`, async () => {
+    const w = await new TimerWorld({ appendTopicForTimerDeleteKey: true }, ROWS).start();
+    const due = w.clock.now() + 3000;
+    for (const one of ['T', 'U']) await w.at(due, 'same', one);
+    await w.send({ TIMER_DELIVER_MS: String(due), TIMER_DEL_UNIQKEY: `${topic}+same` }, 'order', topic);
+    await w.pass(5000);
+    assert.deepEqual([await w.bodies(topic), await w.bodies(topic === 'T' ? 'U' : 'T')], [[], ['same']]);
+    await w.stop();
+  });
+
+test('a recall reaches a second copy that still waits for its last round', async () => {
+  const w = await new TimerWorld({ timerRollWindowSlot: 20 }, ROWS).start();
+  const due = w.clock.now() + 30_000;
+  for (let i = 0; i < 2; i++) await w.at(due, 'twice');
+  await w.pass(15_000, 500);
+  await recall(w, due, 'twice');
+  await w.pass(20_000, 500);
+  assert.deepEqual(await w.bodies(), []);
+  await w.stop();
+});

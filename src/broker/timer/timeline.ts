@@ -130,14 +130,17 @@ export class Timeline {
     const key = order.properties.get(TIMER_DEL_UNIQKEY) ?? '';
     const id = key.slice(key.indexOf('+') + 1);
     if (this.#find(dueMs, id) < 0) return this.isChosen && !timerRecallToTimeWheelEnable;
+    // A second message with this id and time is in the wheel: in its own slot, or in an intermediate one.
+    const isAlone = state.wheel.next(state.readMs, dueMs + state.precisionMs) < 0;
+    // A row doesn't name its topic. The delivery compares that, and applies the wheel's orders to rows too.
+    if (!isAlone && state.config.appendTopicForTimerDeleteKey) return false;
     const slot = this.slots.at(state.tick(dueMs));
     this.rows.timer.remove(dueMs, id, order);
     slot.count--;
     slot.recalled = (slot.recalled ?? new Set()).add(id);
     state.figures.deleted++;
     if (!isKnown && !state.follows) state.metrics.add(order.realTopic.name, -1);
-    // If the message was sent twice, the second copy is in the wheel: in its own slot, or in an intermediate one.
-    return !state.slots.has(state.tick(dueMs)) && dueMs - state.writeMs < state.slots.windowMs;
+    return isAlone && dueMs - state.writeMs < state.slots.windowMs;
   }
 
   #fail(error: unknown): never {

@@ -35,11 +35,6 @@ export class TimerSlots {
     return (wheel.read(timeMs, this.#slot) ? this.#slot.num : 0) + (timeline?.slots.find(timeMs)?.count ?? 0);
   }
 
-  /** Returns whether the wheel has units in a slot. */
-  has(slotMs: number): boolean {
-    return this.#state.wheel.read(slotMs, this.#slot);
-  }
-
   /** Returns the range of the wheel in ms. Messages due later need another round. */
   get windowMs(): number {
     return rollWindow(this.#state.config.timerRollWindowSlot, this.#state.precisionMs);
