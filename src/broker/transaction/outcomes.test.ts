@@ -110,3 +110,13 @@ for (const [where, store] of Object.entries(STORES)) {
     assert.deepEqual(await w.delivered(), []);
   });
 }
+
+test('a commit stands, and is not repeated, after a round of checks has passed it', async () => {
+  const w = await new World().start();
+  const [repeated, contradicted] = [await w.half('r'), await w.half('c')];
+  for (const half of [repeated, contradicted]) await w.settled(w.end(half, COMMIT));
+  await w.round();
+  assert.equal((await w.settled(w.end(repeated, COMMIT))).code, 0);
+  const { remark } = await w.settled(w.end(contradicted, ROLLBACK, OPERATOR));
+  assert.deepEqual([await w.delivered(), remark], [['r', 'c'], 'the transaction is already committed']);
+});

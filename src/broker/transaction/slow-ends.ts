@@ -81,11 +81,12 @@ export class SlowEnds {
 
   /**
    * Returns whether the message may have been stored by a commit that we don't remember. That commit could have come
-   * before a restart or failover, or could have named an earlier copy of the half message.
+   * before a restart, a failover or a round of checks, or could have named an earlier copy of the half message.
    */
   #isDoubtful(half: StoredMessage): boolean {
-    const { masterSince } = this.#context.transactions;
-    return half.physicalOffset < masterSince || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
+    const { transactions } = this.#context;
+    if (half.topic === TRANS_HALF_TOPIC && half.queueOffset < transactions.queue(half.queueId).scanned) return true;
+    return half.physicalOffset < transactions.masterSince || half.properties.has(PropertyName.TRANSACTION_CHECK_TIMES);
   }
 
   /** Returns whether the index contains a message that was stored by an earlier commit of this transaction. */
