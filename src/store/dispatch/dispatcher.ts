@@ -98,7 +98,7 @@ export class LogDispatcher {
 
   /** Continues at `offset`: everything below is dispatched. An index that lags still has to catch up. */
   startAt(offset: number): void {
-    this.indexed = this.indexed < this.dispatched ? Math.min(this.indexed, offset) : offset;
+    this.indexed = this.indexed < this.dispatched || this.#indexRetryAt !== 0 ? Math.min(this.indexed, offset) : offset;
     this.dispatched = offset;
     this.recordsEnd = 0;
     this.#waitsFor = 0;
@@ -160,7 +160,8 @@ export class LogDispatcher {
     this.lastStoreTimestamp = record.storeTimestamp;
     this.lastPhysicalOffset = record.physicalOffset;
     this.times.note(record.physicalOffset, record.storeTimestamp);
-    if (toIndex && this.#deps.index !== undefined) this.#index(bytes, record, topic);
+    // The index takes records only in order, so none may overtake one that has failed.
+    if (toIndex && this.#indexRetryAt === 0 && this.#deps.index !== undefined) this.#index(bytes, record, topic);
   }
 
   /** Notes, during recovery, a record that is already in the queues and the index. */
@@ -203,11 +204,11 @@ export class LogDispatcher {
       }
       if (p.tagsEnd > p.tagsStart) index.putKey(keyHash(topic.tagSeed, bytes, p.tagsStart, p.tagsEnd), offset, time);
     } catch (error) {
-      if (this.#indexRetryAt === 0) {
-        this.#deps.logger.error(
-          `the index cannot take keys (${errorText(error)}); queues continue, the index is tried again`,
-        );
-      }
+      this.#deps.logger.error(
+        `the index cannot take keys (${errorText(error)}); queues continue, the index is tried again`,
+      );
+      // Recovery does not advance `indexed`, so the place to continue at is noted here.
+      this.indexed = record.frameOffset;
       this.#indexRetryAt = this.#deps.clock.monotonic() + INDEX_RETRY_MS;
     }
   }

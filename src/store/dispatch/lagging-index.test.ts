@@ -43,3 +43,20 @@ test('an index that has failed gets the keys that it lacks after a truncation', 
   assert.equal((await store.queryMessage('T', 'k', 32, 0, b.clock.now(), 'K')).records.length, 5);
   await store.close();
 });
+
+test('an index that fails during recovery gets the keys later', async (t) => {
+  const b = new Bench(1_700_000_000_000);
+  await b.open();
+  for (let i = 0; i < 3; i++) await b.put('T', { KEYS: 'k' });
+  await b.store.close();
+  b.fs.removeTree(`${ROOT}/index`);
+  t.mock.method(IndexService.prototype, 'beginMessage').mock.mockImplementationOnce(() => {
+    throw new RangeError('Array buffer allocation failed');
+  }, 1);
+  const store = await b.open();
+  b.clock.advance(1000);
+  await b.put('T', { KEYS: 'k' });
+  await until(() => store.watermarks.indexed === store.watermarks.wrote);
+  assert.equal((await store.queryMessage('T', 'k', 32, 0, b.clock.now(), 'K')).records.length, 4);
+  await store.close();
+});
