@@ -42,6 +42,8 @@ export interface LogWatcher {
   /** The log now ends at `offset`: what came after it could not be written, or was truncated. */
   cut?(offset: number, reason: string): void;
   topicDeleted?(topic: string): void;
+  /** Follows `topicDeleted` if the queues are built again because the master knows of no deletion of the topic. */
+  deletionUndone?(topic: string): void;
 }
 
 /** Metrics and `gantry doctor` read these figures from the store. */
@@ -133,7 +135,7 @@ export class Engine {
     this.older = new OlderReads({ ...base, reader: this.reader });
     this.retention = new Retention({ ...writing, older: this.older });
     const all = { ...writing, guard: this.guard, turns: this.turns, reader: this.reader };
-    this.deletion = new TopicDeletion({ ...all, older: this.older, onDeleted: (topic) => this.#topicDeleted(topic) });
+    this.deletion = new TopicDeletion({ ...all, older: this.older, onDeleted: this.#topicDeleted.bind(this) });
     const cutting: ReplicationDependencies = {
       ...all,
       deletion: this.deletion,
@@ -291,9 +293,10 @@ export class Engine {
     await this.ledger?.close();
   }
 
-  #topicDeleted(topic: string): void {
+  #topicDeleted(topic: string, isUndone: boolean): void {
     if (this.compaction === undefined) dropCompactionLogs(this.#deps, topic);
     for (const watcher of this.watchers) watcher.topicDeleted?.(topic);
+    if (isUndone) for (const watcher of this.watchers) watcher.deletionUndone?.(topic);
   }
 
   #logCut(offset: number, reason: string): void {

@@ -302,3 +302,28 @@ test('the check of a migration names the tier, the way back, and files that are 
   assert.match(check().findings[0]!.text, /topicMetadataTable/);
   await assert.rejects(takeOver(t, fs), { code: 'CONFIG_FILE' });
 });
+
+for (const wasDeletedBefore of [false, true]) {
+  const outcome = wasDeletedBefore ? 'leaves an earlier deletion in force' : 'brings back the messages of the tier';
+  test(`undoing a deletion that the master lacks ${outcome}`, async (t) => {
+    const deposed = await takeOver(t);
+    const [message] = decodeMessages((await deposed.pull(0, 0)).body);
+    await deposed.store.deleteTopics(['Tiered']);
+    await deposed.broker.stop();
+    const fs = javasDisk();
+    if (wasDeletedBefore) {
+      const { id } = readTierList(fs, '/j/store', deposed.broker.internals.config).topics.get('Tiered')!;
+      await (await takeOver(t, fs)).broker.stop();
+      writeWhole(fs, '/j/store/gantry/java-tier.json', JSON.stringify({ version: 1, deleted: [['Tiered', id]] }));
+    }
+    const namesrvAddrs = await new Group(t).namesrvAddr();
+    await takeOver(t, fs, { namesrvAddrs });
+    const slave = await takeOver(t, deposed.fs, { namesrvAddrs, brokerId: 1 });
+    const isUndone = () => slave.store.deletedBelow('Tiered') === 0 && !slave.broker.internals.state.lacksSnapshot;
+    await until(isUndone, { step: () => slave.clock.advance(10) });
+    assert.equal((await slave.store.recordAt(message!.physicalOffset)) === undefined, wasDeletedBefore);
+    await slave.broker.stop();
+    const { store } = await takeOver(t, slave.fs);
+    assert.equal((await store.recordAt(message!.physicalOffset)) === undefined, wasDeletedBefore);
+  });
+}

@@ -11,6 +11,7 @@ import {
   countOf,
   errorText,
   GantryError,
+  innerMap,
   isRecord,
   type JsonObject,
   raiseFinding,
@@ -63,6 +64,8 @@ export class JavaTier implements OlderMessages {
   #index: readonly IndexFile[] = [];
   /** The topics that were deleted under Gantry, with the ids that they have in the tier. */
   readonly #deleted = new Map<string, number>();
+  /** The topics that are deleted here, but that the master's tier served when its list was last adopted. */
+  #deletedAlone: readonly string[] = [];
   readonly #notePath: string;
   #timer: Timer | undefined;
   #countedAtMs = Number.NEGATIVE_INFINITY;
@@ -100,7 +103,7 @@ export class JavaTier implements OlderMessages {
       const queue = new FlatQueue(reading, listed, this.#all.at(-1)?.placesTo ?? TIER_PLACES_FROM);
       this.#all.push(queue);
       if (this.#deleted.get(listed.topic) === this.#idOf(listed.topic)) continue;
-      this.#topics.set(listed.topic, (this.#topics.get(listed.topic) ?? new Map()).set(listed.queueId, queue));
+      innerMap(this.#topics, listed.topic).set(listed.queueId, queue);
     }
   }
 
@@ -110,7 +113,7 @@ export class JavaTier implements OlderMessages {
     const tier = new JavaTier(deps);
     await tier.#expire();
     store.older.add(tier);
-    store.watchLog({ topicDeleted: (topic) => tier.#forget(topic) });
+    store.watchLog({ topicDeleted: (topic) => tier.#forget(topic), deletionUndone: (topic) => tier.#restore(topic) });
     tier.#timer = clock.every(EXPIRY_MS, () => void tier.#expire().catch((error) => reportBroken(logger, error)));
     return tier;
   }
@@ -135,9 +138,10 @@ export class JavaTier implements OlderMessages {
     if (!isRecord(copy['list'])) return;
     const list = listOf(fs, copy['list'] as JsonObject, config);
     if (this.#list.json !== undefined) {
+      const theirs = new Map(copy['deleted'] as Array<[string, number]>);
+      this.#deletedAlone = [...this.#deleted.keys()].filter((topic) => list.topics.has(topic) && !theirs.has(topic));
       // The ids are those of the master's list. A topic with another id there was written by Java after the deletion.
-      for (const [topic, id] of copy['deleted'] as Array<[string, number]>)
-        if (id === this.#idOf(topic, list)) this.#forget(topic);
+      for (const [topic, id] of theirs) if (id === this.#idOf(topic, list)) this.#forget(topic);
       return;
     }
     this.#readNote(copy);
@@ -261,6 +265,15 @@ export class JavaTier implements OlderMessages {
   #forget(topic: string): void {
     if (!this.#topics.delete(topic)) return;
     this.#deleted.set(topic, this.#idOf(topic));
+    this.#saveNote();
+  }
+
+  /** The master's store may have forgotten an earlier deletion of the topic, so the master's tier must agree too. */
+  #restore(topic: string): void {
+    if (!this.#deletedAlone.includes(topic)) return;
+    this.#deleted.delete(topic);
+    for (const queue of this.#all)
+      if (queue.listed.topic === topic) innerMap(this.#topics, topic).set(queue.listed.queueId, queue);
     this.#saveNote();
   }
 

@@ -31,8 +31,8 @@ export interface TopicDeletionDependencies {
   deleting: Set<string>;
   /** Deletions are remembered as long as records from before them can be read, here or in a bucket. */
   older: { readonly minimum: number };
-  /** Called for each topic before its queues are removed. */
-  onDeleted: (topic: string) => void;
+  /** Called for each topic before its queues are removed. With `isUndone`, it gets all its messages back. */
+  onDeleted: (topic: string, isUndone: boolean) => void;
 }
 
 export class TopicDeletion {
@@ -110,11 +110,8 @@ export class TopicDeletion {
     const builder = dispatcher.forQueuesOnly((topic) => ends.get(topic) ?? EVERYTHING);
     const build = async (): Promise<void> => {
       for (const topic of ends.keys()) deleted.unsaved.set(topic, EVERYTHING);
-      for (const topic of ends.keys()) this.#removeQueues(topic);
-      let from = Math.max(
-        log.minimum,
-        [...ends.values()].reduce((a, b) => Math.min(a, b)),
-      );
+      for (const [topic, end] of ends) this.#removeQueues(topic, () => true, end === 0);
+      let from = [...ends.values()].reduce((a, b) => Math.min(a, b));
       // A position that was lowered by a truncation need not be the start of a record, but the start of its file is.
       for (from = Math.max(log.minimum, from - (from % log.fileSize)); from < dispatcher.dispatched; ) {
         const to = dispatcher.dispatched;
@@ -142,10 +139,10 @@ export class TopicDeletion {
     }
   }
 
-  #removeQueues(topic: string, isOld: (queue: AnyQueue) => boolean = () => true): void {
+  #removeQueues(topic: string, isOld: (queue: AnyQueue) => boolean = () => true, isUndone = false): void {
     const { appender, dispatcher, kinds, onDeleted } = this.#deps;
     dispatcher.forgetTopics();
-    onDeleted(topic);
+    onDeleted(topic, isUndone);
     const queues = kinds.of(topic);
     const old = queues.filter(isOld);
     if (old.length === queues.length) kinds.remove(topic);
