@@ -287,3 +287,17 @@ test('a file that cannot be read ends its own lookup only', async () => {
   );
   assert.ok(b.logger.texts('error').length >= 1);
 });
+
+test('a corrupt header loses no keys if the first record of its file has expired', async () => {
+  const b = memory(8, 97);
+  const before = open(b);
+  putMessages(before, 0, 60);
+  await before.close();
+  damage(b, 0, 0, new Uint8Array(40).fill(0x7f));
+  const index = open(b, { storeTimeOf: (offset) => (offset < 5 * SIZE ? undefined : storeTimeOf(offset)) });
+  assert.equal(await index.deleteExpired(5 * SIZE), 0);
+  for (let i = 5; i < 60; i++) {
+    const time = storeTimeOf(i * SIZE);
+    assert.deepEqual(await find(index, T, `key-${i}`, time - 1000, time), [i * SIZE]);
+  }
+});

@@ -202,7 +202,9 @@ function guessHeader(options: IndexOptions, file: IndexFile): void {
   const scan = withFile(options.fs, file.path, 'read', (handle) =>
     scanUnits(handle, file.layout, 0, maxOffset(options)),
   );
-  adoptScan(file.header, scan, options.storeTimeOf);
+  // If the first record has expired, its time is derived from the last one's. The result is up to 999 ms too late.
+  const last = options.storeTimeOf?.(scan.lastOffset);
+  adoptScan(file.header, scan, (offset) => options.storeTimeOf?.(offset) ?? (last && last - scan.lastTimeDiff * 1000));
 }
 
 function verify(options: IndexOptions, files: IndexFile[], faults: Array<string | undefined>): LoadedIndex {

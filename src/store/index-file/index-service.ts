@@ -160,8 +160,10 @@ export class IndexService {
     for (let i = files.length - 1; i >= 0; i--) {
       const file = files[i]!;
       if (file.damaged || file.matches(begin, end)) {
+        // The times of a damaged file may be guessed, and then are up to 999 ms too late.
+        const until = file.damaged ? end + 999 : end;
         try {
-          for await (const unit of walkChain(fs, file, hash, begin, end, (what) => this.#damaged(file, what))) {
+          for await (const unit of walkChain(fs, file, hash, begin, until, (what) => this.#damaged(file, what))) {
             if (seen.has(unit.physicalOffset)) continue;
             seen.add(unit.physicalOffset);
             yield unit;
