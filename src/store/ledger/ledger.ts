@@ -18,7 +18,6 @@ import type { CommitLog } from '../commit-log/commit-log.ts';
 import { truncate } from '../cut/truncation.ts';
 import { ReservedOffsets } from '../dispatch/reserved-offsets.ts';
 import type { LogFolders } from '../folders/index.ts';
-import type { MessageAppender } from '../put/index.ts';
 import { RawReader } from '../read/raw-reader.ts';
 import type { Replication, ReplicationDependencies } from '../replication/replication.ts';
 import type { EntryIndex } from './entry-index.ts';
@@ -37,7 +36,6 @@ export interface Entries {
 export type LedgerDependencies = ReplicationDependencies &
   LedgerCheckpointDependencies & {
     folders: LogFolders;
-    appender: MessageAppender;
     writer: EntryWriter;
     replication: Replication;
   };

@@ -122,8 +122,8 @@ export class MessageAppender {
     return status;
   }
 
-  /** Called after queues were removed. */
-  queuesRemoved(): void {
+  /** Called after queues were removed, or were made by a master's records. */
+  forgetQueues(): void {
     this.#special.forget();
   }
 

@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { viewOf } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { parsePropertyBytes, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { Bench, ROOT } from '../consume-queue/queue-kinds.test.support.ts';
 import { PutMessageStatus, type PutResult } from './put.ts';
@@ -189,4 +190,26 @@ test('messages of a deleted topic stay in the light queues that they are in, als
     await b.open();
   }
   await b.store.close();
+});
+
+test('the quota counts light queues that came from a master, and not those that have expired', async () => {
+  const config = { enableLmqQuota: true, maxLmqConsumeQueueNum: 2 };
+  const [master, b] = [new Bench(NOW, config), new Bench(NOW, config)];
+  for (const one of [master, b]) {
+    await one.open();
+    await offsetsOf(one, '%LMQ%a');
+  }
+  const { wroteOffset } = await master.put('T', { INNER_MULTI_DISPATCH: '%LMQ%b' });
+  assert.equal(b.store.appendRaw(wroteOffset, (await master.store.recordAt(wroteOffset))!), undefined);
+  await b.store.replication.prepareToLead();
+  const third = () => b.tryPut('T', { INNER_MULTI_DISPATCH: '%LMQ%c' }).status;
+  assert.equal(third(), PutMessageStatus.LMQ_CONSUME_QUEUE_NUM_EXCEEDED);
+
+  for (let i = 0; i < 5; i++) await b.put('T', {}, 5000);
+  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.retention.request();
+  await until(() => b.store.watermarks.minimum > 0);
+  assert.equal(await b.store.retention.removeExpiredQueues(() => true), 2);
+  assert.equal(third(), PutMessageStatus.PUT_OK);
+  for (const one of [master, b]) await one.store.close();
 });

@@ -165,7 +165,7 @@ export class SpecialPuts {
     }
   }
 
-  /** Called after queues were removed. */
+  /** Called after queues were removed, or were made by a master's records. */
   forget(): void {
     this.#known = undefined;
   }

@@ -18,6 +18,7 @@ import type { AckQueue } from '../flush/ack-queue.ts';
 import type { DiskGuard } from '../flush/disk-guard.ts';
 import type { PutGuard } from '../flush/put-guard.ts';
 import type { Turns } from '../flush/turns.ts';
+import type { MessageAppender } from '../put/index.ts';
 import type { MessageReader } from '../read/message-reader.ts';
 import { segmentAt } from '../segment/index.ts';
 import { QueueState, type QueueStateDependencies } from './queue-state.ts';
@@ -30,6 +31,7 @@ export type ReplicationDependencies = StandingDependencies &
   QueueStateDependencies &
   TruncationOptions & {
     acks: AckQueue;
+    appender: MessageAppender;
     replicas: ReplicaState;
     disk: DiskGuard;
     guard: PutGuard;
@@ -160,6 +162,7 @@ export class Replication {
     const { log } = this.#deps;
     await this.settle();
     await reserveOffsets(this.#deps, log.files, this.#deps.dispatcher.dispatched, log.wrote);
+    this.#deps.appender.forgetQueues();
   }
 
   hasBatchQueues(topic: string): boolean {

@@ -20,6 +20,7 @@ import type { LogParts } from '../dispatch/log-parts.ts';
 import type { DerivedFlush } from '../flush/derived-flush.ts';
 import { type DiskGuard, DiskLevel } from '../flush/disk-guard.ts';
 import type { IndexService } from '../index-file/index.ts';
+import type { MessageAppender } from '../put/index.ts';
 import type { OlderReads } from '../read/older-reads.ts';
 import type { SegmentFile } from '../segment/index.ts';
 import type { MessageStoreConfig } from '../store-config.ts';
@@ -48,6 +49,7 @@ export interface RetentionDependencies extends LogParts {
   disk: DiskGuard;
   derived: DerivedFlush;
   dispatcher: LogDispatcher;
+  appender: MessageAppender;
   older: OlderReads;
 }
 
@@ -179,6 +181,7 @@ export class Retention {
       if (this.#deps.older.minOffset(topic, queueId) < queue.minOffset || !mayGo(topic, queueId)) continue;
       kinds.removeQueue(queue);
       dispatcher.forgetQueues();
+      this.#deps.appender.forgetQueues();
       removed++;
       logger.info(`${topic} queue ${queueId} is removed: its messages are gone from the log`);
     }

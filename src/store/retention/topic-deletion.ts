@@ -147,7 +147,7 @@ export class TopicDeletion {
     const old = queues.filter(isOld);
     if (old.length === queues.length) kinds.remove(topic);
     else for (const queue of old) kinds.removeQueue(queue);
-    appender.queuesRemoved();
+    appender.forgetQueues();
     for (const { queueId, watched } of old) if (watched) kinds.findOrCreate(topic, queueId).watched = true;
   }
 
