@@ -149,14 +149,20 @@ export class CompactionRun {
     );
     const key = new KeyLook();
     let isFull = false;
+    const note = (bytes: Uint8Array, record: RecordView): void => {
+      if (isFull || record.queueOffset <= position || !key.look(bytes, record)) return;
+      isFull = !map.put(bytes, key.keyStart, key.keyEnd, record.queueOffset);
+    };
     for (const pair of fresh) {
       await walkRecords(clock, reads, pair, 0, {
-        record: (bytes, _start, record, unit) => {
+        record: (bytes, _start, record) => {
           progress.done++;
-          if (isFull || unit.queueOffset <= position || !key.look(bytes, record)) return;
-          isFull = !map.put(bytes, key.keyStart, key.keyEnd, unit.queueOffset);
+          note(bytes, record);
         },
-        damaged: async (unit, reason) => void (await mendRecord(this.#log, pair, unit, reason)),
+        damaged: async (unit, reason) => {
+          const mended = await mendRecord(this.#log, pair, unit, reason);
+          if (mended !== undefined) note(mended.bytes, mended.record);
+        },
         goesOn: () => {
           check();
           progress.tell();

@@ -557,3 +557,15 @@ test('a pull that selected records before their topic was deleted gets the error
   await b.store.close();
   assert.equal(b.fs.openHandles, 0);
 });
+
+test('a deleted key stays deleted if the compaction has to repair the record that deletes it', async () => {
+  const b = await filled(4);
+  await b.put('k1', '');
+  for (let i = 0; i < 5; i++) await b.put('other', `${i}`);
+  await b.store.compaction!.flush();
+  const log = b.store.compaction!.find(TOPIC, 0)!;
+  flip(b, log.list.pairs[0]!.log.path, (await log.reads.firstWith('queueOffset', 4))!.position + 4);
+  await b.store.compaction!.compact(TOPIC, 0);
+  assert.deepEqual(await offsets(b), [0, 2, 3, 8, 9]);
+  await b.store.close();
+});
