@@ -233,8 +233,9 @@ export class CompactionRun {
       const { list, host, reads } = log;
       const { fs, logFolder, queueFolder, sizes } = list;
       const { plan, old, made } = this.#begun!;
-      // Open the old files now: readers keep using them after the names change.
-      for (const { log: file, queue } of old) {
+      // Open the old files now: readers keep using them after the names change. If an earlier try has replaced
+      // them already, they can't be opened any more.
+      for (const { log: file, queue } of old.filter((pair) => list.pairs.includes(pair))) {
         file.handle();
         queue.handle();
       }

@@ -569,3 +569,17 @@ test('a deleted key stays deleted if the compaction has to repair the record tha
   assert.deepEqual(await offsets(b), [0, 2, 3, 8, 9]);
   await b.store.close();
 });
+
+test('a compaction that cannot save its position is completed later', async () => {
+  const b = await filled(2 * FILE_RECORDS + 3);
+  const fault = b.fs.fail({ operation: 'write', path: 'position-checkpoint', times: Infinity, code: 'DISK_FULL' });
+  assert.equal(await b.store.compaction!.compact(TOPIC, 0), undefined);
+  fault.clear();
+  await b.store.compaction!.compact(TOPIC, 0);
+  assert.deepEqual(
+    b.fs.list(LOG).filter((name) => name.endsWith('.delete')),
+    [],
+  );
+  assert.deepEqual(await offsets(b), [14, 15, 16, 17, 18, 19, 20]);
+  await b.store.close();
+});
