@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { GantryError } from '../../common/index.ts';
+import { until } from '../../common/until.test.support.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { GetResult } from '../read/get.ts';
 import { CompactionBench, FILE_RECORDS, ROOT, TOPIC } from './compaction-bench.test.support.ts';
@@ -581,5 +582,18 @@ test('a compaction that cannot save its position is completed later', async () =
     [],
   );
   assert.deepEqual(await offsets(b), [14, 15, 16, 17, 18, 19, 20]);
+  await b.store.close();
+});
+
+test('a queue whose messages only the compaction log has is not removed as expired', async () => {
+  const b = await filled(3);
+  for (let i = 0; i < 20; i++) await b.put('filler', 'x'.repeat(1000), 'Other');
+  await b.store.compaction!.flush();
+  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.retention.request();
+  await until(() => b.store.watermarks.minimum > 0);
+  await b.store.retention.removeExpiredQueues(() => true);
+  await b.put('new', 'body');
+  assert.deepEqual(await offsets(b), [0, 1, 2, 3]);
   await b.store.close();
 });

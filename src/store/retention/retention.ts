@@ -51,6 +51,7 @@ export interface RetentionDependencies extends LogParts {
   dispatcher: LogDispatcher;
   appender: MessageAppender;
   older: OlderReads;
+  isCompactionTopic: (topic: string) => boolean;
 }
 
 type Lane = 'log' | 'derived';
@@ -179,6 +180,8 @@ export class Retention {
       const isEmpty = queue.minOffset === queue.maxOffset && queue.nextOffset === queue.maxOffset;
       if (!isEmpty || queue.maxOffset === 0 || maxPhysicalEnd > log.minimum || queue.watched) continue;
       if (this.#deps.older.minOffset(topic, queueId) < queue.minOffset || !mayGo(topic, queueId)) continue;
+      // A compaction log still has the queue's messages, and would ignore new ones that reuse their offsets.
+      if (this.#deps.isCompactionTopic(topic)) continue;
       kinds.removeQueue(queue);
       dispatcher.forgetQueues();
       this.#deps.appender.forgetQueues();
