@@ -294,7 +294,7 @@ export class Engine {
   }
 
   #topicDeleted(topic: string, isUndone: boolean): void {
-    if (this.compaction === undefined) dropCompactionLogs(this.#deps, topic);
+    if (!this.compaction?.has(topic)) dropCompactionLogs(this.#deps, topic);
     for (const watcher of this.watchers) watcher.topicDeleted?.(topic);
     if (isUndone) for (const watcher of this.watchers) watcher.deletionUndone?.(topic);
   }

@@ -597,3 +597,18 @@ test('a queue whose messages only the compaction log has is not removed as expir
   assert.deepEqual(await offsets(b), [0, 1, 2, 3]);
   await b.store.close();
 });
+
+test('a compaction log that is not open goes with its topic', async () => {
+  const b = await filled(3);
+  b.isCompacted = false;
+  await again(b);
+  await b.settle(b.store.deleteTopics([TOPIC]));
+  for (let i = 0; i < 20; i++) await b.put('filler', 'x'.repeat(1000), 'Other');
+  b.fs.setModified(`${ROOT}/commitlog/${'0'.repeat(20)}`, 0);
+  b.store.retention.request();
+  await until(() => b.store.watermarks.minimum > 0);
+  b.isCompacted = true;
+  await again(b);
+  assert.deepEqual(await offsets(b), []);
+  await b.store.close();
+});

@@ -49,8 +49,8 @@ export function openCompaction(
 }
 
 /**
- * Deletes the compaction log of a deleted topic while compaction is turned off. Otherwise a new topic of the same name
- * would get the old messages.
+ * Deletes the compaction log of a deleted topic if it is not open, as when compaction is turned off. Otherwise a new
+ * topic of the same name would get the old messages.
  */
 export function dropCompactionLogs({ fs, logger, config }: CompactionDependencies, topic: string): void {
   for (const kind of ['compactionCq', 'compactionLog']) {
