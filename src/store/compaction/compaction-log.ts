@@ -227,7 +227,7 @@ export class CompactionLog {
     const { cuts } = this;
     const from = this.taken;
     while (!(await settled((ready) => source.units(this.topic, this.queueId, from, STEP_UNITS, units, ready))));
-    if (units.count === 0) {
+    if (units.count === 0 && cuts === this.cuts) {
       // Skip the message: an unreadable unit doesn't say where its record is.
       this.#leave('damaged', from, 'its unit in the ConsumeQueue cannot be read');
       if (this.taken === from) this.taken++;

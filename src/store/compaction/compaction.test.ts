@@ -612,3 +612,20 @@ test('a compaction log that is not open goes with its topic', async () => {
   assert.deepEqual(await offsets(b), []);
   await b.store.close();
 });
+
+test('a truncation while the copy waits for the disk does not skip the next message', async (t) => {
+  const b = await filled(2);
+  await b.drain();
+  const { wroteOffset } = await b.put('cut', 'body');
+  const log = b.store.compaction!.find(TOPIC, 0)!;
+  const slow = t.mock.method(log.host.source, 'units', () => false);
+  const copying = log.takeLater();
+  const ready = slow.mock.calls.at(-1)!.arguments[5]!;
+  slow.mock.restore();
+  assert.equal(await b.store.truncateTo(wroteOffset), true);
+  ready();
+  await copying;
+  await b.put('new', 'body');
+  assert.deepEqual(await offsets(b), [0, 1, 2]);
+  await b.store.close();
+});
