@@ -198,14 +198,6 @@ export class CompactionLog {
     return this.#behind;
   }
 
-  /**
-   * Works like `takeLater`, but waits at most FLUSH_WAIT_MS: building a log from scratch must not hold up other
-   * flushes.
-   */
-  async #takeSoon(): Promise<void> {
-    await within(this.host.clock, FLUSH_WAIT_MS, this.takeLater(), undefined);
-  }
-
   async #takeRest(): Promise<void> {
     const { clock } = this.host;
     this.#stalled = false;
@@ -330,7 +322,8 @@ export class CompactionLog {
   async #flush(): Promise<boolean> {
     if (this.pendingCut !== undefined) this.#owner.retryCut(this);
     const target = this.taken + this.behind;
-    if (!this.takeFromMemory()) await this.#takeSoon();
+    // The wait is limited, because building a log from scratch must not hold up other flushes.
+    if (!this.takeFromMemory()) await within(this.host.clock, FLUSH_WAIT_MS, this.takeLater(), undefined);
     if (this.durable >= target && this.list.isDurable) return true;
     const { cuts, taken } = this;
     try {

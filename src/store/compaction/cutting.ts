@@ -23,7 +23,7 @@ export function cutPairs(list: PairList, cache: ReadCache, keepBelow: number): n
   for (let pair = list.last; pair !== undefined; pair = list.last) {
     if (pair.units > 0 && pair.lastOffset < keepBelow) break;
     if (pair.units > 0 && pair.firstOffset < keepBelow) {
-      const keep = unitsBelow(pair, keepBelow);
+      const keep = unitsBelow(pair, 'queueOffset', keepBelow);
       cut += pair.units - keep;
       endAt(pair, keep, cache);
       break;
@@ -96,10 +96,10 @@ export function recordBytesAt(pair: FilePair, at: number, end: number, record: R
   return outcome === RecordOutcome.RECORD && record.physicalOffset === pair.base + at ? bytes : undefined;
 }
 
-/** Returns the number of a pair's units with a lower queue offset. */
-export function unitsBelow(pair: FilePair, queueOffset: number): number {
+/** Returns the number of a pair's units whose `field` is below `limit`. */
+export function unitsBelow(pair: FilePair, field: 'queueOffset' | 'position', limit: number): number {
   const unit = new CompactionUnit();
-  return firstReached(0, pair.units, (n) => !readUnit(pair, n, unit) || unit.queueOffset >= queueOffset);
+  return firstReached(0, pair.units, (n) => !readUnit(pair, n, unit) || unit[field] >= limit);
 }
 
 /**

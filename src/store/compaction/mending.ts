@@ -8,7 +8,7 @@ import { QueueUnits } from '../read/queue-units.ts';
 import { settled } from '../read/select-rules.ts';
 import { CompactionUnit, UNIT_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
-import { readUnit, recordBytesAt, scanUnits } from './cutting.ts';
+import { readUnit, recordBytesAt, scanUnits, unitsBelow } from './cutting.ts';
 import type { FilePair } from './pair-list.ts';
 import { copyWithPosition, KeyLook } from './record-copy.ts';
 
@@ -85,17 +85,10 @@ export async function mendRecord(
  */
 export async function mendAt(log: CompactionLog, pair: FilePair, position: number): Promise<void> {
   const unit = new CompactionUnit();
-  if (log.list.pairs.includes(pair) && mendUnits(log, pair) > 0) log.mended(position);
-  for (let low = 0, high = pair.unitsWritten - 1; low <= high; ) {
-    const middle = Math.floor((low + high) / 2);
-    if (!readUnit(pair, middle, unit)) return;
-    if (unit.position === position) {
-      if (log.list.pairs.includes(pair)) await mendRecord(log, pair, unit, 'found by a pull');
-      return;
-    }
-    if (unit.position < position) low = middle + 1;
-    else high = middle - 1;
-  }
+  if (!log.list.pairs.includes(pair)) return;
+  if (mendUnits(log, pair) > 0) log.mended(position);
+  if (readUnit(pair, unitsBelow(pair, 'position', position), unit) && unit.position === position)
+    await mendRecord(log, pair, unit, 'found by a pull');
 }
 
 /** Rewrites invalid units from their records, and returns how many. @throws GantryError IO, DISK_FULL. */

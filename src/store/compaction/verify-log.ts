@@ -1,11 +1,11 @@
 // Compares a compaction log with the CommitLog when it is opened. Removes records that the CommitLog lost, and
 // re-copies records that a power failure left half written.
 
-import { firstReached, viewOf } from '../../common/index.ts';
+import { viewOf } from '../../common/index.ts';
 import { BLANK_BYTES, PHYSICAL_OFFSET_AT, RecordView, readRecord, Verify } from '../../message/index.ts';
 import { CompactionUnit, UNSYNCED_BYTES } from './compaction-format.ts';
 import type { CompactionLog } from './compaction-log.ts';
-import { cutPairs, readUnit, removePair } from './cutting.ts';
+import { cutPairs, readUnit, removePair, unitsBelow } from './cutting.ts';
 import { mendRecord, originalOf } from './mending.ts';
 import type { FilePair } from './pair-list.ts';
 import { KeyLook } from './record-copy.ts';
@@ -71,7 +71,7 @@ export function cut(log: CompactionLog, keepBelow: number, reason: string): void
  * and stops at the first that is equal.
  */
 async function cutForeignRecords(log: CompactionLog): Promise<void> {
-  const { list, host } = log;
+  const { list } = log;
   const unit = new CompactionUnit();
   let strange = -1;
   scan: for (let i = list.pairs.length - 1; i >= 0; i--) {
@@ -84,7 +84,6 @@ async function cutForeignRecords(log: CompactionLog): Promise<void> {
     }
   }
   if (strange >= 0) cut(log, strange, `the CommitLog has other messages there`);
-  if (strange >= 0) host.positions.set(log.name, Math.min(host.positions.get(log.name), strange - 1));
 }
 
 /**
@@ -139,7 +138,7 @@ async function checkTail(log: CompactionLog): Promise<void> {
   const record = new RecordView();
   const queueMin = host.source.bounds(topic, queueId)?.minOffset ?? Number.POSITIVE_INFINITY;
   for (const pair of [...list.pairs]) {
-    const first = unitsBefore(pair, end - DOUBT_BYTES);
+    const first = unitsBelow(pair, 'position', end - DOUBT_BYTES);
     if (first === pair.units || !readUnit(pair, first, unit)) continue;
     const from = unit.position - pair.base;
     const bytes = new Uint8Array(pair.logEnd - from);
@@ -162,12 +161,6 @@ async function checkTail(log: CompactionLog): Promise<void> {
       await mendRecord(log, pair, unit, reason);
     }
   }
-}
-
-/** Returns the number of a pair's units whose records are before a position of the log. */
-function unitsBefore(pair: FilePair, position: number): number {
-  const unit = new CompactionUnit();
-  return firstReached(0, pair.units, (n) => !readUnit(pair, n, unit) || unit.position >= position);
 }
 
 /** Restores the damaged records of a pair from the CommitLog, as far as possible. */
