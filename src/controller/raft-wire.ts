@@ -51,7 +51,6 @@ const SHAPES: Record<Message['type'], Check> = {
   accepted: fields({ index: count, read: count }),
   rejected: fields({ prevIndex: count, hintIndex: count, hintTerm: count }),
   snapshot: fields({ snapshot: fields({ index: count, term: count, members, state: json(list(replicaSet)) }) }),
-  'take-over': isObject,
 };
 
 /**

@@ -29,15 +29,10 @@ export class Leadership {
   readonly #log: RaftLog;
   readonly #followers = new Map<string, Follower>();
   #read = 0;
-  #transfer: { readonly to: string; ticksLeft: number } | undefined;
 
   constructor(options: LeadershipOptions) {
     this.#options = options;
     this.#log = options.log;
-  }
-
-  get isTransferring(): boolean {
-    return this.#transfer !== undefined;
   }
 
   /** §8: a new leader knows what is committed only once an entry of its own term is committed. */
@@ -60,14 +55,7 @@ export class Leadership {
   }
 
   tick(): void {
-    if (this.#transfer !== undefined && --this.#transfer.ticksLeft <= 0) this.#transfer = undefined;
     this.#heartbeat();
-  }
-
-  /** Thesis §3.10: once the successor has the whole log, it is told to begin an election. */
-  transferTo(to: string, ticks: number): void {
-    this.#transfer = { to, ticksLeft: ticks };
-    this.#handOver(to);
   }
 
   /** Called after an entry has been added. */
@@ -94,7 +82,6 @@ export class Leadership {
     }
     this.advanceCommit();
     this.#fillPipeline(id, follower);
-    this.#handOver(id);
   }
 
   rejected(id: string, { prevIndex, hintIndex, hintTerm }: Rejected): void {
@@ -145,10 +132,5 @@ export class Leadership {
     const entries = log.after(prevIndex, prevIndex + count);
     if (!follower.probing) follower.sent += entries.length;
     send(id, { type: 'append', term, prevIndex, prevTerm, entries, commit: log.commit, read: this.#read });
-  }
-
-  #handOver(id: string): void {
-    if (this.#transfer?.to !== id || this.#followers.get(id)?.matched !== this.#log.last.index) return;
-    this.#options.send(id, { type: 'take-over', term: this.#options.term });
   }
 }

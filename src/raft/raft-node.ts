@@ -92,8 +92,6 @@ export class RaftNode {
       case 'snapshot':
         if (election.follow(from, message.term)) this.#sendWhenDurable(from, this.#install(message.snapshot));
         break;
-      case 'take-over':
-        if (election.follow(from, message.term)) election.campaign(false);
     }
   }
 
@@ -112,10 +110,6 @@ export class RaftNode {
   /** Returns the number to wait for in `Output.confirmedRead`, or undefined if this member does not lead. */
   startRead(): number | undefined {
     return this.#leadership?.startRead();
-  }
-
-  transferTo(id: string): void {
-    if (id !== this.#options.id) this.#leadership?.transferTo(id, this.#options.electionTicks);
   }
 
   /** §7: replaces all entries that were handed out as committed with the state that they led to. */
@@ -174,7 +168,7 @@ export class RaftNode {
   }
 
   #add(content: Pick<Entry, 'command' | 'members'>): Entry | undefined {
-    if (this.#leadership === undefined || this.#leadership.isTransferring) return undefined;
+    if (this.#leadership === undefined) return undefined;
     const entry = { index: this.log.last.index + 1, term: this.election.term, ...content };
     this.log.add(entry);
     this.#leadership.replicate();

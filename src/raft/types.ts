@@ -90,8 +90,7 @@ export type Message =
   | Append
   | Accepted
   | Rejected
-  | { readonly type: 'snapshot'; readonly term: number; readonly snapshot: Snapshot }
-  | { readonly type: 'take-over'; readonly term: number };
+  | { readonly type: 'snapshot'; readonly term: number; readonly snapshot: Snapshot };
 
 export interface Envelope {
   readonly from: string;

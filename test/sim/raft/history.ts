@@ -67,7 +67,6 @@ function faultsOf(group: Group, changes: boolean): Event[] {
     ['crash with a lying disk', changes ? 0 : 2, (member) => member.crash(true)],
     ['campaign', 3, (member) => member.do((node) => node.election.campaign(false))],
     ['suspect', 3, (member) => member.do((node) => node.election.suspect(anyone()))],
-    ['transfer', 2, (member) => member.do((node) => node.transferTo(anyone()))],
     ['compact', 3, (member) => member.do((node) => node.compact(member.state))],
     ['change members', changes ? 15 : 0, (member) => member.do(() => changeMembers(member))],
   ];

@@ -16,7 +16,6 @@ const OF_MEMBER: Record<string, (member: Member, words: string[]) => unknown> = 
   campaign: (member) => member.do((node) => node.election.campaign(false)),
   propose: (member, commands) => commands.every((command) => member.do((node) => node.propose(command))),
   members: (member, ids) => member.do((node) => node.changeMembers(membersOf(ids))) !== undefined,
-  transfer: (member, [to]) => member.do((node) => node.transferTo(to!)),
   compact: (member) => member.do((node) => node.compact(member.state)),
   read: (member) => member.read(),
   crash: (member) => member.crash(),
