@@ -16,6 +16,8 @@ export interface Noted {
    * set while such a master fills a new disk from a slave.
    */
   readonly awaitsSlaves?: true | undefined;
+  /** On a slave, the saved table has every topic with a record below this physical offset, unless it was deleted. */
+  readonly topicsKnownTo?: number | undefined;
   /** Members have the same id once they have compared their users. */
   readonly usersId: string | undefined;
   readonly disputedUsers: readonly string[];
@@ -54,6 +56,7 @@ export class CopyNote extends ConfigManager {
       lacksSnapshot: readBoolean(json, 'lacksSnapshot') ?? false,
       hasCompacted: readBoolean(json, 'hasCompacted') ?? false,
       awaitsSlaves: readBoolean(json, 'awaitsSlaves') || undefined,
+      topicsKnownTo: readInteger(json, 'topicsKnownTo'),
       usersId: readText(json, 'usersId'),
       disputedUsers: (readList(json, 'disputedUsers') ?? []).map(String),
     };

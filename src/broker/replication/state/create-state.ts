@@ -70,7 +70,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     ...deps,
     note,
     registry,
-    recovery: new TopicRecovery(deps),
+    recovery: new TopicRecovery({ ...deps, note }),
     restoreSettings: () => settings.restore(),
     maySeeSecrets: ({ header }: Request) =>
       access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,

@@ -454,3 +454,17 @@ test('a new slave of a Java master gets its snapshot although a table was refuse
   });
   assert.ok(findings(await pair.slaveOf(master)).includes('master-lacks-state-feed'));
 });
+
+test('a slave that restarts before it leads restores a topic that a send has created, and no deleted one', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  await pair.send(master, 'Gone', 1);
+  await pair.group.holdState(master, slave);
+  await pair.send(master, 'Fresh', 2);
+  await pair.must(master, 'DELETE_TOPIC_IN_BROKER', { topic: 'Gone' });
+  const next = await pair.promote(master, slave);
+  assert.deepEqual(
+    ['Fresh', 'Gone'].map((topic) => next.internals.topics.has(topic)),
+    [true, false],
+  );
+});

@@ -170,10 +170,9 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   }
 
   adoptDefinitions(pass: Pass, peer: PeerBroker, isWanted: () => boolean): Promise<Pass['failures']> {
-    return this.#adopt(pass, peer, isWanted, false, (kinds) => {
-      this.#deps.recovery.definitionsCopied(pass);
-      return this.registry.saved(kinds);
-    });
+    return this.#adopt(pass, peer, isWanted, false, (kinds) =>
+      this.#deps.recovery.definitionsCopied(pass, this.registry.saved(kinds)),
+    );
   }
 
   adoptProgress(pass: Pass, peer: PeerBroker, isWanted: () => boolean): Promise<Pass['failures']> {

@@ -7,11 +7,13 @@ import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager
 import { TopicConfig } from '../../topic/topic-config.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { PeerBroker } from '../role/peer-broker.ts';
+import type { CopyNote } from './copy-note.ts';
 import type { Pass } from './state-reader.ts';
 
 interface Dependencies {
   readonly config: { readonly brokerName: string };
   readonly logger: Logger;
+  readonly note: CopyNote;
   readonly store: MessageStore;
   readonly topics: TopicConfigManager;
   readonly offsets: ConsumerOffsetManager;
@@ -20,7 +22,7 @@ interface Dependencies {
 export class TopicRecovery {
   readonly #deps: Dependencies;
   /** The table has every topic with a record below this physical offset, unless the master has dropped the topic. */
-  #knownTo = Number.POSITIVE_INFINITY;
+  #knownTo: number | undefined;
   /** The version of the table when deletions were last looked for. */
   #lookedAt = -1;
 
@@ -28,8 +30,20 @@ export class TopicRecovery {
     this.#deps = deps;
   }
 
-  definitionsCopied({ logEndBefore, parts }: Pass): void {
-    if ([...parts.keys()].some(({ name }) => name === 'topics')) this.#knownTo = logEndBefore;
+  /**
+   * Notes the position for the next start too, once the table is `saved`. While the table doesn't change, an older
+   * position serves as well. A master without a journal leaves deleted topics behind, which a start must not restore.
+   */
+  async definitionsCopied({ journal, logEndBefore, parts }: Pass, saved: Promise<void>): Promise<void> {
+    const [, part] = [...parts].find(([{ name }]) => name === 'topics') ?? [];
+    if (part !== undefined) this.#knownTo = logEndBefore;
+    await saved;
+    if (Object.keys(part?.entries ?? {}).length > 0) this.#note(journal === undefined ? undefined : logEndBefore);
+  }
+
+  #note(topicsKnownTo: number | undefined): void {
+    this.#deps.note.change({ topicsKnownTo });
+    this.#deps.note.persistIfChanged();
   }
 
   /**
@@ -37,9 +51,10 @@ export class TopicRecovery {
    * record of the journal at `replayedFrom`, which may have removed them from the table.
    */
   restoreTopics(replayedFrom: number = Number.POSITIVE_INFINITY): void {
-    const { config, logger, store, topics } = this.#deps;
-    const knownTo = Math.min(this.#knownTo, replayedFrom);
-    this.#knownTo = Number.POSITIVE_INFINITY;
+    const { config, logger, note, store, topics } = this.#deps;
+    const knownTo = Math.min(this.#knownTo ?? note.noted.topicsKnownTo ?? replayedFrom, replayedFrom);
+    this.#knownTo = undefined;
+    this.#note(undefined);
     if (knownTo === Number.POSITIVE_INFINITY) return;
     for (const { name, queueId, lastEnd } of this.#unlisted()) {
       if (lastEnd <= knownTo) continue;
@@ -61,7 +76,7 @@ export class TopicRecovery {
     const { version } = topics;
     if (version === this.#lookedAt) return;
     for (const { name: topic, queueId, lastEnd } of [...this.#unlisted()]) {
-      if (lastEnd > this.#knownTo) return;
+      if (lastEnd > (this.#knownTo ?? lastEnd)) return;
       const { ext } = await master.ask('GET_MAX_OFFSET', { topic, queueId });
       if (ext['offset'] !== '0') continue;
       await store.deleteTopics([topic]);
