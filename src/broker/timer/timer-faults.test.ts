@@ -171,7 +171,7 @@ for (const unreadable of [['recalled'], ['order'], ['recalled', 'order']])
       await w.stop();
     });
 
-test('a restart after a postponement does not put newer messages into the wheel again', async (t) => {
+test('a restart after a postponement neither repeats newer messages nor reports its slot as done', async (t) => {
   const { read } = RecordFetch.prototype;
   async function withheld(this: RecordFetch, ...args: Parameters<typeof read>) {
     const fetched = await read.apply(this, args);
@@ -185,10 +185,13 @@ test('a restart after a postponement does not put newer messages into the wheel 
     await w.at(w.clock.now() + 2000, 'postponed');
     await w.at(w.clock.now() + outageMs + 20_000, 'newer');
     await w.pass(outageMs, 1000);
+    const { readMs } = w.broker.context.timer.position!;
     await w.stop();
     outage.mock.restore();
     await w.start();
+    assert.equal(w.broker.context.timer.position!.readMs, readMs, 'a slave would skip the message');
     await w.pass(30_000, 1000);
+    assert.ok(w.broker.context.timer.position!.readMs > readMs + outageMs);
     assert.deepEqual(await w.bodies(), ['postponed', 'newer']);
     await w.stop();
   }

@@ -47,7 +47,7 @@ export class TimerState {
    * The keys are the slots that have received such messages. Each value is the earliest slot that one of them came
    * from.
    */
-  readonly #moves = new Map<number, number>();
+  readonly #moves: Map<number, number>;
   readonly #startMs: number;
   /** Where the last delivery ends in `sink`. */
   deliveredEnd = 0;
@@ -90,6 +90,7 @@ export class TimerState {
     this.queueOffset = recovered.queueOffset;
     this.catchUpTo = queueMax;
     this.readMs = recovered.readMs;
+    this.#moves = recovered.moves;
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
     // These two come last, because they get this object. The timeline may set `queueOffset` back.

@@ -356,6 +356,7 @@ export class TimerLog {
     });
   }
 
+  /** Closes the file that was read last. The log stays usable, and the next read opens its file again. */
   close(): void {
     this.#reader?.handle.close();
     this.#reader = undefined;

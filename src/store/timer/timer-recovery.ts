@@ -50,6 +50,8 @@ export interface RecoveredTimer {
   readonly knownOffset: number;
   /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
+  /** For each slot in which postponed messages wait, the earliest slot that one of them came from. */
+  readonly moves: Map<number, number>;
   /** Whether the timer log has all units that the checkpoint relies on. */
   readonly isWhole: boolean;
   /** The disk was full: the checkpoint has to be written before anything is appended to the log on the disk. */
@@ -103,7 +105,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   const now = floor(truth.nowMs, precisionMs);
   const readMs = readTime(checkpoint.lastReadTimeMs, now, precisionMs, logger);
 
-  let { end, newestPos } = findEnd(log, known ? checkpoint.lastTimerLogFlushPos : log.last, truth.logEnd);
+  let { end, newestPos, postponed } = findEnd(log, known ? checkpoint.lastTimerLogFlushPos : log.last, truth.logEnd);
   if (known && end < checkpoint.lastTimerLogFlushPos) {
     logger.warn(
       `the timer log ends at ${end}, before ${checkpoint.lastTimerLogFlushPos} which was saved: what is missing is taken from the queue again`,
@@ -118,7 +120,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     const built = buildWheel(wheel, log, readMs, end, since);
     if (built < end) {
       logger.warn(`the timer log is corrupt at ${built}: what it held from there on is taken from the queue again`);
-      ({ end, newestPos } = findEnd(log, built, truth.logEnd));
+      ({ end, newestPos, postponed } = findEnd(log, built, truth.logEnd));
     }
   }
   log.cut(end);
@@ -150,7 +152,21 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     checkpoint.lastTimerLogFlushPos = end;
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
-  return { wheel, log, checkpoint, queueOffset, knownOffset, readMs, isWhole, checkpointWaits };
+  const moves = movesOf(log, postponed, readMs);
+  return { wheel, log, checkpoint, queueOffset, knownOffset, readMs, moves, isWhole, checkpointWaits };
+}
+
+/** The first unit of a postponed message names its original slot. The whole log is read only if such a message waits. */
+function movesOf(log: TimerLog, postponed: Map<number, number>, readMs: number): Map<number, number> {
+  const moves = new Map<number, number>();
+  for (const [offset, slotMs] of postponed) if (slotMs < readMs) postponed.delete(offset);
+  const visit = (_position: number, { offset, slotTime }: TimerUnit): boolean => {
+    const toMs = postponed.get(offset);
+    if (toMs !== undefined) moves.set(toMs, Math.min(slotTime, moves.get(toMs) ?? slotTime));
+    return true;
+  };
+  if (postponed.size > 0) log.scan(log.first, visit, new TimerUnit(), () => {});
+  return moves;
 }
 
 /** Saves the repairs. Returns false if the disk is full, which doesn't prevent startup. @throws GantryError IO. */
@@ -183,11 +199,15 @@ function readTime(saved: number, now: number, precisionMs: number, logger: Logge
   return saved > 0 ? floor(saved, precisionMs) : Math.max(0, oldest);
 }
 
-/** Returns the end of the reliable part of the log, and the unit of its newest record (-1 if none). */
-function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; newestPos: number } {
+/**
+ * Returns the end of the reliable part of the log, the unit of its newest record (-1 if none), and the slots of the
+ * records that were postponed near that end.
+ */
+function findEnd(log: TimerLog, relied: number, logEnd: number) {
   const { fileSize, first, last } = log;
   const unit = new TimerUnit();
-  if (last === first) return { end: first, newestPos: -1 };
+  const postponed = new Map<number, number>();
+  if (last === first) return { end: first, newestPos: -1, postponed };
   const limit = Math.min(relied, last);
   let base = Math.max(first, limit - fileSize);
   base -= (base - first) % fileSize;
@@ -199,6 +219,7 @@ function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; 
     base,
     (position, { offset, size, prevPos }) => {
       if (position >= limit || offset + size > logEnd || prevPos >= position) return false;
+      if (unit.isPostponed) postponed.set(offset, unit.slotTime);
       if (offset > newest) {
         newest = offset;
         newestPos = position;
@@ -208,7 +229,7 @@ function findEnd(log: TimerLog, relied: number, logEnd: number): { end: number; 
     unit,
   );
   if (newestPos < 0 && base > first) newestPos = log.lastUnitOf(base - fileSize);
-  return { end: stop, newestPos };
+  return { end: stop, newestPos, postponed };
 }
 
 /**
