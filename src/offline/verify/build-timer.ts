@@ -129,7 +129,7 @@ function roundOf({ properties }: StoredMessage): number {
 }
 
 function identityOf(message: StoredMessage): string {
-  const names = [PropertyName.UNIQ_KEY, PropertyName.REAL_TOPIC, PropertyName.TIMER_DEL_UNIQKEY];
+  const names = [PropertyName.UNIQ_KEY, PropertyName.REAL_TOPIC, PropertyName.REAL_QID, PropertyName.TIMER_DEL_UNIQKEY];
   return [
     message.bornTimestamp,
     message.bodyCrc,
