@@ -100,15 +100,15 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'cut in memory only',
-    changes: [{ file: SEGMENTS, find: 'zeroTail(last, offset - last.base);', replace: '{}' }],
+    changes: [{ file: SEGMENTS, find: 'zeroTail(last, offset - last.base)', replace: 'false' }],
   },
   {
     name: 'cut in the cache only',
     changes: [
       {
         file: SEGMENTS,
-        find: 'zeroBytes(handle, position, dirtyEnd - position);\n    handle.syncSync();',
-        replace: 'zeroBytes(handle, position, dirtyEnd - position);',
+        find: 'offset - last.base))\n        last.handle().syncSync();',
+        replace: 'offset - last.base)) {}',
       },
     ],
   },
