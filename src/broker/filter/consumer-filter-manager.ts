@@ -108,7 +108,7 @@ export class ConsumerFilterManager extends ConfigManager {
     }
   }
 
-  /** Called when the last client of a group has disconnected. */
+  /** Called when the last client of a group has disconnected. Without subscriptions, all its filters become dead. */
   unregister(group: string): void {
     this.register(group, []);
   }

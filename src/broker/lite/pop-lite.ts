@@ -25,6 +25,7 @@ type Context = Pick<
   'clock' | 'config' | 'groups' | 'lite' | 'logger' | 'offsets' | 'peerClock' | 'stats' | 'store' | 'topics' | 'traffic'
 >;
 
+/** `OrderInfo` notes acknowledgements in a mask of 53 bits, so this must not be more. */
 const MAX_MESSAGES = 32;
 /** A request that arrives more than this many ms after its deadline is refused. */
 const TOO_LATE_MS = 500;

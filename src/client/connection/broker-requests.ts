@@ -67,10 +67,14 @@ export function parseResetBody(body: Uint8Array): Array<[MessageQueue, number]> 
   if (body.length === 0) return [];
   const table = jsonField(parseJson(body), 'offsetTable');
   const rows = Array.isArray(table)
-    ? table.map((item) => [queueIn(item), jsonField(item, 'offset')] as const).filter(([queue]) => queue.queueId >= 0)
+    ? table.map((item) => [queueIn(item), jsonField(item, 'offset')] as const)
     : queueEntries(table);
-  const offsets = rows.map(([queue, offset]): [MessageQueue, number] => [queue, jsonNumber(offset, -1)]);
-  return offsets.filter(([, offset]) => offset >= 0);
+  const offsets: Array<[MessageQueue, number]> = [];
+  for (const [queue, value] of rows) {
+    const offset = jsonNumber(value, -1);
+    if (queue.queueId >= 0 && offset >= 0) offsets.push([queue, offset]);
+  }
+  return offsets;
 }
 
 function consumerStatus(client: ClientInstance, request: Request): void {

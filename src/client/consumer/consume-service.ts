@@ -161,7 +161,7 @@ export class ConsumeService {
         logger.warn(`${group}: message ${message.msgId} failed and is dropped: there is no retry in broadcast mode`);
         continue;
       }
-      // The message's listener has timed out, so `sendBackExpired` has sent it back already.
+      // The message's listener has timed out, so `#sendBackExpired` has sent it back already.
       if (!taken.has(message)) continue;
       try {
         await this.#options.sendBack(message, context.delayLevelWhenNextConsume);

@@ -56,19 +56,28 @@ export function parseSubscription(
 ): SubscriptionData {
   checkArgument('expression', selector, SELECTOR);
   const expression = typeof selector === 'string' ? selector : selector.expression;
-  const bySql = typeof selector !== 'string' && isSql(selector);
-  if (bySql && expression.trim() === '') {
-    throw new GantryError('CONFIG_VALUE', `the SQL92 expression of the subscription to ${topic} is empty`);
+  if (typeof selector !== 'string' && isSql(selector)) {
+    if (expression.trim() === '') {
+      throw new GantryError('CONFIG_VALUE', `the SQL92 expression of the subscription to ${topic} is empty`);
+    }
+    return {
+      classFilterMode: false,
+      codeSet: [],
+      expressionType: 'SQL92',
+      subString: expression,
+      subVersion: version,
+      tagsSet: [],
+      topic,
+    };
   }
   const all = expression === SUB_ALL || expression.trim() === '';
-  const byTags = !bySql && !all;
-  const tags = byTags ? tagsOf(expression) : [];
-  if (byTags && tags.length === 0)
+  const tags = all ? [] : tagsOf(expression);
+  if (!all && tags.length === 0)
     throw new GantryError('CONFIG_VALUE', `the subscription "${expression}" of ${topic} names no tag`);
   return {
     classFilterMode: false,
     codeSet: [...new Set(tags.map(javaStringHash))],
-    expressionType: bySql ? 'SQL92' : 'TAG',
+    expressionType: 'TAG',
     subString: all ? SUB_ALL : expression,
     subVersion: version,
     tagsSet: tags,

@@ -17,7 +17,7 @@ export class DamageNotes {
     this.#logger = logger;
   }
 
-  /** Warns that a unit points to no record. `folder` holds the files of its queue. */
+  /** Warns that a unit points to no record. */
   unit(queue: AnyQueue, queueOffset: number, position: number): void {
     if (!this.#isNew(position)) return;
     const { topic, queueId, folder } = queue.isBatch ? queue.stream : queue;
