@@ -90,7 +90,7 @@ export class TimerState {
     this.queueOffset = recovered.queueOffset;
     this.catchUpTo = queueMax;
     this.readMs = recovered.readMs;
-    this.#moves = recovered.moves;
+    this.#moves = new Map(recovered.moves);
     this.#startMs = recovered.readMs;
     this.writeMs = this.tick(clock.now());
     // These two come last, because they get this object. The timeline may set `queueOffset` back.

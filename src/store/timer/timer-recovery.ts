@@ -51,7 +51,7 @@ export interface RecoveredTimer {
   /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
   /** For each slot in which postponed messages wait, the earliest slot that one of them came from. */
-  readonly moves: Map<number, number>;
+  readonly moves?: ReadonlyMap<number, number>;
   /** Whether the timer log has all units that the checkpoint relies on. */
   readonly isWhole: boolean;
   /** The disk was full: the checkpoint has to be written before anything is appended to the log on the disk. */
