@@ -275,6 +275,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
     },
   });
   role.addMasterDuty(context.savedClients);
+  context.lite.lifecycle.mayExpire = () => !role.isSlave || state.hasForeignMaster;
   const backup: BrokerBackup | undefined = options.createBackup?.({ ...context, role, state });
   return { ...context, access, role, state, backup };
 }

@@ -39,6 +39,8 @@ interface Seen {
 }
 
 export class LiteLifecycle {
+  /** A slave may lack the newest messages of a lite topic, so it waits for its master's deletion if there will be one. */
+  mayExpire: () => boolean = () => true;
   readonly #options: LiteLifecycleOptions;
   /** The results of the last check, so that not every check reads each last message. */
   #seen = new Map<string, Seen>();
@@ -111,7 +113,7 @@ export class LiteLifecycle {
     const seen = new Map<string, Seen>();
     const empty = new Map<string, number>();
     const expired: string[] = [];
-    if (![...ttls.values()].some((minutes) => minutes > 0)) return expired;
+    if (!this.mayExpire() || ![...ttls.values()].some((minutes) => minutes > 0)) return expired;
     let looked = 0;
     for (const { topic: queue } of store.queues()) {
       if (++looked % QUEUES_PER_TURN === 0) await nextTurn(clock);

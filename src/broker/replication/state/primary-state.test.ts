@@ -468,3 +468,20 @@ test('a slave that restarts before it leads restores a topic that a send has cre
     [true, false],
   );
 });
+
+test('a slave leaves the expiry of a lite topic to its master, which may have newer messages', async (t) => {
+  const pair = new Pair(t, 'enableLmq=true\nenableMultiDispatch=true');
+  const [master, slave] = await pair.start();
+  await pair.createTopic(master, 'Chats', '+message.type=LITE,+lite.topic.expiration=20');
+  await pair.send(master, 'Chats', 2, { __LITE_TOPIC: 'room' });
+  await pair.current(master, slave);
+  const { lifecycle } = slave.internals.lite;
+  const paused = t.mock.method(master.internals.lite.lifecycle, 'clean', async () => {});
+  pair.group.aheadMs += HOUR_MS;
+  await lifecycle.clean();
+  assert.equal(lifecycle.queuesOf('Chats').length, 1);
+  paused.mock.restore();
+  await master.internals.lite.lifecycle.clean();
+  await pair.current(master, slave);
+  assert.deepEqual(lifecycle.queuesOf('Chats'), []);
+});

@@ -31,6 +31,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
   readonly registry: StateRegistry;
   readonly journal: Journal;
   readonly logger: StateDependencies['logger'];
+  /** Whether the master that this copy follows is Java or an older Gantry, which doesn't send its deletions. */
+  hasForeignMaster = false;
   readonly #deps: StateDependencies;
   readonly #feed: ChangeFeed;
   #copy: StateCopy | undefined;
@@ -177,7 +179,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   adoptProgress(pass: Pass, peer: PeerBroker, isWanted: () => boolean): Promise<Pass['failures']> {
     return this.#adopt(pass, peer, isWanted, true, async () => {
-      if (pass.journal === undefined) await this.#deps.recovery.inferDeletions(peer);
+      this.hasForeignMaster = pass.journal === undefined;
+      if (this.hasForeignMaster) await this.#deps.recovery.inferDeletions(peer);
       if (pass.failures.size > 0) return;
       // Progress is saved every few seconds, unless more than a repeat depends on it.
       await this.journal.covered(pass.journal ?? this.journal.applied);
