@@ -470,8 +470,11 @@ test('a slave that restarts before it leads restores a topic that a send has cre
 });
 
 test('a slave leaves the expiry of a lite topic to its master, which may have newer messages', async (t) => {
-  const pair = new Pair(t, 'enableLmq=true\nenableMultiDispatch=true');
-  const [master, slave] = await pair.start();
+  const pair = new Pair(t);
+  const lite = { enableLmq: true, enableMultiDispatch: true };
+  const master = await pair.group.start({}, { ...MASTER, ...lite });
+  const slave = await pair.group.start({ brokerId: 1 }, { ...SLAVE, ...lite });
+  await pair.group.until(() => slave.internals.role.hasMaster && !slave.internals.state.lacksSnapshot);
   await pair.createTopic(master, 'Chats', '+message.type=LITE,+lite.topic.expiration=20');
   await pair.send(master, 'Chats', 2, { __LITE_TOPIC: 'room' });
   await pair.current(master, slave);
