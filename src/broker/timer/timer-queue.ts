@@ -35,12 +35,13 @@ export class TimerQueue {
   #knownOffset: number;
   #handledMs: number;
   /**
-   * This is used while the queue is read again after a start, for example because timer files were lost. A message that
-   * was due beyond the wheel's range may have been stored again since, for another round. That copy comes later in the
+   * This is used for messages that the master has read, and for those that are read again after a start. One that was
+   * due beyond the wheel's range may have been stored again since, for another round. That copy comes later in the
    * queue, and only one of the two may go into the wheel. So the first such message starts a search for copies.
    * Retention, recovery and RocketMQ rely on units in the order of the queue, so nothing is linked until it has ended.
    */
-  #copies: RolledCopies | undefined;
+  #copies: RolledCopies;
+  #isRecovering: boolean;
   #isSearching = false;
   #looking = false;
   #blocked = false;
@@ -59,7 +60,8 @@ export class TimerQueue {
     this.#knownOffset = knownOffset;
     this.#handledMs = readMs;
     this.#wake = wake;
-    if (state.catchingUp) this.#copies = new RolledCopies(state);
+    this.#copies = new RolledCopies(state);
+    this.#isRecovering = state.catchingUp;
   }
 
   /**
@@ -72,7 +74,7 @@ export class TimerQueue {
 
   /** Whether the queue is being read up to where it ended at the start. The saved progress stays as it is meanwhile. */
   get isRecovering(): boolean {
-    return this.#copies !== undefined;
+    return this.#isRecovering;
   }
 
   /** Whether the wheel has all messages that the master had read, as far as `adopt` has told. */
@@ -90,7 +92,7 @@ export class TimerQueue {
    */
   adopt(offset: number, readMs: number): void {
     // What was found beyond that offset may have been truncated.
-    if (this.#copies !== undefined && offset < this.#knownOffset) this.#copies = new RolledCopies(this.#state);
+    if (offset < Math.max(this.#knownOffset, this.#copies.to)) this.#copies = new RolledCopies(this.#state);
     this.#knownOffset = offset;
     this.#handledMs = readMs;
   }
@@ -143,7 +145,7 @@ export class TimerQueue {
       this.#look();
     };
     if (state.timeline?.isFull) return void state.timeline.rows.timer.write().then(() => again(), again);
-    if (this.#isSearching) return void this.#search(this.#copies!).then(() => again(), again);
+    if (this.#isSearching) return void this.#search(this.#copies).then(() => again(), again);
     const request = {
       topic: TIMER_TOPIC,
       queueId: 0,
@@ -201,8 +203,9 @@ export class TimerQueue {
   /** Everything that was in the queue at startup has been read. */
   #caughtUp(): void {
     this.#state.catchUpTo = 0;
-    this.#copies = undefined;
-    this.#isSearching = false;
+    this.#isRecovering = false;
+    // This frees the copies once none of them comes after the next message.
+    this.#copies.cover(this.#state.queueOffset + 1);
   }
 
   /**
@@ -240,7 +243,7 @@ export class TimerQueue {
       state.catchUpTo = 0;
       return false;
     }
-    if (this.#copies !== undefined && this.#mayBeRolled(message, slotMs)) {
+    if ((known || this.#isRecovering) && this.#mayBeRolled(message, slotMs)) {
       if (this.#copies.has(message)) return true;
       this.#isSearching = this.#copies.to < this.#searchEnd;
       if (this.#isSearching) return false;
@@ -300,10 +303,10 @@ export class TimerQueue {
     return slotMs - storeTimestamp >= slots.windowMs - precisionMs && properties.find(UNIQ_KEY) >= 0;
   }
 
-  /** On a slave, a copy that its master has not read may still be truncated. */
+  /** A copy that came from a master which has not read it may still be truncated. */
   get #searchEnd(): number {
     const { catchUpTo, follows } = this.#state;
-    return follows ? Math.min(catchUpTo, this.#knownOffset) : catchUpTo;
+    return follows || !this.#isRecovering ? this.#knownOffset : catchUpTo;
   }
 
   /** Takes one step of the search for copies. */

@@ -244,6 +244,34 @@ for (const [when, window] of Object.entries({ earlier: 3000, 'in the same slot':
   });
 }
 
+for (const kind of ['is new', 'was away'] as const) {
+  test(`a slave that ${kind} takes each long timer once, however often it was rolled`, async (t) => {
+    const group = new Group(t);
+    const config = { timerRollWindowSlot: 7200 };
+    const master = await group.start(config);
+    const before = kind === 'is new' ? undefined : await group.startSlave(config);
+    await before?.stop();
+    // These need more than one read of the timer's queue.
+    const count = 300;
+    for (let i = 0; i < count; i++) await group.send(master, { TIMER_DELAY_SEC: '19000', UNIQ_KEY: `${i}` }, 'Later');
+    const hasRead = (broker: Broker, rounds: number) =>
+      group.until(() => broker.internals.timer.position!.queueOffset === rounds * count);
+    for (const round of [1, 2]) {
+      await hasRead(master, round);
+      group.aheadMs += 2.1 * HOUR_MS;
+    }
+    await hasRead(master, 3);
+    const slave = await group.startSlave(config, before);
+    await hasRead(slave, 3);
+    await Promise.all([slave.stop(), master.stop()]);
+    group.aheadMs += 3 * HOUR_MS;
+    const heir = await group.start({ brokerName: 'heir' }, {}, slave);
+    await group.send(heir, { TIMER_DELAY_SEC: '1' }, 'Next');
+    await group.until(() => stored(heir, 'Next') === 1);
+    assert.equal(stored(heir, 'Later'), count);
+  });
+}
+
 test('a table that a Java master refuses holds up no other, and is named', async (t) => {
   const { group, master, slave } = await pair(t);
   const { groups, offsets } = master.internals;

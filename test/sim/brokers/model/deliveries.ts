@@ -143,11 +143,7 @@ export class Deliveries implements Feature {
 
   #note(kind: string, delayMs: number): [string, Waiting] {
     const name = `${kind}${this.#serial++}`;
-    const waiting: Waiting = {
-      dueAt: this.#world.time.now + delayMs,
-      fate: 'unsure',
-      mayRepeat: delayMs > 48 * HOUR_MS,
-    };
+    const waiting: Waiting = { dueAt: this.#world.time.now + delayMs, fate: 'unsure' };
     this.state.waiting.set(name, waiting);
     this.#world.trace?.(`send ${name}, due in ${delayMs} ms`);
     return [name, waiting];
