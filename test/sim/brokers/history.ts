@@ -146,6 +146,8 @@ class History {
     this.#around.trace?.(`=== ${name}`);
     model.count(name);
     model.isCalm = false;
+    const span = { from: this.#time.now, to: Infinity };
+    if (name !== 'days pass') model.faultTimes.push(span);
     if (isLoaded) {
       model.startLoad(STEADY_MS);
       await this.#time.sleep(this.#random.int(400));
@@ -153,6 +155,7 @@ class History {
     await chapter();
     await this.#recover();
     model.isCalm = true;
+    span.to = this.#time.now + SETTLE_MS;
     await model.audit();
     await this.#progress();
   }

@@ -50,4 +50,10 @@ export const STATE_MUTATIONS: readonly Mutation[] = [
   fault('a new master does not replay the journal', 'journal', 'if (from >= end)', 'if (true)'),
   notCopied('drains', 'drain'),
   notCopied("operators' rollbacks", 'rollbacks'),
+  fault(
+    'a new slave links every copy of a long timer',
+    '../../timer/timer-queue',
+    '(known || this.#isRecovering)',
+    'false',
+  ),
 ];

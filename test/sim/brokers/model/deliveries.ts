@@ -23,6 +23,10 @@ const LEVELS = [
 ] as const;
 /** The timer works in whole seconds, and the clocks of two machines differ. */
 const EARLY_MS = 1000 + 2 * MAX_SKEW_MS;
+/** The wheel's range. A message that is due later is stored again after this time. */
+const ROLL_MS = 48 * HOUR_MS;
+/** A fault may repeat what was stored this long before it, since each calm phase ends with a skip of 10 s. */
+const REPEAT_MS = 15_000;
 
 interface Waiting {
   /** When a timed message is due, or when the outcome of a transaction is known to its producer. */
@@ -38,6 +42,10 @@ interface Waiting {
   recallHandle?: string | undefined;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
+  /** When a timed or delayed message is stored: at its send, for another round of the wheel, and when it is due. */
+  storedAt?: number[];
+  /** The queue offset at which it first arrived. */
+  offset?: number;
   /** When it first arrived. */
   arrivedAt?: number;
   /** From this wall time on, its delivery is saved and copied, so that the broker must not store it again. */
@@ -139,11 +147,17 @@ export class Deliveries implements Feature {
     waiting.arrivedAt ??= time.elapsed;
     // A repeat that a fault has caused may reach a consumer late, so the time of its record counts.
     assert.ok(storeTimestamp < (waiting.settledAt ?? Infinity), `${name} is delivered again much later`);
+    waiting.offset ??= queueOffset;
+    const isNearFault = (at: number) => this.#world.faultTimes.some(({ from, to }) => at > from - REPEAT_MS && at < to);
+    if (queueOffset !== waiting.offset && waiting.storedAt !== undefined)
+      assert.ok(waiting.storedAt.some(isNearFault), `${name} is stored twice, although no fault came near it`);
   }
 
   #note(kind: string, delayMs: number): [string, Waiting] {
     const name = `${kind}${this.#serial++}`;
-    const waiting: Waiting = { dueAt: this.#world.time.now + delayMs, fate: 'unsure' };
+    const { now } = this.#world.time;
+    const waiting: Waiting = { dueAt: now + delayMs, fate: 'unsure' };
+    if (kind !== 'transaction') waiting.storedAt = [now, now + Math.min(delayMs, ROLL_MS), waiting.dueAt];
     this.state.waiting.set(name, waiting);
     this.#world.trace?.(`send ${name}, due in ${delayMs} ms`);
     return [name, waiting];

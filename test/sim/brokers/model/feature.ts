@@ -24,6 +24,8 @@ export interface World {
   readonly application: Application;
   /** Whether the group is healthy, and no fault will strike until what is done now has been saved and copied. */
   readonly isCalm: boolean;
+  /** The wall times of the chapters that had faults. */
+  readonly faultTimes: Array<{ from: number; to: number }>;
   count(what: string): void;
 }
 

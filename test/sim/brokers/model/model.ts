@@ -26,6 +26,7 @@ export class Model implements World {
   readonly machine: Machine;
   readonly counts: Record<string, number> = {};
   isCalm = true;
+  readonly faultTimes: World['faultTimes'] = [];
   readonly #cluster: Cluster;
   readonly #queues: Queues;
   readonly #deliveries: Deliveries;
