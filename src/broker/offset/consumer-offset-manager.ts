@@ -193,6 +193,7 @@ export class ConsumerOffsetManager extends ConfigManager {
       this.#noteBeginning(offsets, queueId, from);
       offsets.pullers = (offsets.pullers ?? new Map()).set(queueId, address);
     }
+    if (from === 0) this.starts.startedOver(group, topic, queueId);
     offsets.pulled.set(queueId, offset);
     return offsets;
   }
@@ -276,21 +277,18 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Returns the topics in which a group has committed offsets. */
   topicsOf(group: string): string[] {
-    const topics: string[] = [];
-    for (const offsets of this.#byGroup.get(group)?.values() ?? []) {
-      if (offsets.committed.size > 0) topics.push(offsets.topic);
-    }
-    return topics;
+    const entries = [...(this.#byGroup.get(group)?.values() ?? [])];
+    return entries.filter(({ committed }) => committed.size > 0).map(({ topic }) => topic);
   }
 
   /** Returns the groups with committed offsets in a topic, without broadcasting groups. */
   groupsOf(topic: string): string[] {
-    const groups: string[] = [];
-    for (const [group, topics] of this.#byGroup) {
-      const offsets = topics.get(topic);
-      if (offsets !== undefined && offsets.committed.size > 0 && !isBroadcast(group)) groups.push(group);
-    }
-    return groups;
+    const chosen = this.#inTopic(topic).filter(({ committed, group }) => committed.size > 0 && !isBroadcast(group));
+    return chosen.map(({ group }) => group);
+  }
+
+  #inTopic(topic: string): GroupOffsets[] {
+    return Array.from(this.#byGroup.values(), (topics) => topics.get(topic)).filter((one) => one !== undefined);
   }
 
   /** Removes the offsets of a group: in all topics, or in those that `shouldRemove` chooses. */
@@ -306,16 +304,13 @@ export class ConsumerOffsetManager extends ConfigManager {
   /** Removes all offsets of a topic. Returns whether there were any. */
   removeTopic(topic: string): boolean {
     this.history.remove((name) => name === topic);
-    let removed = false;
-    for (const topics of this.#byGroup.values()) {
-      const offsets = topics.get(topic);
-      if (offsets === undefined) continue;
+    const chosen = this.#inTopic(topic);
+    for (const offsets of chosen) {
       this.#remove(offsets);
       this.deps.logger.info(`offsets of ${offsets.key} are removed`);
       this.#changedTable();
-      removed = true;
     }
-    return removed;
+    return chosen.length > 0;
   }
 
   /**
@@ -339,8 +334,8 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /**
    * Some clients may still know the offsets of a deleted topic. This resets them to the start of its queues. A new
-   * master calls this too, since only Gantry copies resets. A queue needs no reset if an offset has been committed for it since
-   * the deletion.
+   * master calls this too, since only Gantry copies resets. A queue needs no reset if an offset has been committed
+   * for it since the deletion, or if it has been pulled from its start: broadcasting clients never commit.
    */
   resetStaleClients(only?: string): void {
     for (const { group, topic, queueId } of this.starts.staleQueues()) {

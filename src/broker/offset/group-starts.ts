@@ -103,6 +103,14 @@ export class GroupStarts extends KeyedManager {
     this.#changed(group);
   }
 
+  /** Notes that a client has pulled a queue from its start, so it has dropped the offset of the deleted topic. */
+  startedOver(group: string, topic: string, queueId: number): void {
+    const start = this.#table.get(group)?.topics.get(topic);
+    if (!start?.staleQueues?.includes(queueId)) return;
+    start.staleQueues = start.staleQueues.filter((stale) => stale !== queueId);
+    this.#changed(group);
+  }
+
   /** Returns the groups whose start in a topic is noted. */
   groupsOf(topic: string): string[] {
     return [...this.#table].filter(([, { topics }]) => topics.has(topic)).map(([group]) => group);
