@@ -79,6 +79,50 @@ test('a broadcasting member gets the first messages of new queues and topics, al
   assert.deepEqual([first.got.length, second.got.length], [2, 3]);
 });
 
+for (const bodies of ['a', 'ab', 'abc']) {
+  test(`stopped and paused broadcasting members get all ${bodies.length} of a recreated topic once`, async (t) => {
+    const { admin, member, send, setQueues } = await start(t, 1);
+    const named = (instanceName: string) => member({ ...BROADCAST, instanceName });
+    const [stopped, ...paused] = [await named('stopped'), await named('x'), await named('y')];
+    await send('old');
+    await Promise.all(paused.map(({ has }) => has('old')));
+    for (const { consumer } of paused) consumer.pause();
+    await send('old, last');
+    await stopped.has('old, last');
+    await stopped.consumer.close();
+    await admin.deleteTopic('T');
+    await setQueues('T', 1);
+    for (const body of bodies) await send(body);
+    for (const { consumer } of paused) consumer.resume();
+    for (const { consumer, got, has } of [...paused, await named('stopped')]) {
+      await has(bodies.at(-1)!);
+      await consumer.close();
+      assert.equal(got.filter((text) => !text.startsWith('old')).join(''), bodies);
+    }
+    await send('later');
+    const again = await named('stopped');
+    await again.has('later');
+    assert.deepEqual(again.got, ['later']);
+  });
+}
+
+test('as in RocketMQ, a filter does not see the messages inside a batch that is stored as one record', async (t) => {
+  const { admin, base, broker, producer, started } = await start(t, 1);
+  await admin.createTopic('B', { ...queues(1), attributes: { 'queue.type': 'BatchCQ' } });
+  await broker.broker.registration.registerAll();
+  const got: string[] = [];
+  const handler = (one: { text(): string }) => got.push(one.text());
+  const consumer = new PushConsumer({ ...base, group: 'G', consumeFromWhere: 'CONSUME_FROM_FIRST_OFFSET', handler });
+  for (const topic of ['B', 'T']) {
+    await producer.sendBatch([{ topic, tag: 'a', body: `${topic} batch` }]);
+    await producer.send({ topic, tag: 'a', body: `${topic} single` });
+    consumer.subscribe(topic, 'a');
+  }
+  await started(consumer);
+  await until(() => got.includes('B single') && got.includes('T single'));
+  assert.deepEqual(got.sort(), ['B single', 'T batch', 'T single']);
+});
+
 test('two broadcasting workers with one client id keep their own offsets', async (t) => {
   const { member, send, warned } = await start(t, 1);
   const [first, second] = [await member(BROADCAST), await member(BROADCAST)];

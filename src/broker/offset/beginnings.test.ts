@@ -83,6 +83,62 @@ test('a group gets all of a topic that was deleted and created again, also if it
   for (const queueId of [0, 1]) await bothGet(again, queueId, ['a', 'b', 'c']);
 });
 
+for (const hasBegun of [true, false]) {
+  const what = hasBegun ? 'leaves a client alone that has begun' : 'resets a client that has missed the reset of';
+  test(`a new master ${what} a recreated topic, and never commits`, async (t) => {
+    const { cluster, readers, broker } = await begun(t);
+    const slave = await cluster.startSlave(NO_YOUNG_QUEUES);
+    await readers.ok(broker, RequestCode.HEART_BEAT, {}, HEARTBEAT.replace('CLUSTERING', 'BROADCASTING'));
+    await readers.ok(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });
+    await readers.makeTopic(broker, 'T');
+    await readers.send(broker, 'T', ['a', 'b', 'c']);
+    const next = async (at: Broker, offset: number) =>
+      (await readers.pullAnswer(at, 'Pulls', 'T', offset)).ext['nextBeginOffset'];
+    assert.equal(await next(broker, 2), '0');
+    if (hasBegun) assert.equal(await next(broker, 0), '3');
+    await cluster.copied(broker, slave);
+    const state = ({ internals: { offsets, store, topics } }: Broker) =>
+      JSON.stringify([
+        [...offsets.starts.staleQueues()],
+        offsets.hasReset('Pulls', 'T', 0),
+        store.maxOffsetInQueue('T', 0),
+        topics.select('T')?.readQueueNums,
+      ]);
+    await cluster.until(() => state(slave) === state(broker));
+    await broker.stop();
+    await slave.internals.role.become({ brokerRole: 'ASYNC_MASTER', brokerId: 0 }, async () =>
+      slave.ha!.setMaster(undefined),
+    );
+    assert.equal(await next(slave, 2), hasBegun ? '3' : '0');
+  });
+}
+
+test('a log mark means the same to a new master, and a slave gives none', async (t) => {
+  const { cluster, readers, broker } = await begun(t);
+  const slave = await cluster.startSlave({ slaveReadEnable: true });
+  const pull = async (at: Broker, gantryLogMark: string | undefined) => {
+    const wants = { consumerGroup: 'Pulls', topic: 'T', queueId: 0, queueOffset: 2, maxMsgNums: 32 };
+    const header = { ...wants, sysFlag: 4, subscription: '*', gantryLogMark };
+    const { ext } = await cluster.ask(at, RequestCode.PULL_MESSAGE, header);
+    return { next: ext['nextBeginOffset'], mark: ext['gantryLogMark'] };
+  };
+  const before = await pull(broker, '0');
+  assert.equal(before.next, '2');
+  await readers.ok(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'T' });
+  await readers.makeTopic(broker, 'T');
+  const after = await pull(broker, before.mark);
+  await readers.send(broker, 'T', ['a', 'b', 'c']);
+  await cluster.copied(broker, slave);
+  const { role, store, topics } = slave.internals;
+  await cluster.until(() => store.deletedBelow('T') > 0 && topics.select('T')?.readQueueNums === 1);
+  assert.equal((await pull(slave, '0')).mark, undefined);
+  await broker.stop();
+  await role.become({ brokerRole: 'ASYNC_MASTER', brokerId: 0 }, async () => slave.ha!.setMaster(undefined));
+  assert.notEqual(after.mark, undefined);
+  assert.deepEqual(await pull(slave, after.mark), { next: '3', mark: undefined });
+  assert.equal((await pull(slave, before.mark)).next, '0');
+});
+
 test('a new master knows when the groups began', async (t) => {
   const { cluster, readers, broker, bothGet } = await begun(t);
   const slave = await cluster.startSlave(NO_YOUNG_QUEUES);

@@ -22,6 +22,7 @@ import { logicQueueOf, staticTopicOf } from '../statictopic/mapping-context.ts';
 import type { TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { deletedGroup } from '../subscription/subscription-group-manager.ts';
+import { newLogMark } from './log-marks.ts';
 import { Pull, type PullWants } from './pull.ts';
 import { PullAnswers } from './pull-answers.ts';
 import { checkPull, type PullRefusal, refusalOfNonMember } from './pull-checks.ts';
@@ -149,6 +150,7 @@ export class PullMessageProcessor {
     const commitOffset = header.longOr('commitOffset', 0);
     const suspendMs = header.longOr('suspendTimeoutMillis', 0);
     const subVersion = header.longOr('subVersion', 0);
+    const logMark = header.longOr('gantryLogMark', -1);
     const ofGroup = (sysFlag & SUBSCRIPTION) === 0;
     const target = checkPull(this.#context, request.code, group, topic, queueId, request.channel.remoteAddress);
     if (target.code !== undefined) return refuse(request, target);
@@ -186,6 +188,8 @@ export class PullMessageProcessor {
       askedTopic: topic,
       broadcaster: undefined,
       fromProxy: false,
+      // The queue of a static topic spans several logs, whose positions can't be compared.
+      logMark: logMark >= 0 && this.#context.mappings.find(topic) === undefined ? logMark : -1,
       mapped,
     });
     if (config.enableBroadcastOffsetStore) this.#noteBroadcaster(request, pull.wants);
@@ -263,6 +267,8 @@ export class PullMessageProcessor {
   #initialOffset(pull: Pull): number | undefined {
     const { wants } = pull;
     const { store, broadcasts } = this.#context;
+    const isOfDeletedTopic = pull.newLogMark !== undefined && wants.logMark > 0;
+    if (isOfDeletedTopic && wants.offset > 0) return 0;
     if (wants.broadcaster === undefined) return -1;
     const { askedTopic, group, queueId, broadcaster, offset, fromProxy } = wants;
     const initial = broadcasts.initial(askedTopic, group, queueId, broadcaster, offset, fromProxy);
@@ -302,7 +308,8 @@ export class PullMessageProcessor {
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
     const reset = config.useServerSideResetOffset ? taken : -1;
-    const moved = reset >= 0 || wants.broadcaster === undefined ? reset : this.#initialOffset(pull);
+    pull.newLogMark = newLogMark(this.#context, wants);
+    const moved = reset >= 0 ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;
     // The pull's offset is committed before any wait for the disk. A later commit could overwrite a newer offset that
     // the client has committed meanwhile. After a reset, the pull's offset is outdated and is not committed at all.
@@ -334,7 +341,9 @@ export class PullMessageProcessor {
     if (this.#context.role.isSlave) ofQueue = slaveCode(this.#context, ofQueue, wants.offset, result);
     const code = wants.mapped === undefined ? ofQueue : wants.mapped.placeOf(ofQueue, result).code;
     this.#notePulled(pull, result);
-    if (code === ResponseCode.PULL_NOT_FOUND && mayHold && wants.deadline > this.#context.peerClock.monotonic()) {
+    // A new log mark is sent at once, because the client may stop before a message comes.
+    const hasNoNews = code === ResponseCode.PULL_NOT_FOUND && pull.newLogMark === undefined;
+    if (hasNoNews && mayHold && wants.deadline > this.#context.peerClock.monotonic()) {
       pull.channel.meter?.waits(pull.opaque);
       this.#hold.hold(pull);
       return;

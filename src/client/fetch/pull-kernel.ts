@@ -26,6 +26,8 @@ export interface PullResult {
   minOffset: number;
   maxOffset: number;
   messages: ReceivedMessage[];
+  /** @internal The log mark to keep with the queue's offset from now on, if the broker has given a new one. */
+  logMark?: number;
 }
 
 export interface PullRequest {
@@ -37,6 +39,8 @@ export interface PullRequest {
   withSubscription: boolean;
   /** The broker saves this offset. */
   commitOffset: number | undefined;
+  /** @internal With this mark a Gantry broker can tell whether `offset` is of a deleted topic. 0 asks for a mark. */
+  logMark?: number | undefined;
   maxMessages: number;
   maxBytes: number;
   /** The time in ms that the broker may wait for a message. */
@@ -93,6 +97,7 @@ export class PullKernel {
         subscription: request.withSubscription ? subscription.subString : undefined,
         expressionType: subscription.expressionType,
         bname: queue.brokerName,
+        gantryLogMark: request.logMark,
       },
       null,
       request.timeoutMs,
@@ -117,6 +122,8 @@ export function readPullResult(
     maxOffset: Number(response.ext['maxOffset'] ?? 0),
     messages: [],
   };
+  const logMark = Number(response.ext['gantryLogMark']);
+  if (logMark > 0) result.logMark = logMark;
   if (status !== 'FOUND') return result;
   const stored = decodeMessages(response.body);
   // For a static topic, this is the difference between the offsets of the logic queue and those in the records.
