@@ -1,34 +1,49 @@
 // Users and their ACLs as primary state. Operators and `mqadmin` may also change them on a slave, and members of an
 // older group were never made equal. A user that differs for such a reason is disputed: both versions stay, and the
 // operator decides (docs/design/primary-state.md).
+//
+// A change on the master is such a decision. Its version is copied with the user, and stays as a tombstone when the user
+// is deleted (config/gantryUserVersions.json). So a member that was down can tell which decisions it has missed.
 
 import type { AccountStore } from '../../../auth/index.ts';
-import { type Clock, clearFinding, type Logger, type Random, raiseFinding, toJson } from '../../../common/index.ts';
+import {
+  type Clock,
+  clearFinding,
+  type JsonObject,
+  type Logger,
+  listText,
+  type Random,
+  raiseFinding,
+  toJson,
+} from '../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../io/index.ts';
 import type { TableSource } from '../../../replication/backup/index.ts';
-import { readList, readObject, readText } from '../../json-fields.ts';
+import type { EntryTable } from '../../entry-table.ts';
+import { readInteger, readList, readObject, readText } from '../../json-fields.ts';
 import type { CopyNote } from './copy-note.ts';
 import { USERS_DIFFER } from './copy-status.ts';
-import { keysOf, type Part, type StateKind } from './kind.ts';
+import { type Entries, keysOf, type Part, type StateKind } from './kind.ts';
 
 export interface AccountDependencies {
+  readonly clock: Clock;
   readonly peerClock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly note: CopyNote;
   readonly accounts: AccountStore;
+  readonly versions: EntryTable;
 }
 
 /** A command changes one member after the other, so a difference is reported only when it has lasted this long. */
 const QUIET_MS = 5000;
-const MAX_NAMED = 10;
 
 export class AccountKind implements StateKind {
   readonly name = 'accounts';
   readonly title = 'users and ACLs';
   readonly needsLog = false;
   readonly isSecret = true;
-  readonly entries: AccountStore;
+  readonly entries: Entries;
+  readonly tables: readonly EntryTable[];
   readonly #deps: AccountDependencies;
   /** The master's users, each as JSON text. */
   readonly #theirs = new Map<string, string>();
@@ -36,9 +51,15 @@ export class AccountKind implements StateKind {
   #changedHereAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: AccountDependencies) {
+    const { accounts, versions } = deps;
     this.#deps = deps;
-    this.entries = deps.accounts;
-    deps.accounts.whenChanged((username) => {
+    this.tables = [versions];
+    this.entries = {
+      keys: () => new Set([...accounts.keys(), ...versions.keys()]),
+      entry: (name) => ({ ...accounts.entry(name), ...versions.entry(name) }),
+      whenChanged: (listener) => accounts.whenChanged(listener),
+    };
+    accounts.whenChanged((username) => {
       if (!this.#isAdopting) this.#changedByRequest(username);
     });
   }
@@ -53,20 +74,27 @@ export class AccountKind implements StateKind {
   }
 
   adopt(part: Part): void {
-    const { accounts, note } = this.#deps;
+    const { accounts, note, versions } = this.#deps;
     const { entries, fields, isWhole } = part;
     const usersId = (fields && readText(fields, 'usersId')) ?? note.noted.usersId;
+    const isFirstMeeting = usersId !== note.noted.usersId;
     const disputed = new Set(note.noted.disputedUsers);
     const disputedThere = new Set((fields && readList(fields, 'disputedUsers')) ?? []);
-    const taken = new Map<string, ReturnType<typeof readObject>>();
+    const taken = new Map<string, JsonObject | undefined>();
+    const newVersions = new Map<string, number>();
     if (isWhole) this.#theirs.clear();
-    for (const name of keysOf(part, accounts)) {
-      const entry = readObject(entries, name);
+    for (const name of keysOf(part, this.entries)) {
+      const sent = readObject(entries, name) ?? {};
+      const { version: _, ...account } = sent;
+      const entry = 'user' in account ? account : undefined;
+      const isNewer = versionOf(sent) > versionOf(versions.entry(name));
+      if (isNewer || isFirstMeeting) newVersions.set(name, versionOf(sent));
       if (entry === undefined) this.#theirs.delete(name);
       else this.#theirs.set(name, toJson(entry));
-      // A change on the master is a decision of the operator. A whole table is only the result of an unknown past.
-      if (!isWhole) disputed.delete(name);
-      else if (this.#differs(name) && (usersId !== note.noted.usersId || disputedThere.has(name))) {
+      // Members that have never compared their users may each have made their own, so only a deletion counts then.
+      const isMissed = isNewer && !disputedThere.has(name) && (!isFirstMeeting || entry === undefined);
+      if (!isWhole || isMissed) disputed.delete(name);
+      else if (this.#differs(name) && (isFirstMeeting || disputedThere.has(name))) {
         const isBlank = accounts.get(name) === undefined || accounts.fromSettings.has(name);
         if (!(isBlank && note.noted.lacksSnapshot)) disputed.add(name);
       }
@@ -79,6 +107,10 @@ export class AccountKind implements StateKind {
     } finally {
       this.#isAdopting = false;
     }
+    // A version is saved after its user, or a crash would lose the decision. It is saved before the id, or the next
+    // meeting would take it for a missed one.
+    for (const [name, version] of newVersions) versions.adoptEntry(name, version === 0 ? undefined : { version });
+    if (versions.changed) versions.persist();
     note.change({ usersId, disputedUsers: [...disputed] });
     if (note.changed) note.persist();
     this.#report(fields === undefined ? [] : [...disputed]);
@@ -90,7 +122,11 @@ export class AccountKind implements StateKind {
   }
 
   #changedByRequest(username: string): void {
-    const { accounts, note, peerClock } = this.#deps;
+    const { accounts, clock, note, peerClock, versions } = this.#deps;
+    // Unlike a counter, the time also exceeds a version that a deposed master has given to only some members.
+    const version = Math.max(clock.now(), versionOf(versions.entry(username)) + 1);
+    if (!accounts.isCopy()) versions.adoptEntry(username, { version });
+    versions.persistIfChanged();
     const others = note.noted.disputedUsers.filter((name) => name !== username);
     const isDisputed = accounts.isCopy() && this.#differs(username);
     this.#changedHereAtMs = peerClock.monotonic();
@@ -102,15 +138,19 @@ export class AccountKind implements StateKind {
     const { logger, peerClock } = this.#deps;
     if (disputed.length === 0) return clearFinding(logger, USERS_DIFFER);
     if (peerClock.monotonic() - this.#changedHereAtMs < QUIET_MS) return;
-    const more = disputed.length > MAX_NAMED ? ` and ${disputed.length - MAX_NAMED} more` : '';
-    const names = disputed.slice(0, MAX_NAMED).map((name) => JSON.stringify(name));
+    const names = disputed.map((name) => JSON.stringify(name));
     raiseFinding(logger, {
       id: USERS_DIFFER,
       severity: 'warning',
-      text: `The users ${names.join(', ')}${more} differ between this slave and its master, or exist on only one of them. Neither version is overwritten, so a failover would change who has access.`,
+      text: `The users ${listText(names)} differ between this slave and its master, or exist on only one of them. Neither version is overwritten, so a failover would change who has access.`,
       advice: 'Create, update or delete each of them with "gantry users" and "gantry acl", while all members run.',
     });
   }
+}
+
+/** Returns 0 for a user that no request has changed on a master. */
+function versionOf(entry: JsonObject = {}): number {
+  return readInteger(entry, 'version') ?? 0;
 }
 
 /**

@@ -37,6 +37,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
   const { enableControllerMode, storePathEpochFile, storePathRootDir: root } = store.config;
   const note = new CopyNote(files, root);
   const table = new EntryTable(files, 'gantrySettings.json');
+  const versions = new EntryTable(files, 'gantryUserVersions.json');
   const isMaster = (): boolean => store.config.brokerRole !== 'SLAVE';
   const settings = new SettingKind({
     ...deps,
@@ -56,7 +57,7 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     ),
     new JavaTierKind(fs, root),
     backupOnly('accountFiles', () => accountFiles(fs, root)),
-    ...(accounts === undefined ? [] : [new AccountKind({ ...deps, accounts, note })]),
+    ...(accounts === undefined ? [] : [new AccountKind({ ...deps, accounts, note, versions })]),
     settings,
     ...definitionKinds({ ...deps, copyAgain: () => state.copyAgain() }),
     tableKind(peerClock, 'queueLocks', 'queue locks', deps.savedClients.locks),

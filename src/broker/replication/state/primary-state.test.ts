@@ -488,3 +488,53 @@ test('a slave leaves the expiry of a lite topic to its master, which may have ne
   await pair.current(master, slave);
   assert.deepEqual(lifecycle.queuesOf('Chats'), []);
 });
+
+test('what a master decides about disputed users reaches a slave that was down, also after a restart', async (t) => {
+  const pair = new Pair(t, ACL);
+  let master = await pair.group.start({}, FILES);
+  let slave = await pair.slaveOf(master);
+  const names = ['deleted', 'changed', 'revoked', 'undecided'];
+  const policies = [{ entries: [{ resource: 'Topic:A', actions: ['Pub'], decision: 'Allow' }] }];
+  await pair.createUser(master, 'undecided', 'first');
+  await pair.must(master, 'AUTH_DELETE_USER', { username: 'undecided' });
+  await pair.current(master, slave);
+  await pair.createUser(slave, 'undecided', 'of-the-slave');
+  await pair.group.holdState(master, slave);
+  for (const name of names.slice(0, 3)) {
+    for (const member of [master, slave]) {
+      await pair.createUser(member, name, 'first');
+      await pair.must(member, 'AUTH_CREATE_ACL', { subject: `User:${name}` }, { policies });
+    }
+  }
+  await slave.stop();
+  await pair.must(master, 'AUTH_DELETE_USER', { username: 'deleted' });
+  await pair.must(master, 'AUTH_UPDATE_USER', { username: 'changed' }, { password: 'second' });
+  await pair.must(master, 'AUTH_DELETE_ACL', { subject: 'User:revoked' });
+  await master.stop();
+  master = await pair.group.start({}, FILES, master);
+  slave = await pair.slaveOf(master, slave);
+  assert.ok(findings(slave).includes('users-differ'));
+  const next = await pair.promote(master, slave);
+  assert.deepEqual(
+    names.map((name) => passwordOf(next, name)),
+    [undefined, 'second', 'first', 'of-the-slave'],
+  );
+  assert.deepEqual(next.access.accounts.get('revoked')!.entries, []);
+});
+
+test('a later master passes the deletion of users on, and other users stay disputed at every meeting', async (t) => {
+  const pair = new Pair(t, ACL);
+  let other = await pair.group.start({ brokerName: 'elsewhere' }, FILES);
+  for (const name of ['deleted', 'both']) await pair.createUser(other, name, 'of-the-slave');
+  await other.stop();
+  const [master, slave] = await pair.start();
+  for (const name of ['deleted', 'both']) await pair.createUser(master, name, 'of-the-master');
+  await pair.must(master, 'AUTH_DELETE_USER', { username: 'deleted' });
+  await pair.current(master, slave);
+  const next = await pair.promote(master, slave);
+  for (let meeting = 0; meeting < 2; meeting++) {
+    other = await pair.slaveOf(next, other);
+    assert.deepEqual([passwordOf(other, 'deleted'), passwordOf(other, 'both')], [undefined, 'of-the-slave']);
+    await other.stop();
+  }
+});
