@@ -65,10 +65,15 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       report?.broker.replication.hasSnapshot !== false;
     const lacksSnapshot = present.some(({ report }) => report?.broker.replication.hasSnapshot === false);
     const waiting = lacksSnapshot && present.length === members.length ? present.find(waitsForEver) : undefined;
+    const isControlled = survey.controllers.some(({ sets }) => sets?.[members[0]!.brokerName] !== undefined);
+    const step =
+      isControlled && present.length === members.length
+        ? `All members run. If the controller keeps waiting for stores that are lost, run "gantry replicas elect -b ${members[0]!.brokerName} ID" with the id that "gantry replicas" shows for the restored member.`
+        : 'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync.';
     const elected =
       waiting !== undefined
         ? `A new replica without all state may have the longest log, and ${advertised(waiting)} waits without limit (gantryElectionWaitMillis). Unless its disk was rolled back, elect the member in sync with "gantry replicas elect".`
-        : 'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync. If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.';
+        : `${step} If all replicas in sync are lost for good, set enableElectUncleanMaster=true on the controller until there is a master.`;
     yield {
       id: 'group-without-master',
       severity: 'error',

@@ -38,6 +38,14 @@ export function servingBrokers(brokers: readonly RoutedBroker[]): RoutedBroker[]
   return brokers.filter((broker, at) => broker.brokerName !== brokers[at - 1]?.brokerName);
 }
 
+/**
+ * Returns the brokers that have left a group in which no member is registered now. They may run again, since a member
+ * of a group with elections registers only once there is a master.
+ */
+export function possiblyWaiting({ brokers, lost, stopped }: Routes): BrokerPlace[] {
+  return [...lost, ...stopped].filter((gone) => !brokers.some(({ brokerName }) => brokerName === gone.brokerName));
+}
+
 /** The names of the broker groups that have only slaves, or whose members are all lost or stopped. */
 export function withoutMaster({ brokers, lost, stopped }: Routes): string[] {
   const names = new Set([...brokers, ...lost, ...stopped].map(({ brokerName }) => brokerName));

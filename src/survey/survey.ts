@@ -7,7 +7,7 @@ import { type Clock, errorText, pause } from '../common/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
-import { type BrokerPlace, type Routes, routesAt } from './routes.ts';
+import { type BrokerPlace, possiblyWaiting, type Routes, routesAt } from './routes.ts';
 
 const HOUR_MS = 3_600_000;
 
@@ -143,7 +143,9 @@ export async function surveyCluster(options: SurveyOptions): Promise<Survey> {
     const failures: unknown[] = [];
     nameServers.push(...(await Promise.all(start.nameServers.map((address) => askNames(address, true, failures)))));
     if (failures.length > 0 && failures.length === nameServers.length) throw failures[0];
-    await visit(placesIn(nameServers));
+    const gone = nameServers.flatMap(({ routes }) => (routes === undefined ? [] : possiblyWaiting(routes)));
+    const states = await Promise.all(gone.filter(covers).map(ask));
+    await visit([...placesIn(nameServers), ...states.filter(isElected)]);
   }
   const named = new Set([...members.values()].flatMap(nameServersOf));
   for (const { address } of nameServers) named.delete(address);

@@ -10,6 +10,8 @@ import {
 import type { Cluster } from './cluster.ts';
 import { CommandFailure, failureLine } from './exit.ts';
 
+const REGISTERS_LATE = 'A replica registers only once its group has a master';
+
 /**
  * Returns each group of controllers, with the sync state sets of the broker groups in `names`. The default for `names`
  * is the groups of the chosen brokers. `given` is the value of -a. If both `given` and `names` are passed, no name
@@ -28,8 +30,9 @@ export async function findControllers(
     only === undefined
       ? await cluster.routes()
       : { brokers: [{ address: only, brokerName: '' }], lost: [], stopped: [] };
+  // A broker that has left may run again, and wait for an election before it registers.
   const asked = await Promise.allSettled(
-    brokers.map(async ({ address, brokerName }) => {
+    (brokers.length > 0 ? brokers : [...lost, ...stopped]).map(async ({ address, brokerName }) => {
       const settings = await quick.settings(address);
       return { address, brokerName: settings.get('brokerName') ?? brokerName, settings };
     }),
@@ -43,8 +46,9 @@ export async function findControllers(
   const groups = await askControllerGroups(quick, answered, wanted);
   if (groups.length > 0) return groups;
   const failure = asked.find((result) => result.status === 'rejected');
-  const why = failure === undefined ? 'no running broker has enableControllerMode=true' : failureLine(failure.reason);
-  throw new CommandFailure(`no controller is known: ${why}; -a names one`);
+  const why =
+    failure === undefined ? 'no registered broker has enableControllerMode=true' : failureLine(failure.reason);
+  throw new CommandFailure(`no controller is known: ${why}. ${REGISTERS_LATE}; -a names a controller`);
 }
 
 /** @throws CommandFailure if no controller of the group leads it. */
