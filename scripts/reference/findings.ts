@@ -13,6 +13,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'no-controller': 'no controller leads',
   'unknown-to-controller': 'the controller does not know a broker, or gets no heartbeats from it',
   'controller-forgot': 'a broker finds that the controller has lost its group, or knows an older epoch',
+  'unclean-election': 'a master was elected from outside the sync state set, so consumer groups need a reset',
   'not-in-sync': 'a running replica is outside the sync state set',
   'replicas-missing': 'a master has too few slaves to take sends',
   'no-master':

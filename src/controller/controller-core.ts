@@ -59,9 +59,11 @@ const IF_LOST =
 export class ControllerCore {
   readonly liveness: Liveness;
   readonly #rules: ElectionRules;
+  readonly #clock: Pick<Clock, 'now'>;
   readonly #sets = new Map<string, ReplicaSet>();
 
-  constructor(rules: ElectionRules, clock: Pick<Clock, 'monotonic'>) {
+  constructor(rules: ElectionRules, clock: Pick<Clock, 'monotonic' | 'now'>) {
+    this.#clock = clock;
     this.#rules = rules;
     this.liveness = new Liveness(clock);
   }
@@ -115,7 +117,7 @@ export class ControllerCore {
     this.liveness.restarted(brokerName, brokerId);
     // A master that registers has restarted, and may have lost the end of its log. Its epoch ends here. This is unlike
     // RocketMQ, which lets the master continue if it is back before its heartbeat expires.
-    if (set.masterBrokerId === brokerId) set = elected(set, this.#winner(set));
+    if (set.masterBrokerId === brokerId) set = this.#elected(set, this.#winner(set));
     return {
       code: SUCCESS,
       header: { clusterName, brokerName, ...(this.#hasMaster(set) ? masterHeaderOf(set) : {}) },
@@ -147,7 +149,7 @@ export class ControllerCore {
       const why = designateElect ? notInSync : this.whyNoMaster(set);
       return refusal(code, `${brokerName}: ${why}`);
     }
-    const next = elected(set, winner);
+    const next = this.#elected(set, winner);
     return { ...electionAnswer(next), change: this.#changeTo(next) };
   }
 
@@ -186,7 +188,7 @@ export class ControllerCore {
     const winner = this.#hasMaster(set)
       ? (new Candidates(set, this.liveness).relief ?? set.masterBrokerId)
       : this.#winner(set);
-    return winner === set.masterBrokerId ? undefined : this.#changeTo(elected(set, winner));
+    return winner === set.masterBrokerId ? undefined : this.#changeTo(this.#elected(set, winner));
   }
 
   alterSyncStateSet(request: AlterSyncStateSetRequest, wanted: SyncStateSet): Decision {
@@ -234,6 +236,7 @@ export class ControllerCore {
       }));
       replicasInfoTable.set(brokerName, {
         ...masterHeaderOf(set),
+        gantryUncleanAtMs: set.uncleanAtMs,
         inSyncReplicas: replicas.filter(({ brokerId }) => set.syncStateSet.includes(brokerId)),
         notInSyncReplicas: replicas.filter(({ brokerId }) => !set.syncStateSet.includes(brokerId)),
       });
@@ -260,8 +263,20 @@ export class ControllerCore {
     let next: ReplicaSet = { ...set, replicas };
     const inSync = set.syncStateSet.filter((id) => !ids.includes(id));
     if (inSync.length < set.syncStateSet.length) next = withSyncStateSet(next, inSync);
-    if (ids.some((id) => id === set.masterBrokerId)) next = elected(next, this.#winner(next));
+    if (ids.some((id) => id === set.masterBrokerId)) next = this.#elected(next, this.#winner(next));
     return { code: SUCCESS, change: this.#changeTo(next) };
+  }
+
+  acknowledgeUnclean(brokerName: string): Decision {
+    const set = this.#sets.get(brokerName);
+    if (set === undefined) return notRegistered(brokerName);
+    return { code: SUCCESS, change: this.#changeTo({ ...set, uncleanAtMs: undefined }) };
+  }
+
+  #elected(set: ReplicaSet, winner: number | undefined): ReplicaSet {
+    if (set.isRelearned) return withMaster(beyondForgotten(set), winner);
+    const isUnclean = winner !== undefined && set.masterEpoch > 0 && !set.syncStateSet.includes(winner);
+    return withMaster(isUnclean ? { ...set, uncleanAtMs: set.uncleanAtMs ?? this.#clock.now() } : set, winner);
   }
 
   #changeTo(set: ReplicaSet): Change {
@@ -313,10 +328,6 @@ export class ControllerCore {
     const set = this.#sets.get(brokerName);
     return this.#heardOf(brokerName).some(({ heartbeat }) => isAhead(set, heartbeat));
   }
-}
-
-function elected(set: ReplicaSet, winner: number | undefined): ReplicaSet {
-  return withMaster(set.isRelearned ? beyondForgotten(set) : set, winner);
 }
 
 function stillLearning(brokerName: string): Decision {

@@ -184,3 +184,21 @@ test('a broker that an operator has removed is not learnt again from its heartbe
   scene.clock.advance(3000);
   assert.deepEqual([scene.master, scene.set.replicas.length], [1, 2]);
 });
+
+test('the loss of a lone master is on record through later elections, until it is acknowledged', () => {
+  const scene = new Scene([1]).killAll();
+  assert.equal(scene.set.uncleanAtMs, undefined);
+  scene.restart(2, {});
+  scene.restart(3, { maxOffset: 90 });
+  scene.join(4, 'host1');
+  assert.equal(scene.master, 2);
+  const electedAt = scene.clock.now();
+  scene.clock.advance(1000);
+  scene.alter([2, 3]);
+  scene.elect(3, true);
+  assert.deepEqual([scene.master, scene.set.uncleanAtMs], [3, electedAt]);
+  scene.take(scene.core.acknowledgeUnclean('b'));
+  scene.alter([2, 3]);
+  scene.elect(2, true);
+  assert.deepEqual([scene.master, scene.set.uncleanAtMs], [2, undefined]);
+});

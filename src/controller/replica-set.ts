@@ -21,6 +21,8 @@ export interface ReplicaSet {
   readonly syncStateSetEpoch: number;
   /** The controller had forgotten this set, and no master has told it who is in sync. The next election clears this. */
   readonly isRelearned?: true | undefined;
+  /** When a master was first elected from outside the sync state set. It stays until an operator acknowledges it. */
+  readonly uncleanAtMs?: number | undefined;
 }
 
 /** The new value of a replica set. Without `set` it is removed. */

@@ -42,6 +42,8 @@ export const LEADER_REQUESTS: Readonly<Record<number, (request: Request) => Deci
   [RequestCode.CONTROLLER_ALTER_SYNC_STATE_SET]: (request) => {
     const { header } = request;
     const brokerName = textOf(header, 'brokerName');
+    // This request names no master, so a controller that doesn't know the field changes nothing.
+    if (header.bool('gantryAcknowledge', false)) return (core) => core.acknowledgeUnclean(brokerName);
     const asked = { brokerName, masterBrokerId: header.long('masterBrokerId'), masterEpoch: header.int('masterEpoch') };
     const wanted = readSyncStateSet(request);
     return (core) => core.alterSyncStateSet(asked, wanted);

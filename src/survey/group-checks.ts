@@ -1,7 +1,7 @@
 // Checks a broker group as a whole: its members, its master, and whether it would survive one more failure.
 
 import type { Finding } from '../broker/index.ts';
-import { countOf } from '../common/index.ts';
+import { countOf, timeText } from '../common/index.ts';
 import { MASTER_ID } from '../remoting/index.ts';
 import { advertised, isElected, type MemberState, nameServersOf, type Survey } from './survey.ts';
 
@@ -24,6 +24,9 @@ const SHARED_SETTINGS = [
   'enableMultiDispatch',
   'gantrySendDeduplicationEnable',
 ];
+
+/** The controller's clock dates an election, and the new master's clock dates the messages after it. */
+const CLOCK_SKEW_MS = 10_000;
 
 /** `members` have the same broker name. */
 export function groupFindings(survey: Survey, members: readonly MemberState[]): Finding[] {
@@ -65,11 +68,14 @@ function* masters(survey: Survey, members: readonly MemberState[], present: read
       report?.broker.replication.hasSnapshot !== false;
     const lacksSnapshot = present.some(({ report }) => report?.broker.replication.hasSnapshot === false);
     const waiting = lacksSnapshot && present.length === members.length ? present.find(waitsForEver) : undefined;
-    const isControlled = survey.controllers.some(({ sets }) => sets?.[members[0]!.brokerName] !== undefined);
+    const { brokerName } = members[0]!;
+    const isNoneInSync = survey.controllers.some(({ sets }) =>
+      sets?.[brokerName]?.inSyncReplicas?.every(({ alive }) => alive === false),
+    );
     const step =
-      isControlled && present.length === members.length
-        ? `All members run. If the controller keeps waiting for stores that are lost, run "gantry replicas elect -b ${members[0]!.brokerName} ID" with the id that "gantry replicas" shows for the restored member.`
-        : 'Start the missing members. An election needs a quorum of a DLedger group, or a controller and a replica in sync.';
+      isNoneInSync && present.length === members.length
+        ? `All known members run, but none is known to be in sync. After a restore, run "gantry replicas elect -b ${brokerName} ID" with the id that "gantry replicas" shows for the restored member.`
+        : 'Start any member that is down. An election needs a quorum of a DLedger group, or a controller and a replica in sync.';
     const elected =
       waiting !== undefined
         ? `A new replica without all state may have the longest log, and ${advertised(waiting)} waits without limit (gantryElectionWaitMillis). Unless its disk was rolled back, elect the member in sync with "gantry replicas elect".`
@@ -201,6 +207,16 @@ function* syncStateSet({ controllers }: Survey, present: readonly MemberState[])
   const sets = controllers.find((group) => group.brokerNames.includes(name) && group.sets !== undefined)?.sets;
   if (sets === undefined) return;
   const { masterAddress, inSyncReplicas = [], notInSyncReplicas = [] } = Object.hasOwn(sets, name) ? sets[name]! : {};
+  const atMs = sets[name]?.gantryUncleanAtMs;
+  if (atMs !== undefined) {
+    yield {
+      id: 'unclean-election',
+      severity: 'warning',
+      figures: { atMs },
+      text: `At ${timeText(atMs)} a master was elected from outside the sync state set. What only the former master had is lost, and consumers that had read it can skip as many new messages.`,
+      advice: `Move each group that was consuming back with "gantry reset GROUP TOPIC -b ${name} --to ${timeText(atMs - CLOCK_SKEW_MS)}". If the preview skips messages, choose an earlier time. Then run "gantry replicas acknowledge -b ${name}".`,
+    };
+  }
   for (const member of present) {
     const address = advertised(member);
     const isAt = ({ brokerAddress }: { brokerAddress: string }): boolean => brokerAddress === address;

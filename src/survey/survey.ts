@@ -65,6 +65,8 @@ export interface ReplicaSet {
   readonly masterBrokerId?: number;
   readonly masterEpoch?: number;
   readonly syncStateSetEpoch?: number;
+  /** The time of the first unclean election that no operator has acknowledged. Only Gantry's controller sends it. */
+  readonly gantryUncleanAtMs?: number;
   readonly inSyncReplicas: ReadonlyArray<{ brokerId: number; brokerAddress: string; alive?: boolean }>;
   readonly notInSyncReplicas: ReplicaSet['inSyncReplicas'];
 }

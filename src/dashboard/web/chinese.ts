@@ -308,6 +308,10 @@ export const CHINESE_PROBLEMS: Record<string, [text: string, advice: string]> = 
     '没有 Controller 担任 Leader，主节点故障时无法切换。',
     '请启动过半数的 Controller，并检查它们之间的网络。',
   ],
+  'unclean-election': [
+    '主节点从同步副本集之外选出，消费者可能跳过新消息。',
+    '请按 gantry doctor 的提示重置消费位点，再运行 gantry replicas acknowledge。',
+  ],
   'not-in-sync': [
     '{address} 不在同步副本集中，无法接替主节点。',
     '追上主节点后它会自动加入；否则请确认其能连接 haListenPort。',

@@ -40,6 +40,11 @@ replicas, this ends the wait, and messages that only those have are lost.`,
     examples: ['gantry replicas elect -b broker-a 2'],
   });
   withTarget(electing, '<id>').action(onBroker(elect));
+  const acknowledging = controllerCommand(replicas, 'acknowledge', 'Clear the warning of an unclean election.', {
+    notes: 'First reset the consumer groups, as "gantry doctor" says.',
+    examples: ['gantry replicas acknowledge -b broker-a'],
+  });
+  withTarget(acknowledging).action(onBroker(acknowledge));
   const deleting = controllerCommand(replicas, 'delete', 'Make the controller forget replicas that will not return.', {
     examples: ['gantry replicas delete -b broker-a 3', 'gantry replicas delete -b broker-old --all'],
   });
@@ -78,7 +83,7 @@ async function setsOf(cluster: Cluster, only: string | undefined, { controller }
   const knowing = groups.filter(({ sets = {} }) => only !== undefined && Object.hasOwn(sets, only));
   const found = (knowing.length > 0 ? knowing : groups).flatMap((group) => {
     const leader = leaderOf(group).address;
-    return Object.entries(group.sets ?? {}).map(([name, set]) => ({ leader, name, rows: replicaRows(name, set) }));
+    return Object.entries(group.sets ?? {}).map(([name, set]) => ({ leader, name, set, rows: replicaRows(name, set) }));
   });
   if (only !== undefined && found.length === 0) {
     throw new CommandFailure(`the controller knows no brokers named ${only}; see "gantry replicas"`);
@@ -170,6 +175,16 @@ async function elect(cluster: Cluster, brokerName: string, options: ControllerOp
   if (masterBrokerId !== id) throw new CommandFailure(`the controller has kept replica ${masterBrokerId} as master`);
   if (cluster.options.json) printJson({ brokerName, masterBrokerId, masterAddress, masterEpoch });
   else print(safeText(`${brokerName}: replica ${id} at ${masterAddress} is master in epoch ${masterEpoch}`));
+}
+
+async function acknowledge(cluster: Cluster, brokerName: string, options: ControllerOption): Promise<void> {
+  const leader = await leaderFor(cluster, brokerName, [], options);
+  const [found] = await setsOf(cluster, brokerName, { controller: leader });
+  if (found!.set.gantryUncleanAtMs === undefined)
+    throw new CommandFailure(`the controller has no unclean election of ${brokerName} on record`);
+  await changeEach(cluster, [leader], `the unclean election of ${brokerName} is acknowledged`, (address) =>
+    cluster.ask(address, 'CONTROLLER_ALTER_SYNC_STATE_SET', { brokerName, gantryAcknowledge: true }),
+  );
 }
 
 /**

@@ -17,17 +17,7 @@ import { pick } from './model/feature.ts';
 import { Model } from './model/model.ts';
 import { SimulatedNetwork } from './network.ts';
 import { attempt, Operator } from './operator.ts';
-import {
-  BUCKET_LAG_MS,
-  drawSetUp,
-  drawVariants,
-  HOUR_MS,
-  MAX_SKEW_MS,
-  MODES,
-  type Mode,
-  SETTLE_MS,
-  STORE,
-} from './set-up.ts';
+import { BUCKET_LAG_MS, drawSetUp, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
 import { Timeline } from './timeline.ts';
 
 const CHAPTERS = 3;
@@ -245,10 +235,13 @@ class History {
 
   /**
    * A master without slaves shows messages that no other disk has. The guarantees state that consumers can skip new
-   * messages if it then loses its disk, and that a reset is the remedy. After it, nothing acknowledged may be missing.
+   * messages if it then loses its disk, and that a reset is the remedy. The operator resets only if `doctor` asks for
+   * it. Either way, nothing acknowledged may be missing.
    */
   async #loseDisk(last?: Machine): Promise<void> {
-    const [model, beganAt] = [this.#model, this.#time.now];
+    const [model, operator] = [this.#model, this.#operator];
+    // A warning from an earlier chapter, such as a restore, must not stand in for the one that is due here.
+    if (this.#cluster.setUp.mode === 'controller') await operator.acknowledge();
     let wasAlone = false;
     await this.#faults.loseDisk(() => {
       wasAlone = true;
@@ -256,8 +249,12 @@ class History {
     }, last);
     if (!wasAlone) return;
     await this.#recover();
+    const toMs = await operator.askedReset();
+    if (toMs === undefined) return;
     model.count('operator steps: reset groups after the loss of a lone master');
-    await model.rewind(beganAt - MAX_SKEW_MS);
+    await model.rewind(toMs);
+    await operator.acknowledge();
+    assert.equal(await operator.askedReset(), undefined, 'doctor still asks for a reset');
   }
 
   /** The operator goes on to the next disk as soon as `doctor` says that the group is healthy. */

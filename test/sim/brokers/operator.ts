@@ -38,6 +38,8 @@ const HARMLESS = new Set([
   'store-mended',
   'replica-port-open',
   'unsigned-changes',
+  // `askedReset` reads this one.
+  'unclean-election',
 ]);
 
 /** Returns undefined if a request fails. Any other error is a fault. */
@@ -237,6 +239,29 @@ export class Operator {
     if (leader === undefined || brokerId === undefined) throw new GantryError('RESPONSE', 'no such replica');
     const fields = { clusterName: CLUSTER_NAME, brokerName: BROKER_NAME, brokerId, designateElect: true };
     await this.requests.ask(leader.address, 'CONTROLLER_ELECT_MASTER', fields);
+  }
+
+  /** Returns the time to which `gantry doctor` asks to reset the groups, if it does. */
+  askedReset(): Promise<number | undefined> {
+    return this.insist('asking doctor', async () => {
+      const start = { nameServers: [this.#cluster.namesrvAddr] };
+      const survey = await surveyCluster({ requests: this.requests, clock: this.#deps.clock, start });
+      if (survey.controllers[0]?.sets === undefined) throw new GantryError('RESPONSE', 'no controller leads');
+      const advice = diagnoseCluster(survey).flatMap(({ findings }) => findings.map((finding) => finding.advice));
+      const [, time] = /"gantry reset GROUP TOPIC -b \S+ --to (\S+)"/.exec(advice.join(' ')) ?? [];
+      return time === undefined ? undefined : Date.parse(time);
+    });
+  }
+
+  /** Does `gantry replicas acknowledge`. */
+  acknowledge(): Promise<void> {
+    return this.insist('acknowledging an unclean election', async () => {
+      const { members } = await askControllers(this.requests, this.#cluster.controllerAddresses, []);
+      const leader = members.find(({ isLeader }) => isLeader);
+      if (leader === undefined) throw new GantryError('RESPONSE', 'no controller leads');
+      const fields = { brokerName: BROKER_NAME, gantryAcknowledge: true };
+      await this.requests.ask(leader.address, 'CONTROLLER_ALTER_SYNC_STATE_SET', fields);
+    });
   }
 
   /** Tries every broker, since the controller refuses those that are not in sync. */
