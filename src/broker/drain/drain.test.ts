@@ -99,3 +99,22 @@ test('unread messages hold a drain up also in a queue that was taken away', asyn
     [[TOPIC, 1]],
   );
 });
+
+for (const [where, config, store] of [
+  ['the wheel', {}, {}],
+  ["the timer's queue", { timerStopEnqueue: true }, {}],
+  ['RocksDB', {}, { timerRocksDBEnable: true }],
+] as const) {
+  test(`a message in ${where} holds a drain up while the timer is switched off`, async (t) => {
+    const group = new Group(t);
+    const first = await group.start(config, store);
+    assert.equal(await group.send(first, { TIMER_DELAY_SEC: '86400' }), 0);
+    await group.until(() => 'timerStopEnqueue' in config || first.internals.timer.metrics.count(TOPIC) === 1);
+    await first.stop();
+    const { remains } = await stateOf(group, await group.start({ timerWheelEnable: false }, store, first));
+    assert.deepEqual(
+      remains.map(({ count, isStuck, kind }) => [kind, count, isStuck]),
+      [['timers', 1, true]],
+    );
+  });
+}

@@ -45,7 +45,7 @@ export async function remainsOf(source: RemainsSource): Promise<Remainder[]> {
     ...(await ofUnreadTopics(source, groups)),
     await ofPops(source),
     await ofDelayLevels(source),
-    await ofTimers(source),
+    await (source.timer.enabled ? ofTimers(source) : ofIdleTimer(source)),
     await ofTransactions(source),
   ];
   return remains.filter(({ count }) => count > 0);
@@ -122,6 +122,18 @@ async function ofTimers(source: RemainsSource): Promise<Remainder> {
   const isAhead = untilMs > clock.now();
   const text = `timed messages${named}${more}${isAhead ? `; one is due only at ${timeText(untilMs)}` : ''}`;
   return { kind: 'timers', name: 'timers', count: waiting + unread, text, isStuck: false, ...(isAhead && { untilMs }) };
+}
+
+/** A timer that is switched off keeps no figures, but knows what it would lose with the whole log. */
+async function ofIdleTimer({ store, timer }: RemainsSource): Promise<Remainder> {
+  // The timer caches a count by its start, which must therefore differ from that of the file that retention asks about.
+  const log = { start: store.watermarks.minimum - 1, end: store.watermarks.wrote, forced: false };
+  await timer.prepare(log);
+  const [from, to] = [store.minOffsetInQueue(TIMER_TOPIC, 0), store.maxOffsetInQueue(TIMER_TOPIC, 0)];
+  let count = timer.needed({ ...log, moves: [{ topic: TIMER_TOPIC, queueId: 0, from, to }] });
+  for (const rows of store.rows?.timer.counts.values() ?? []) count += rows;
+  const text = 'timed messages and notes of pops, which wait until timerWheelEnable is true';
+  return { kind: 'timers', name: 'timers', count, text, isStuck: true };
 }
 
 /** Returns the latest time of delivery among the newest timed messages for these topics, or 0. */
