@@ -173,6 +173,8 @@ async function commit(
     throw error;
   });
   if (!isReplicated) return undefined;
+  // If this broker leads again, a request that is repeated finds nothing left to change.
+  if (deps.slaveRole !== undefined) journal.postpone(changes);
   const lost = { reason: 'it is no longer the master', isShort: false };
   const unconfirmed = deps.slaveRole === undefined ? await journal.write(changes) : lost;
   if (unconfirmed === undefined) return undefined;

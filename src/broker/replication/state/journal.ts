@@ -106,6 +106,10 @@ export class Journal {
   /** Adds what was postponed to the changes of a request, which must then be written or postponed again. */
   resume(changes: Changes): void {
     changes.add(this.#unwritten);
+    this.forgetPostponed();
+  }
+
+  forgetPostponed(): void {
     this.#unwritten = new Changes([], 'changes');
   }
 

@@ -164,6 +164,42 @@ test('a deletion that is repeated after its record could not be written survives
   assert.deepEqual([stored(next, retries), next.internals.topics.has(retries)], [0, false]);
 });
 
+/** Deletes a group on a master that is deposed in the middle of the request and then leads again. */
+async function deleteWhileDeposed(t: TestContext, pair: Pair, master: Broker): Promise<void> {
+  const { groups, state } = master.internals;
+  const role = t.mock.getter(state, 'slaveRole', () => (groups.has(GROUP) ? undefined : 'elected'));
+  const deletion = pair.must(master, 'DELETE_SUBSCRIPTIONGROUP', { groupName: GROUP, cleanOffset: true });
+  await assert.rejects(deletion, /no longer the master/);
+  role.mock.restore();
+}
+
+test('a deletion that a deposed master repeats once it leads again survives a failover', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  await pair.send(master, TOPIC, 3);
+  await pair.group.pull(master, 0);
+  master.internals.offsets.commit('test', GROUP, TOPIC, 0, 3);
+  await pair.current(master, slave);
+  await pair.group.holdState(master, slave);
+  await deleteWhileDeposed(t, pair, master);
+  await pair.must(master, 'DELETE_SUBSCRIPTIONGROUP', { groupName: GROUP, cleanOffset: true });
+  assert.equal(offsetOf(await pair.promote(master, slave)), -1);
+});
+
+test("a deposed master forgets its failed requests once it has adopted another master's state", async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  const { state } = master.internals;
+  await pair.must(master, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: GROUP });
+  await pair.current(master, slave);
+  await deleteWhileDeposed(t, pair, master);
+  const peer = state.peer(slave.address);
+  await state.adoptProgress(await state.readFrom(peer), peer, () => true);
+  const { end } = state.journal;
+  await pair.createTopic(master, TOPIC);
+  assert.equal(state.journal.end, end + 1);
+});
+
 test('a change that is repeated after its table could not be saved survives a failover', async (t) => {
   const pair = new Pair(t);
   const [master, slave] = await pair.start();

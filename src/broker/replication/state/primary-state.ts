@@ -182,6 +182,8 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
       this.hasForeignMaster = pass.journal === undefined;
       if (this.hasForeignMaster) await this.#deps.recovery.inferDeletions(peer);
       if (pass.failures.size > 0) return;
+      // The master's state has replaced what failed requests had changed here.
+      if (pass.isFirst) this.journal.forgetPostponed();
       // Progress is saved every few seconds, unless more than a repeat depends on it.
       await this.journal.covered(pass.journal ?? this.journal.applied);
       if (!pass.isFirst || !this.lacksSnapshot) return;
