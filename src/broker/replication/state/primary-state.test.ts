@@ -574,3 +574,36 @@ test('a later master passes the deletion of users on, and other users stay dispu
     await other.stop();
   }
 });
+
+test('as in RocketMQ, messages that wait for their time or commit outlast the deletion of their topic', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  const commitLogOffset = master.internals.store.watermarks.wrote;
+  const half = { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'order' };
+  for (const properties of [half, { DELAY: '1' }, { TIMER_DELAY_SEC: '1800' }, {}])
+    await pair.send(master, TOPIC, 1, properties);
+  await pair.must(master, 'DELETE_TOPIC_IN_BROKER', { topic: TOPIC });
+  await pair.createTopic(master, TOPIC);
+  assert.equal(stored(master), 0);
+
+  await master.stop();
+  pair.group.aheadMs += HOUR_MS;
+  const next = await pair.promote(master, slave);
+  const end = { producerGroup: 'P', tranStateTableOffset: 0, commitLogOffset, fromTransactionCheck: true };
+  await pair.must(next, 'END_TRANSACTION', { ...end, commitOrRollback: 8 });
+  await pair.group.until(() => stored(next) === 3);
+});
+
+test('a late delivery into a deleted topic does not make a restarted slave restore the topic', async (t) => {
+  const pair = new Pair(t);
+  const [master, slave] = await pair.start();
+  await pair.send(master, TOPIC, 1, { TIMER_DELAY_SEC: '1800' });
+  await pair.must(master, 'DELETE_TOPIC_IN_BROKER', { topic: TOPIC });
+  await pair.current(master, slave);
+  pair.group.aheadMs += HOUR_MS;
+  await pair.group.until(() => stored(slave) === 1);
+  await pair.current(master, slave);
+  pair.group.aheadMs += HOUR_MS;
+  await pair.current(master, slave);
+  assert.equal((await pair.promote(master, slave)).internals.topics.has(TOPIC), false);
+});

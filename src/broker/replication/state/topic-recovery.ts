@@ -1,7 +1,7 @@
 // Reconciles the table of topics with the queues, where neither the change feed nor the journal has the facts: for
 // topics that a send has created just before a failover, and for deletions by a master that doesn't tell them.
 
-import { errorText, type Logger } from '../../../common/index.ts';
+import { type Clock, errorText, type Logger } from '../../../common/index.ts';
 import { isLightQueue, type MessageStore } from '../../../store/index.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import { TopicConfig } from '../../topic/topic-config.ts';
@@ -11,6 +11,7 @@ import type { CopyNote } from './copy-note.ts';
 import type { Pass } from './state-reader.ts';
 
 interface Dependencies {
+  readonly clock: Clock;
   readonly config: { readonly brokerName: string };
   readonly logger: Logger;
   readonly note: CopyNote;
@@ -19,31 +20,37 @@ interface Dependencies {
   readonly offsets: ConsumerOffsetManager;
 }
 
+/** While the table doesn't change, the position is saved at most this often. */
+const NOTE_MS = 5000;
+
 export class TopicRecovery {
   readonly #deps: Dependencies;
   /** The table has every topic with a record below this physical offset, unless the master has dropped the topic. */
   #knownTo: number | undefined;
   /** The version of the table when deletions were last looked for. */
   #lookedAt = -1;
+  #notedAtMs = 0;
 
   constructor(deps: Dependencies) {
     this.#deps = deps;
   }
 
   /**
-   * Notes the position for the next start too, once the table is `saved`. While the table doesn't change, an older
-   * position serves as well. A master without a journal leaves deleted topics behind, which a start must not restore.
+   * Notes the position for the next start too, once the table is `saved`. It must advance even while the table doesn't
+   * change, because delayed messages and commits still arrive in a deleted topic, and would make it look new.
+   * A master without a journal leaves deleted topics behind, which a start must not restore.
    */
   async definitionsCopied({ journal, logEndBefore, parts }: Pass, saved: Promise<void>): Promise<void> {
+    const { clock, note } = this.#deps;
     const [, part] = [...parts].find(([{ name }]) => name === 'topics') ?? [];
     if (part !== undefined) this.#knownTo = logEndBefore;
     await saved;
-    if (Object.keys(part?.entries ?? {}).length > 0) this.#note(journal === undefined ? undefined : logEndBefore);
-  }
-
-  #note(topicsKnownTo: number | undefined): void {
-    this.#deps.note.change({ topicsKnownTo });
-    this.#deps.note.persistIfChanged();
+    const isRecent = Math.abs(clock.now() - this.#notedAtMs) < NOTE_MS;
+    if (part === undefined || (isRecent && Object.keys(part.entries).length === 0)) return;
+    this.#notedAtMs = clock.now();
+    note.change({ topicsKnownTo: journal === undefined ? undefined : logEndBefore });
+    // A failure is logged, and the next save repeats it.
+    await note.saved().catch(() => {});
   }
 
   /**
@@ -54,7 +61,8 @@ export class TopicRecovery {
     const { config, logger, note, store, topics } = this.#deps;
     const knownTo = Math.min(this.#knownTo ?? note.noted.topicsKnownTo ?? replayedFrom, replayedFrom);
     this.#knownTo = undefined;
-    this.#note(undefined);
+    note.change({ topicsKnownTo: undefined });
+    note.persistIfChanged();
     if (knownTo === Number.POSITIVE_INFINITY) return;
     for (const { name, queueId, lastEnd } of this.#unlisted()) {
       if (lastEnd <= knownTo) continue;
