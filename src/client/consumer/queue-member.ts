@@ -52,7 +52,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   readonly #timestamp: number;
   readonly #pullLoop: PullLoop;
   /** @internal The same object as `store`, if the member broadcasts. */
-  readonly local: LocalOffsetStore | undefined;
+  readonly localOffsets: LocalOffsetStore | undefined;
   /** The topics that a broadcasting member reads for the first time, until their first rebalance has ended. */
   readonly #newTopics = new Set<string>();
 
@@ -62,11 +62,11 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
     this.messageModel = options.messageModel ?? 'CLUSTERING';
     this.from = options.consumeFromWhere ?? 'CONSUME_FROM_LAST_OFFSET';
     this.#timestamp = options.consumeTimestamp ?? clock.now() - HALF_HOUR_MS;
-    this.local =
+    this.localOffsets =
       this.messageModel === 'BROADCASTING'
         ? new LocalOffsetStore(settings.fs, logger, `${settings.localOffsetStoreDir}/${clientId}/${this.group}`)
         : undefined;
-    this.store = this.local ?? new BrokerOffsetStore(client, this.group);
+    this.store = this.localOffsets ?? new BrokerOffsetStore(client, this.group);
     this.rebalancer = new Rebalancer(client, this);
     this.#pullLoop = new PullLoop(client, this, this.waiter, { ...options, ...manner });
   }
@@ -98,8 +98,8 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   async initialOffset(queue: MessageQueue): Promise<number> {
     const { client, store, from } = this;
     store.remove(queue);
-    if (this.local === undefined) return initialOffset(client, store, queue, from, this.#timestamp);
-    const { atMs, isNew } = this.local.since(queue.topic, client.clock.now());
+    if (this.localOffsets === undefined) return initialOffset(client, store, queue, from, this.#timestamp);
+    const { atMs, isNew } = this.localOffsets.since(queue.topic, client.clock.now());
     if (isNew) this.#newTopics.add(queue.topic);
     const isLate = !this.#newTopics.has(queue.topic) && from !== 'CONSUME_FROM_FIRST_OFFSET';
     const sinceMs = Math.min(atMs - CLOCK_SKEW_MS, from === 'CONSUME_FROM_TIMESTAMP' ? this.#timestamp : atMs);
@@ -115,7 +115,7 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
   #noteNewTopics(): void {
     try {
       for (const topic of this.topics()) {
-        if (this.local?.since(topic, this.client.clock.now()).isNew) this.#newTopics.add(topic);
+        if (this.localOffsets?.since(topic, this.client.clock.now()).isNew) this.#newTopics.add(topic);
       }
     } catch (error) {
       this.client.warn(`${this.group}: ${errorText(error)}`);
@@ -124,18 +124,18 @@ export abstract class QueueMember extends Member implements RebalanceOwner, Pull
 
   /** A broadcasting member has no offset at the broker, which tells it of a reset by a request instead. */
   async foreignOffset({ queue }: ProcessQueue): Promise<number | undefined> {
-    if (this.local !== undefined) return undefined;
+    if (this.localOffsets !== undefined) return undefined;
     const saved = await new BrokerOffsetStore(this.client, this.group).fetch(queue);
     return saved === this.store.peek(queue) ? undefined : saved;
   }
 
   protected override onStart(): void {
-    this.local?.open(this.client.nextMessageId());
+    this.localOffsets?.open(this.client.nextMessageId());
   }
 
   protected override async onClose(): Promise<void> {
     this.rebalancer.dropAll();
-    this.local?.close();
+    this.localOffsets?.close();
   }
 
   async queuesChanged(topic: string): Promise<void> {

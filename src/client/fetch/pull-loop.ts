@@ -48,7 +48,7 @@ export interface PullManner {
 export interface PullLoopOwner {
   readonly group: string;
   /** @internal The offsets of a broadcasting consumer. */
-  readonly local?: LocalOffsetStore | undefined;
+  readonly localOffsets?: LocalOffsetStore | undefined;
   isRunning(): boolean;
   isPaused(taken: ProcessQueue): boolean;
   /** Returns whether all queues together have enough messages. */
@@ -193,7 +193,7 @@ export class PullLoop {
       group: this.#owner.group,
       queue,
       offset: taken.nextOffset,
-      logMark: this.#owner.local?.logMark(queue),
+      logMark: this.#owner.localOffsets?.logMark(queue),
       subscription,
       withSubscription: this.#manner.withSubscription,
       commitOffset: isProbe ? undefined : this.#owner.commitOffset(taken),
@@ -241,7 +241,7 @@ export class PullLoop {
   }
 
   async #pulled(taken: ProcessQueue, result: PullResult): Promise<void> {
-    if (result.logMark !== undefined) this.#owner.local?.setLogMark(taken.queue, result.logMark);
+    if (result.logMark !== undefined) this.#owner.localOffsets?.setLogMark(taken.queue, result.logMark);
     if (result.status === 'OFFSET_ILLEGAL') {
       this.#client.logger.warn(
         `${queueText(taken.queue)} has the offsets ${result.minOffset} to ${result.maxOffset}; ` +

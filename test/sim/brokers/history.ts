@@ -380,8 +380,10 @@ class History {
   async #finish(): Promise<void> {
     const [model, time] = [this.#model, this.#time];
     this.#around.trace?.('=== all waiting messages fall due');
-    await this.#skip(35 * HOUR_MS);
-    await model.missing();
+    for (const hours of [35, 30]) {
+      await this.#skip(hours * HOUR_MS);
+      await model.missing();
+    }
     time.skip(36 * HOUR_MS);
     for (const end = time.elapsed + MAX_DELIVERY_MS; ; await time.sleep(500)) {
       const missing = await model.missing();

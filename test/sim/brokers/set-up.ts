@@ -62,6 +62,7 @@ const SMALL_AND_QUICK = {
   flushDelayOffsetInterval: 1000,
   transactionTimeOut: 1000,
   transactionCheckInterval: 2000,
+  timerMaxDelaySec: 5 * 86_400,
   transactionOpBatchInterval: 500,
   transactionCheckMax: 1000,
   brokerHeartbeatInterval: 400,

@@ -14,7 +14,8 @@ import type { Queues } from './queues.ts';
 const GROUP = 'listeners';
 const TOPIC = 'later';
 const PLAIN_TOPICS = ['busy', 'idle'];
-const DELAYS_MS = [1500, 4000, HOUR_MS, 20 * HOUR_MS, 45 * HOUR_MS, 70 * HOUR_MS];
+/** The longest one has been rolled and still waits when four days have passed, so later chapters meet its copy. */
+const DELAYS_MS = [1500, 4000, HOUR_MS, 20 * HOUR_MS, 45 * HOUR_MS, 70 * HOUR_MS, 100 * HOUR_MS];
 /** Delay levels, and their default delays in ms. */
 const LEVELS = [
   [1, 1000],
