@@ -86,6 +86,7 @@ If the command is interrupted, run it again. Do not run two of them for one topi
     .option('--force', 'create again the queues that no running broker has')
     .action(onCluster(setStatic));
   clusterCommand(topics, 'delete <topic>', 'Delete a topic with its messages.', {
+    notes: 'Delayed messages and open transactions outlast it, and reach a new topic of the same name.',
     examples: ['gantry topics delete orders'],
   }).action(onCluster(remove));
 }
