@@ -51,11 +51,11 @@ function entriesOf(world: World): Entry[] {
       read: () => field('GET_ALL_MESSAGE_REQUEST_MODE', 'messageRequestModeMap', 'notes', 'readers', 'mode'),
     },
     {
-      name: 'the live setting timerMaxDelaySec',
-      values: ['259200', '260000', '270000'],
-      write: (value) => change('UPDATE_BROKER_CONFIG', `timerMaxDelaySec=${value}\n`),
+      name: 'the live setting timerCongestNumEachSlot',
+      values: ['2147483647', '260000', '270000'],
+      write: (value) => change('UPDATE_BROKER_CONFIG', `timerCongestNumEachSlot=${value}\n`),
       read: async () =>
-        (await operator.insist('config get', (at) => operator.requests.settings(at))).get('timerMaxDelaySec'),
+        (await operator.insist('config get', (at) => operator.requests.settings(at))).get('timerCongestNumEachSlot'),
     },
     {
       name: 'the limit of cold reads',
