@@ -14,8 +14,9 @@ import type { Queues } from './queues.ts';
 const GROUP = 'listeners';
 const TOPIC = 'later';
 const PLAIN_TOPICS = ['busy', 'idle'];
-/** The longest one has been rolled and still waits when four days have passed, so later chapters meet its copy. */
-const DELAYS_MS = [1500, 4000, HOUR_MS, 20 * HOUR_MS, 45 * HOUR_MS, 70 * HOUR_MS, 100 * HOUR_MS];
+/** Such a timer has been rolled and still waits when four days have passed, so later chapters meet its copy. */
+const LONGEST_MS = 100 * HOUR_MS;
+const DELAYS_MS = [1500, 4000, HOUR_MS, 20 * HOUR_MS, 45 * HOUR_MS, 70 * HOUR_MS, LONGEST_MS];
 /** Delay levels, and their default delays in ms. */
 const LEVELS = [
   [1, 1000],
@@ -43,7 +44,7 @@ interface Waiting {
   recallHandle?: string | undefined;
   /** Whether the manual lets it come twice long after its first delivery. */
   mayRepeat?: boolean;
-  /** When a timed or delayed message is stored: at its send, for another round of the wheel, and when it is due. */
+  /** When a timed or delayed message is stored again: for another round of the wheel, and when it is due. */
   storedAt?: number[];
   /** The queue offset at which it first arrived. */
   offset?: number;
@@ -85,6 +86,7 @@ export class Deliveries implements Feature {
     });
     for (const topic of [...PLAIN_TOPICS, TOPIC]) consumer.subscribe(topic, '*');
     await consumer.start();
+    await this.#sendTimed(LONGEST_MS);
     return [consumer];
   }
 
@@ -158,15 +160,15 @@ export class Deliveries implements Feature {
     const name = `${kind}${this.#serial++}`;
     const { now } = this.#world.time;
     const waiting: Waiting = { dueAt: now + delayMs, fate: 'unsure' };
-    if (kind !== 'transaction') waiting.storedAt = [now, now + Math.min(delayMs, ROLL_MS), waiting.dueAt];
+    if (kind !== 'transaction') waiting.storedAt = [now + Math.min(delayMs, ROLL_MS), waiting.dueAt];
     this.state.waiting.set(name, waiting);
     this.#world.trace?.(`send ${name}, due in ${delayMs} ms`);
     return [name, waiting];
   }
 
-  async #sendTimed(): Promise<void> {
-    const { application, random } = this.#world;
-    const [body, waiting] = this.#note('timer', pick(random, DELAYS_MS));
+  async #sendTimed(delayMs = pick(this.#world.random, DELAYS_MS)): Promise<void> {
+    const { application } = this.#world;
+    const [body, waiting] = this.#note('timer', delayMs);
     const message = { topic: TOPIC, body, deliverAt: waiting.dueAt };
     const result = await attempt(application.producer.send(message, { queue: queueOf(TOPIC) }));
     if (result?.status === 'SEND_OK') Object.assign(waiting, { fate: 'wanted', recallHandle: result.recallHandle });
@@ -183,10 +185,10 @@ export class Deliveries implements Feature {
   }
 
   async #recall(): Promise<void> {
-    const { application, time, trace } = this.#world;
-    const [name, waiting] =
-      [...this.state.waiting].find(([, one]) => one.recallHandle !== undefined && one.dueAt > time.now + 60_000) ?? [];
-    if (waiting === undefined || this.#world.random.int(2) === 0) return;
+    const { application, random, time, trace } = this.#world;
+    const open = [...this.state.waiting].filter(([, one]) => one.recallHandle && one.dueAt > time.now + 60_000);
+    if (open.length === 0 || random.int(2) === 0) return;
+    const [name, waiting] = pick(random, open);
     const handle = waiting.recallHandle!;
     Object.assign(waiting, { fate: 'unsure', recallHandle: undefined });
     if ((await attempt(application.producer.recall(TOPIC, handle))) !== undefined) waiting.fate = 'unwanted';
