@@ -246,7 +246,10 @@ export class ColdView {
     await log.refresh();
     const end = forkIn(catalog, log.manifest) ?? catalog.log.to;
     const { minimum } = store.watermarks;
-    const unprovenFrom = Math.min(this.#laterFork(log.manifest), divergenceOf(log.manifest, this.#deps) ?? Infinity);
+    // A slave's log may begin after a fork that its master has not published yet. If no elections show where the logs
+    // diverge, only a record in both can extend what the slave knows.
+    const divergence = divergenceOf(log.manifest, this.#deps) ?? (this.#deps.isMaster() ? Infinity : this.#matchedTo);
+    const unprovenFrom = Math.min(this.#laterFork(log.manifest), divergence);
     if (end <= Math.min(minimum, unprovenFrom)) return end;
     // The files that have left the disk can't be compared. If the two logs have diverged within them, they are the
     // bucket's only if a later record is in both logs. The same goes for files on the disk that lie before the bucket's

@@ -342,6 +342,11 @@ for (const way of ['queue offset', 'physical offset']) {
         way === 'queue offset' ? (await cold.read(request)).records[0]?.bytes : await cold.recordAt(physicalOffset);
       return decodeMessages(bytes!)[0]!.body.length;
     };
+    await assert.rejects(length(), /may be that of another log/);
+    // Only a master trusts a log that it can't compare, so the cache is filled as on a former master.
+    const isSlave = t.mock.getter(slave.internals.role, 'isSlave', () => false);
+    await cold.refresh();
+    isSlave.mock.restore();
     assert.equal(await length(), 400);
 
     await world.restart({ config: { gantryBucketTakeOver: 1 } });
@@ -350,3 +355,30 @@ for (const way of ['queue offset', 'physical offset']) {
     assert.equal(await length(), 10);
   });
 }
+
+test('with fixed roles, the readers of a new slave wait until its master has published a fork', async (t) => {
+  const world = await ColdWorld.start(t);
+  await world.setTopic('T');
+  await world.fill('T', 200);
+  const lagging = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
+  await world.group.copied(world.broker, lagging);
+  await world.group.until(() => !lagging.internals.state.lacksSnapshot);
+  await lagging.stop();
+  await world.fill('T', 10);
+  await world.freeze();
+  // The promoted slave lacks messages of the backup, so it may not write there.
+  await world.restart({ fs: lagging.internals.fs });
+  await world.group.until(() => world.findings().includes('backup-refused'));
+  await world.fill('T', 10, { bytes: 10 });
+  await world.fill('Filler', 8, { bytes: FILE_BYTES / 3 });
+  const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE', syncFromLastFile: true } });
+  await world.group.copied(world.broker, slave);
+  await world.group.until(() => !slave.internals.state.lacksSnapshot);
+  assert.equal((await world.pull('T', 200, {}, slave)).code, ResponseCode.SYSTEM_ERROR);
+
+  await world.restart({ config: { gantryBucketTakeOver: 1 } });
+  await world.settle();
+  await slave.internals.backup!.cold.refresh();
+  const lengths = (await world.drain('T', {}, slave)).map(({ body }) => body.length);
+  assert.deepEqual(lengths, [...Array(200).fill(400), ...Array(10).fill(10)]);
+});
