@@ -4,7 +4,7 @@
 import { assert } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import { type EpochEntry, withEnds } from '../history/index.ts';
-import { EpochFile } from './epoch-file.ts';
+import { EpochFile, epochFilePath } from './epoch-file.ts';
 import type { Objection } from './follower.ts';
 import { type HAOptions, HAService } from './ha-service.ts';
 import type { SlaveFeed } from './slave-feed.ts';
@@ -30,8 +30,7 @@ export class AutoSwitchHAService extends HAService {
   constructor(options: AutoSwitchOptions) {
     const { config, watermarks } = options.store;
     assert(config.enableControllerMode, 'elections need a store that was opened with enableControllerMode');
-    const path = config.storePathEpochFile || `${config.storePathRootDir}/epochFileCheckpoint`;
-    const epochs = new EpochFile(options.fs, options.logger, path, watermarks.wrote);
+    const epochs = new EpochFile(options.fs, options.logger, epochFilePath(config), watermarks.wrote);
     super(options, epochs);
     this.#options = options;
     this.#epochs = epochs;

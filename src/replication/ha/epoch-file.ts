@@ -3,7 +3,12 @@
 
 import { assert, crc32, type Logger } from '../../common/index.ts';
 import { type FileSystem, StateFile } from '../../io/index.ts';
+import type { MessageStoreConfig } from '../../store/index.ts';
 import { type Epoch, follows } from '../history/index.ts';
+
+export function epochFilePath({ storePathEpochFile, storePathRootDir }: MessageStoreConfig): string {
+  return storePathEpochFile || `${storePathRootDir}/epochFileCheckpoint`;
+}
 
 export class EpochFile {
   readonly #file: StateFile;

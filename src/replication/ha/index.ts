@@ -1,6 +1,6 @@
 export { AutoSwitchHAService } from './auto-switch-ha-service.ts';
 export { DefaultHAService } from './default-ha-service.ts';
-export { EpochFile } from './epoch-file.ts';
+export { EpochFile, epochFilePath } from './epoch-file.ts';
 export type { HAOptions } from './ha-service.ts';
 export {
   guardedNetwork,

@@ -11,24 +11,13 @@ import {
   type StoreNote,
 } from '../../../bucket/index.ts';
 import { BROKER_SETTINGS, STORE_SETTINGS } from '../../../common/config/index.ts';
-import {
-  type Clock,
-  errorText,
-  type Logger,
-  type Random,
-  silentLogger,
-  type Timer,
-  within,
-  withWallTime,
-} from '../../../common/index.ts';
-import type { DiskDependencies, FileSystem } from '../../../io/index.ts';
+import { errorText, type Logger, silentLogger, type Timer, within, withWallTime } from '../../../common/index.ts';
+import type { DiskDependencies } from '../../../io/index.ts';
 import { keepOf } from '../../../protocol/index.ts';
 import { Uploader, type UploadStatus } from '../../../replication/backup/index.ts';
-import { EpochFile, type ReadOlder } from '../../../replication/ha/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
+import { EpochFile, epochFilePath, type ReadOlder } from '../../../replication/ha/index.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
-import type { Role } from '../role/role.ts';
+import type { Member } from '../role/member.ts';
 import type { PrimaryState } from '../state/primary-state.ts';
 import { ColdSize } from './cold-size.ts';
 import { compactedSource } from './compacted-source.ts';
@@ -36,14 +25,11 @@ import { olderLog } from './older-log.ts';
 import { RightsCheck } from './rights-check.ts';
 import { tableSealer } from './table-sealer.ts';
 
-export interface BackupDependencies extends DiskDependencies {
-  readonly peerClock: Clock;
-  readonly store: MessageStore;
+export interface BackupDependencies
+  extends DiskDependencies,
+    Pick<Member, 'config' | 'peerClock' | 'random' | 'role' | 'store'> {
   readonly topics: TopicConfigManager;
   readonly state: PrimaryState;
-  readonly config: BrokerConfig;
-  readonly random: Random;
-  readonly role: Role;
 }
 
 /** A stop waits this long for its last upload. */
@@ -80,39 +66,26 @@ export class BrokerBackup {
     const seal = tableSealer(deps);
     this.#deps = deps;
     this.bucket = bucket ?? bucketOf(deps, logger);
-    const { enableControllerMode, storePathEpochFile, storePathRootDir } = store.config;
-    const epochPath = storePathEpochFile || `${storePathRootDir}/epochFileCheckpoint`;
-    const elections = enableControllerMode
-      ? () => new EpochFile(fs, silentLogger, epochPath, Infinity).epochs
+    const elections = store.config.enableControllerMode
+      ? () => new EpochFile(fs, silentLogger, epochFilePath(store.config), Infinity).epochs
       : undefined;
+    const shared = { bucket: this.bucket, store, fs, clock: withWallTime(peerClock, clock), random, logger, elections };
     this.uploader = new Uploader({
-      bucket: this.bucket,
-      store,
-      fs,
-      clock: withWallTime(peerClock, clock),
-      random,
-      logger,
+      ...shared,
       config,
       // A DLedger leader begins its term with an entry. Under a controller, `Role` records the epoch in the topic
       // table's data version.
       term: () =>
         Math.max(0, store.ledger?.endTerm ?? (store.config.enableControllerMode ? topics.dataVersion.stateVersion : 0)),
-      elections,
       tables: () => seal(deps.state.files()),
-      compacted: compactedSource(deps),
+      compacted: compactedSource(store, topics),
       settings: layoutSettings({ ...config, ...store.config }),
       entriesFrom: store.ledger?.entriesFrom,
     });
     role.addMasterDuty(this.uploader);
     this.cold = new ColdTier({
-      bucket: this.bucket,
+      ...shared,
       uploader: this.uploader,
-      store,
-      fs,
-      clock: withWallTime(peerClock, clock),
-      random,
-      logger,
-      elections,
       isMaster: () => !role.isSlave,
       isOfGroup: ({ cluster, brokerName }) => cluster === config.brokerClusterName && brokerName === config.brokerName,
       keepMs: (topic) => keepOf(topics.select(topic)?.attributes ?? new Map())?.ms,
@@ -182,15 +155,7 @@ export class BrokerBackup {
 }
 
 /** Makes no request. @throws GantryError CONFIG_VALUE if the settings name no bucket. */
-export function bucketOf(
-  deps: {
-    readonly config: BrokerConfig;
-    readonly fs: FileSystem;
-    readonly peerClock: Clock;
-    readonly random: Random;
-  },
-  logger?: Logger,
-): Bucket {
+export function bucketOf(deps: Pick<Member, 'config' | 'fs' | 'peerClock' | 'random'>, logger?: Logger): Bucket {
   const { config, fs, peerClock: clock, random } = deps;
   const access = accessOf((key) => config[key]);
   return openBucket(config.gantryBucket, access, { fs, clock, random, logger, env: process.env });

@@ -1,18 +1,13 @@
 // Warns of gantryBucket values that let a broker start, but give less protection than its operator may expect.
 
 import { resolve, sep } from 'node:path';
-import { type Logger, raiseFinding } from '../../../common/index.ts';
-import type { FileSystem } from '../../../io/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
+import { raiseFinding } from '../../../common/index.ts';
+import type { Member } from '../role/member.ts';
 import type { BrokerBackup } from './broker-backup.ts';
 
-export function warnOfBucket(context: {
-  readonly backup: BrokerBackup | undefined;
-  readonly fs: FileSystem;
-  readonly logger: Logger;
-  readonly store: MessageStore;
-}): void {
-  const { backup, fs, logger, store } = context;
+type Dependencies = Pick<Member, 'fs' | 'logger' | 'store'> & { readonly backup: BrokerBackup | undefined };
+
+export function warnOfBucket({ backup, fs, logger, store }: Dependencies): void {
   const root = store.config.storePathRootDir;
   if (backup === undefined) {
     if (store.watermarks.minimum === 0 || fs.stat(`${root}/gantry/bucket.json`) === undefined) return;

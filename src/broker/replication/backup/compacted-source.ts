@@ -5,13 +5,7 @@ import type { MessageStore } from '../../../store/index.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import { readCompacted } from '../state/log-requests.ts';
 
-export function compactedSource({
-  store,
-  topics,
-}: {
-  readonly store: MessageStore;
-  readonly topics: TopicConfigManager;
-}): CompactedSource {
+export function compactedSource(store: MessageStore, topics: TopicConfigManager): CompactedSource {
   const isCompacted = (topic: string): boolean => {
     const found = topics.select(topic);
     return found?.isCompacted === true && !found.isBatchQueue;

@@ -1,21 +1,13 @@
 // Keeps the users' passwords out of the bucket if gantryBucketSecretsKeyFile is set, and says so if it is not.
 
 import { SEALED, SecretsKey, USERS } from '../../../bucket/index.ts';
-import type { Logger } from '../../../common/index.ts';
-import type { FileSystem } from '../../../io/index.ts';
 import type { TableSource } from '../../../replication/backup/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
+import type { Member } from '../role/member.ts';
+
+type Seal = (tables: Iterable<TableSource>) => Iterable<TableSource>;
 
 /** Reads the key at once, so that a broker does not start with one that it can't use. @throws GantryError CONFIG_VALUE */
-export function tableSealer({
-  config,
-  fs,
-  logger,
-}: {
-  readonly config: BrokerConfig;
-  readonly fs: FileSystem;
-  readonly logger: Logger;
-}): (tables: Iterable<TableSource>) => Iterable<TableSource> {
+export function tableSealer({ config, fs, logger }: Pick<Member, 'config' | 'fs' | 'logger'>): Seal {
   const path = config.gantryBucketSecretsKeyFile;
   const key = path ? new SecretsKey(fs, path) : undefined;
   let hasWarned = false;

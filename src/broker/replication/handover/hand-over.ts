@@ -15,28 +15,24 @@
 import { endsWithin, errorText, GantryError } from '../../../common/index.ts';
 import { type RemotingServer, RequestCode, ResponseCode, toJsonBytes } from '../../../remoting/index.ts';
 import type { RebalanceLockManager } from '../../client/rebalance-lock-manager.ts';
-import type { PeerDependencies } from '../../dependencies.ts';
 import type { LiteService } from '../../lite/lite-service.ts';
 import type { PullRequestHold } from '../../longpolling/pull-request-hold.ts';
-import type { NameServers } from '../../name-servers.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import type { PopState } from '../../pop/pop-state.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import type { Elector } from '../role/elector.ts';
-import type { Role } from '../role/role.ts';
+import type { Member } from '../role/member.ts';
 import type { Forwarded } from './forwarded.ts';
 import type { Relay } from './relay.ts';
 import { ELECTION_MS, MAX_STEP_MS, type TakeOverStep } from './take-over.ts';
 import type { HandoverAttempt } from './types.ts';
 import { reached } from './wait.ts';
 
-export interface HandOverDependencies extends PeerDependencies {
+export interface HandOverDependencies extends Pick<Member, 'logger' | 'peerClock' | 'reach' | 'role' | 'store'> {
   readonly lite: LiteService;
   readonly locks: RebalanceLockManager;
   readonly offsets: ConsumerOffsetManager;
   readonly pop: PopState;
-  readonly reach: NameServers;
-  readonly role: Role;
 }
 
 export interface HandOverParts {

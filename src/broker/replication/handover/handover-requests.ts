@@ -3,16 +3,14 @@
 import { GantryError } from '../../../common/index.ts';
 import { type Request, RequestCode, ResponseCode, withBodyLimit } from '../../../remoting/index.ts';
 import { answerLater } from '../../requests/handler-registry.ts';
+import type { Member } from '../role/member.ts';
 import { Forwarded } from './forwarded.ts';
 import { DEFAULT_HOLD_MS, HandOver, type HandOverDependencies, type HandOverParts } from './hand-over.ts';
 import { type PlanDependencies, planHandover, whyNeeded } from './plan.ts';
 import { MAX_STEP_MS, TakeOver } from './take-over.ts';
 import type { HandoverPlan, HandoverState } from './types.ts';
 
-type Dependencies = HandOverDependencies &
-  PlanDependencies & {
-    readonly brokerAddress: string;
-  };
+type Dependencies = HandOverDependencies & PlanDependencies & Pick<Member, 'brokerAddress'>;
 
 /** This is room for about 100,000 locks. */
 const MAX_LOCKS_BYTES = 15 * 1024 * 1024;

@@ -2,21 +2,13 @@
 
 import { errorText } from '../../../common/index.ts';
 import { parseJson } from '../../../remoting/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
-import type { NameServers } from '../../name-servers.ts';
 import type { PopState } from '../../pop/pop-state.ts';
 import type { Elector, Replica } from '../role/elector.ts';
+import type { Member } from '../role/member.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
-import type { Role } from '../role/role.ts';
 import type { Candidate, HandoverPlan, HandoverState } from './types.ts';
 
-export interface PlanDependencies {
-  readonly config: BrokerConfig;
-  readonly pop: PopState;
-  readonly reach: NameServers;
-  readonly store: MessageStore;
-}
+export type PlanDependencies = Pick<Member, 'config' | 'reach' | 'store'> & { readonly pop: PopState };
 
 const PROBE_MS = 3000;
 const NO_POP_ROWS =
@@ -42,14 +34,7 @@ export async function planHandover(deps: PlanDependencies, elector: Elector, wan
  * Returns undefined if the group takes sends without this broker, or never could, or has no use for it now. Of a DLedger
  * group, only the leader knows who is in sync.
  */
-export async function whyNeeded(
-  {
-    role,
-  }: {
-    readonly role: Role;
-  },
-  elector: Elector,
-): Promise<string | undefined> {
+export async function whyNeeded({ role }: Pick<Member, 'role'>, elector: Elector): Promise<string | undefined> {
   if (elector.kind === 'controller' ? !role.isInSyncSet && !role.isFollowing() : role.isSlave) return undefined;
   const [others, needed] = [await elector.replicas(), elector.neededReplicas()];
   const left = others.filter(({ inSync }) => inSync).length;

@@ -5,7 +5,7 @@
 // A request is forwarded inside GANTRY_FORWARD, which this broker signs with its own key. The client's permissions have
 // been checked here by then. forwarded.ts is the other end.
 
-import { type Clock, errorText, GantryError } from '../../../common/index.ts';
+import { errorText, GantryError } from '../../../common/index.ts';
 import {
   type Channel,
   type ExtFields,
@@ -16,18 +16,12 @@ import {
   ResponseCode,
 } from '../../../remoting/index.ts';
 import type { ConsumerManager } from '../../client/consumer-manager.ts';
-import type { NameServers } from '../../name-servers.ts';
 import { SUBSCRIPTION } from '../../pull/pull-message.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
-import type { Role } from '../role/role.ts';
+import type { Member } from '../role/member.ts';
 import type { Forwarding } from './types.ts';
 
-interface Dependencies {
-  readonly consumers: ConsumerManager;
-  readonly peerClock: Clock;
-  readonly reach: NameServers;
-  readonly role: Role;
-}
+type Dependencies = Pick<Member, 'peerClock' | 'reach' | 'role'> & { readonly consumers: ConsumerManager };
 
 const SENDS: ReadonlySet<number> = new Set([
   RequestCode.SEND_MESSAGE,

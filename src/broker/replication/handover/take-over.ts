@@ -1,24 +1,18 @@
 // Does the successor's part of a handover. The master asks for each step with GANTRY_TAKE_OVER; hand-over.ts shows
 // their order.
 
-import { type Clock, endsWithin, GantryError, type JsonObject, parseJson } from '../../../common/index.ts';
+import { endsWithin, GantryError, type JsonObject, parseJson } from '../../../common/index.ts';
 import { type Request, ResponseCode } from '../../../remoting/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
 import type { HeldLock, RebalanceLockManager } from '../../client/rebalance-lock-manager.ts';
 import { readInteger, readList, readText } from '../../json-fields.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { answerLater } from '../../requests/handler-registry.ts';
 import type { Elector } from '../role/elector.ts';
-import type { Role } from '../role/role.ts';
+import type { Member } from '../role/member.ts';
 import type { Relay } from './relay.ts';
 import { reached } from './wait.ts';
 
-interface Dependencies {
-  readonly locks: RebalanceLockManager;
-  readonly peerClock: Clock;
-  readonly role: Role;
-  readonly store: MessageStore;
-}
+type Dependencies = Pick<Member, 'peerClock' | 'role' | 'store'> & { readonly locks: RebalanceLockManager };
 
 export type TakeOverStep = 'prepare' | 'expect' | 'cancel' | 'confirm';
 

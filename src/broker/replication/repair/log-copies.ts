@@ -2,26 +2,20 @@
 // bucket. The store may ask for them while it opens, before the broker has any other part.
 
 import type { Bucket, BucketLog } from '../../../bucket/index.ts';
-import { type Clock, errorText, type Logger, type Random, splitEntries } from '../../../common/index.ts';
+import { errorText, splitEntries } from '../../../common/index.ts';
 import { type LookupNetwork, NameServerList } from '../../../discovery/index.ts';
-import type { FileSystem } from '../../../io/index.ts';
 import type { Invoke } from '../../../remoting/index.ts';
 import { addressText } from '../../../remoting/index.ts';
 import type { LogSource, StoreDependencies } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
 import { nameServerEntries } from '../../register/find-name-servers.ts';
+import type { Member } from '../role/member.ts';
 import { registeredMembers } from '../role/registered-members.ts';
 import { bucketSource } from './bucket-source.ts';
 import { replicaSource } from './replica-source.ts';
 
-export interface LogCopiesDependencies {
-  readonly config: BrokerConfig;
-  readonly peerClock: Clock;
-  readonly logger: Logger;
+export interface LogCopiesDependencies extends Pick<Member, 'config' | 'fs' | 'logger' | 'peerClock' | 'random'> {
   readonly invoke: Invoke;
   readonly lookupNetwork?: LookupNetwork | undefined;
-  readonly fs: FileSystem;
-  readonly random: Random;
   /** Takes the place of the bucket that the settings name. */
   readonly bucket?: Bucket | undefined;
   readonly hasReplicas: boolean;

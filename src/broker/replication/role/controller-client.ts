@@ -1,6 +1,6 @@
 // Sends a broker's requests to its controllers. Heartbeats go to all of them, everything else to their leader.
 
-import { errorText, GantryError, systemLookup } from '../../../common/index.ts';
+import { errorText, GantryError, splitEntries, systemLookup } from '../../../common/index.ts';
 import {
   addressText,
   type ExtFields,
@@ -92,11 +92,7 @@ export class ControllerClient {
 
   async #configured(): Promise<string[]> {
     const { controllerAddr, fetchControllerAddrByDnsLookup } = this.#deps.config;
-    if (!fetchControllerAddrByDnsLookup)
-      return controllerAddr
-        .split(';')
-        .map((address) => address.trim())
-        .filter(Boolean);
+    if (!fetchControllerAddrByDnsLookup) return splitEntries(controllerAddr);
     const colon = controllerAddr.lastIndexOf(':');
     const found = await systemLookup.addresses(controllerAddr.slice(0, colon));
     return found.map(({ address }) => addressText(address, Number(controllerAddr.slice(colon + 1))));

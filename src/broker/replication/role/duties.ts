@@ -2,25 +2,24 @@
 // messages. Only one broker of a group may run them. RocketMQ calls this changeSpecialServiceStatus.
 
 import type { Rounds } from '../../../common/index.ts';
-import { errorText, type Logger } from '../../../common/index.ts';
+import { errorText } from '../../../common/index.ts';
+import { reviveTopic } from '../../../message/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { DutySet } from '../../../replication/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
+import type { OwnLog } from '../../own-log.ts';
 import type { PopState } from '../../pop/pop-state.ts';
 import type { PopReviveService } from '../../pop/revive/pop-revive-service.ts';
 import type { ScheduleMessageService } from '../../schedule/schedule-message-service.ts';
 import type { TimerMessageService } from '../../timer/timer-message-service.ts';
 import type { TransactionService } from '../../transaction/transaction-service.ts';
-import type { Escape } from './escape.ts';
+import { Escape, type EscapeOptions } from './escape.ts';
 import { escapeHalves } from './escape-halves.ts';
-import { type EscapeDependencies, EscapeSender } from './escape-sender.ts';
-import { escapeServices } from './escape-services.ts';
+import { EscapeSender } from './escape-sender.ts';
+import type { Member } from './member.ts';
 import type { MasterDuty, RoleDuties } from './role.ts';
 
-export type DutyDependencies = EscapeDependencies & {
-  readonly logger: Logger;
-  readonly store: MessageStore;
+export interface DutyDependencies extends Pick<Member, 'config' | 'logger' | 'peerClock' | 'reach' | 'store'> {
   readonly offsets: ConsumerOffsetManager;
   readonly schedule: ScheduleMessageService;
   readonly transactions: TransactionService;
@@ -28,7 +27,7 @@ export type DutyDependencies = EscapeDependencies & {
   readonly pop: PopState;
   readonly revive: PopReviveService;
   readonly lite: { readonly subscriptions: { forget(): void } };
-};
+}
 
 export class Duties implements RoleDuties {
   readonly others: MasterDuty[] = [];
@@ -103,9 +102,29 @@ export class Duties implements RoleDuties {
     return timer.pauseAbove(queueMax) ? () => timer.reload({ logEnd, queueMax }) : undefined;
   }
 
+  /**
+   * Connects the services of a slave that acts as master to the other masters. Each service gets an Escape of its own.
+   * So if no master takes a message, only the progress of that service is held back.
+   */
   #escape(): void {
+    const { config, logger, peerClock: clock, pop, schedule, timer } = this.#deps;
     const sender = new EscapeSender(this.#deps);
-    this.#escapes = escapeServices(this.#deps, sender);
+    const connect = (log: OwnLog, options: Pick<EscapeOptions, 'name' | 'pops'>): Escape => {
+      const sink = new Escape({ clock, logger, send: (message) => sender.send(message), ...options });
+      log.sink = sink;
+      return sink;
+    };
+    const popTopic = reviveTopic(config.brokerClusterName);
+    const pops = {
+      isRecord: (topic: string) => topic === popTopic || topic === TIMER_TOPIC,
+      findMaster: () => sender.targetsOf(popTopic),
+      cut: (end: number) => pop.queues.cut(end),
+    };
+    this.#escapes = [
+      connect(schedule.log, { name: 'delayed messages' }),
+      connect(timer.log, { name: 'timed messages' }),
+      connect(pop.revive.log, { name: 'retries of pops', pops }),
+    ];
     this.#halves = escapeHalves(this.#deps, sender);
   }
 }

@@ -1,6 +1,6 @@
 // Sends a message from an acting master to the master of another broker group. RocketMQ calls this EscapeBridge.
 
-import { type Clock, GantryError, javaStringHash } from '../../../common/index.ts';
+import { GantryError, getOrCreate, javaStringHash } from '../../../common/index.ts';
 import {
   normalTopicOf,
   PropertyName,
@@ -10,16 +10,12 @@ import {
 } from '../../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, isRetryTopic, TIMER_TOPIC, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
 import { RequestCode, ResponseCode, type TopicRoute, writableMasters } from '../../../remoting/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
 import type { InternalMessage } from '../../internal-put.ts';
-import { type NameServers, refused, topicRoute } from '../../name-servers.ts';
+import { refused, topicRoute } from '../../name-servers.ts';
 import { timerPrecision } from '../../timer/timer-put.ts';
+import type { Member } from './member.ts';
 
-export interface EscapeDependencies {
-  readonly config: BrokerConfig;
-  readonly peerClock: Clock;
-  readonly reach: NameServers;
-}
+export type EscapeDependencies = Pick<Member, 'config' | 'peerClock' | 'reach'>;
 
 export type EscapedMessage = Pick<
   InternalMessage,
@@ -140,10 +136,8 @@ export class EscapeSender {
       this.#routes.clear();
       this.#routesUntil = peerClock.monotonic() + ROUTE_KEPT_MS;
     }
-    const targets =
-      this.#routes.get(topic) ?? topicRoute(reach, topic).then((route) => mastersIn(route, config.brokerName));
-    this.#routes.set(topic, targets);
-    return targets;
+    const find = async (): Promise<Target[]> => mastersIn(await topicRoute(reach, topic), config.brokerName);
+    return getOrCreate(this.#routes, topic, find);
   }
 }
 

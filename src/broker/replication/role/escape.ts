@@ -11,7 +11,7 @@
 // The check points and acknowledgements of pops are not set aside, because clients wait for them. If one is not taken,
 // it is dropped with all that follows it, as in a truncation of the log.
 
-import { type BaseDependencies, clearFinding, errorText, Rounds, raiseFinding } from '../../../common/index.ts';
+import { type BaseDependencies, clearFinding, errorText, Rounds, raiseFinding, sumBy } from '../../../common/index.ts';
 import { parsePropertyBytes } from '../../../message/index.ts';
 import { type AckTarget, PutMessageStatus, type PutRequest, type PutResult } from '../../../store/index.ts';
 import type { MessageSink } from '../../own-log.ts';
@@ -231,6 +231,6 @@ class Entries {
 
   removeIf(isDone: (entry: Entry) => boolean): void {
     this.list = this.list.filter((entry) => !isDone(entry));
-    this.#bytes = this.list.reduce((sum, { message }) => sum + message.body.length, 0);
+    this.#bytes = sumBy(this.list, ({ message }) => message.body.length);
   }
 }

@@ -1,21 +1,14 @@
 // What replication needs to know of the broker that it runs in. Each service names the fields that it uses.
 
-import type { BROKER_SETTINGS, ConfigOf, STORE_SETTINGS } from '../../../common/config/index.ts';
 import type { Random } from '../../../common/index.ts';
 import type { FileSystem } from '../../../io/index.ts';
+import type { BrokerConfig } from '../../broker-config.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
 import type { NameServers } from '../../name-servers.ts';
 import type { Role } from './role.ts';
 
-interface MemberConfig
-  extends Omit<ConfigOf<typeof BROKER_SETTINGS, 'broker'>, 'gantrySendDeduplicationKey'>,
-    ConfigOf<typeof STORE_SETTINGS, 'broker', 'store'> {
-  brokerName: string;
-  brokerIP1: string;
-}
-
 export interface Member extends PeerDependencies {
-  readonly config: MemberConfig;
+  readonly config: BrokerConfig;
   /** Clients are told to connect to this `ip:port`. */
   readonly brokerAddress: string;
   readonly fs: FileSystem;

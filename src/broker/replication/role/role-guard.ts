@@ -2,17 +2,11 @@
 // broker.
 
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
 import type { Refusal } from '../../send/send-outcome.ts';
-import type { Role } from './role.ts';
+import type { Member } from './member.ts';
 
-interface Dependencies {
-  readonly config: BrokerConfig;
-  readonly role: Role;
-  readonly store: MessageStore;
-}
+type Dependencies = Pick<Member, 'config' | 'role' | 'store'>;
 type Rule = (deps: Dependencies) => Refusal | undefined;
 
 const BUSY = '[REJECTREQUEST]system busy, start flow control for a while';
