@@ -35,7 +35,7 @@ import { listConfig, updateConfig } from './config-requests.ts';
 import { ControllerCore, type Decision } from './controller-core.ts';
 import { DecisionQueue } from './decision-queue.ts';
 import type { ControllerEvents, ControllerFigures, ElectionResult } from './figures.ts';
-import { ELECTION_TICKS, GroupMember, type StateMachine } from './group-member.ts';
+import { ELECTION_TICKS, GroupMember } from './group-member.ts';
 import { checkMembers, folderOf, type GroupPlan, planGroup } from './group-plan.ts';
 import { importJavaLog } from './java-log.ts';
 import type { ControllerMetadata } from './protocol.ts';
@@ -136,8 +136,8 @@ export class Controller {
     saved: Saved,
     file: RaftFile,
   ) {
-    const { settings } = options;
-    const { clock, logger, random } = options.deps;
+    const { events, settings } = options;
+    const { clock, logger } = options.deps;
     const rules = {
       get enableElectUncleanMaster() {
         return settings.value('enableElectUncleanMaster') === true;
@@ -159,16 +159,8 @@ export class Controller {
     });
     this.#core = new ControllerCore(rules, clock);
     const send = (envelope: Envelope) => this.#sendToPeer(envelope);
-    this.#member = new GroupMember({
-      id: plan.selfId,
-      saved,
-      file,
-      machine: machineOf(this.#core),
-      random,
-      logger,
-      send,
-    });
-    this.#queue = new DecisionQueue(this.#core, timed(this.#member, options), logger, (set, before) =>
+    this.#member = new GroupMember({ ...options.deps, id: plan.selfId, saved, file, core: this.#core, events, send });
+    this.#queue = new DecisionQueue(this.#core, this.#member, logger, (set, before) =>
       this.#announceMaster(set, before),
     );
     this.#timer = this.#startTicks(settings.number('jRaftElectionTimeoutMs') / ELECTION_TICKS);
@@ -393,28 +385,4 @@ export class Controller {
         .catch((error) => logger.warn(`${address} learns of its master at its next poll: ${errorText(error)}`));
     }
   }
-}
-
-/** Returns a view of the member whose commits are reported to `events`. */
-function timed(member: GroupMember, { deps, events }: ControllerOptions) {
-  return {
-    get isLeader() {
-      return member.isLeader;
-    },
-    catchUp: () => member.catchUp(),
-    async commit(command: string): Promise<boolean> {
-      const began = deps.clock.monotonic();
-      const succeeded = await member.commit(command);
-      events?.appended(succeeded, deps.clock.monotonic() - began);
-      return succeeded;
-    },
-  };
-}
-
-function machineOf(core: ControllerCore): StateMachine {
-  return {
-    apply: (command) => core.apply(JSON.parse(command)),
-    restore: (state) => core.restore(JSON.parse(state)),
-    snapshot: () => JSON.stringify([...core.sets.values()]),
-  };
 }

@@ -1,13 +1,12 @@
 // Makes the leader's decisions one after the other, each based on a state that includes all earlier decisions.
 
-import { errorText, type Logger, reportBroken } from '../common/index.ts';
+import { errorText, type Logger, reportBroken, WorkQueue } from '../common/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 import { type ControllerCore, type Decision, refusal } from './controller-core.ts';
 import type { GroupMember } from './group-member.ts';
 import type { ReplicaSet } from './replica-set.ts';
 import type { Decide } from './requests.ts';
 
-type Member = Pick<GroupMember, 'catchUp' | 'commit' | 'isLeader'>;
 type MasterChanged = (set: ReplicaSet, before: ReplicaSet | undefined) => void;
 
 const MAX_WAITING = 10_000;
@@ -16,14 +15,14 @@ export const NOT_LEADER: Decision = refusal('CONTROLLER_NOT_LEADER', 'this contr
 
 export class DecisionQueue {
   readonly #core: ControllerCore;
-  readonly #member: Member;
+  readonly #member: GroupMember;
   readonly #logger: Logger;
   readonly #masterChanged: MasterChanged;
   readonly #overdue = new Set<string>();
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #queue = new WorkQueue();
   #waiting = 0;
 
-  constructor(core: ControllerCore, member: Member, logger: Logger, masterChanged: MasterChanged) {
+  constructor(core: ControllerCore, member: GroupMember, logger: Logger, masterChanged: MasterChanged) {
     this.#core = core;
     this.#member = member;
     this.#logger = logger;
@@ -34,15 +33,13 @@ export class DecisionQueue {
   async decide(decide: Decide): Promise<Decision> {
     if (this.#waiting >= MAX_WAITING) return refusal('SYSTEM_BUSY', `${MAX_WAITING} requests wait already`);
     this.#waiting++;
-    const decided = this.#last
-      .then(() => this.#run(decide))
+    return this.#queue
+      .run(() => this.#run(decide))
       .catch((error) => {
         reportBroken(this.#logger, error);
         return refusal('SYSTEM_ERROR', errorText(error));
       })
       .finally(() => this.#waiting--);
-    this.#last = decided;
-    return decided;
   }
 
   /** Begins the elections that are due, and adopts state from heartbeats that is newer than the controller's. */
@@ -62,7 +59,7 @@ export class DecisionQueue {
     if (decision.change === undefined) return decision;
     const { brokerName, set } = decision.change;
     const before = this.#core.sets.get(brokerName);
-    if (!(await this.#member.commit(JSON.stringify(decision.change)))) {
+    if (!(await this.#member.commit(decision.change))) {
       return refusal('SYSTEM_ERROR', 'this controller lost the lead; the change may or may not take effect');
     }
     if (set !== undefined && set.masterEpoch > (before?.masterEpoch ?? 0)) this.#masterChanged(set, before);

@@ -1,6 +1,14 @@
 // Runs a RaftNode with a file and a network, and turns its output into promises.
 
-import { errorText, GantryError, type Logger, promised, type Random, reportBroken } from '../common/index.ts';
+import {
+  type Clock,
+  errorText,
+  GantryError,
+  type Logger,
+  promised,
+  type Random,
+  reportBroken,
+} from '../common/index.ts';
 import {
   type Entry,
   type Envelope,
@@ -10,20 +18,19 @@ import {
   type Saved,
   type Write,
 } from '../raft/index.ts';
-import type { ControllerFigures } from './figures.ts';
+import type { ControllerCore } from './controller-core.ts';
+import type { ControllerEvents, ControllerFigures } from './figures.ts';
 import type { RaftFile } from './raft-file.ts';
-
-export interface StateMachine {
-  apply(command: string): void;
-  restore(state: string): void;
-  snapshot(): string;
-}
+import type { Change } from './replica-set.ts';
 
 export interface GroupMemberOptions {
   readonly id: string;
   readonly saved: Saved;
   readonly file: RaftFile;
-  readonly machine: StateMachine;
+  /** The state machine of the Raft log. */
+  readonly core: ControllerCore;
+  readonly events: ControllerEvents | undefined;
+  readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   send(envelope: Envelope): void;
@@ -108,11 +115,15 @@ export class GroupMember {
   }
 
   /**
-   * Resolves with true once the command is applied. Even if the result is false, the next leader may still commit the
-   * command.
+   * Resolves with true once the change is applied. Even if the result is false, the next leader may still commit the
+   * change.
    */
-  commit(command: string): Promise<boolean> {
-    return this.#untilCommitted(this.#node.propose(command));
+  async commit(change: Change): Promise<boolean> {
+    const { clock, events } = this.#options;
+    const began = clock.monotonic();
+    const succeeded = await this.#untilCommitted(this.#node.propose(JSON.stringify(change)));
+    events?.appended(succeeded, clock.monotonic() - began);
+    return succeeded;
   }
 
   changeMembers(members: Members): Promise<boolean> {
@@ -138,13 +149,14 @@ export class GroupMember {
 
   #drain(): void {
     if (this.#isOut) return;
-    const { machine, send, logger } = this.#options;
+    const { core, send, logger } = this.#options;
     const { log, election } = this.#node;
     const { write, messages, restore, committed, confirmedRead } = this.#node.takeOutput();
     for (const envelope of messages) send(envelope);
-    if (restore !== undefined) machine.restore(restore.state);
-    for (const { command } of committed) if (command !== undefined) machine.apply(command);
-    if (log.commit - log.snapshot.index >= ENTRIES_PER_SNAPSHOT) this.#node.compact(machine.snapshot());
+    if (restore !== undefined) core.restore(JSON.parse(restore.state));
+    for (const { command } of committed) if (command !== undefined) core.apply(JSON.parse(command));
+    if (log.commit - log.snapshot.index >= ENTRIES_PER_SNAPSHOT)
+      this.#node.compact(JSON.stringify([...core.sets.values()]));
     for (const waiter of this.#waiters) {
       const done = waiter.term === election.term && waiter.isDone(confirmedRead);
       if (!done && this.isLeader) continue;
