@@ -1,7 +1,15 @@
 // Reads the backup only to see that it is intact: a file's pieces before the file leaves the disk, and everything else
 // slowly in the background. backup-repair.ts handles what they find.
 
-import { type BaseDependencies, errorText, type Random, Rounds, reportBroken, within } from '../common/index.ts';
+import {
+  type BaseDependencies,
+  errorText,
+  type Random,
+  Rounds,
+  reportBroken,
+  SharedRun,
+  within,
+} from '../common/index.ts';
 import type { Uploader } from '../replication/backup/index.ts';
 import type { MessageStore, Removal, RetentionFloor } from '../store/index.ts';
 import { type BackupRepair, checkPiece } from './backup-repair.ts';
@@ -37,7 +45,7 @@ export class RemovalCheck implements RetentionFloor {
   readonly #retry: RetryPause;
   /** The file that begins at `start` has intact pieces up to `to`. The check began at `atMs`. */
   #checked = { start: -1, to: -1, atMs: 0 };
-  #checking: Promise<void> | undefined;
+  readonly #checking = new SharedRun();
   #isStopped = false;
 
   constructor(deps: BackupChecksDependencies) {
@@ -60,17 +68,14 @@ export class RemovalCheck implements RetentionFloor {
   async prepare(file: Pick<Removal, 'start' | 'end' | 'forced'>): Promise<void> {
     const { clock, logger } = this.#deps;
     if (file.forced || this.#isStopped || this.needed(file) === 0 || !this.#retry.isOver) return;
-    this.#checking ??= this.#check(file)
-      .catch((error: unknown) => {
-        if (this.#isStopped || reportBroken(logger, error)) return;
-        logger.debug(`the bucket's copy of the file at ${file.start} is not checked yet: ${errorText(error)}`);
-      })
-      .finally(() => {
-        this.#checking = undefined;
-      });
-    for (let to = Number.NaN; this.#checking !== undefined && to !== this.#checked.to; ) {
+    const failed = (error: unknown): void => {
+      if (this.#isStopped || reportBroken(logger, error)) return;
+      logger.debug(`the bucket's copy of the file at ${file.start} is not checked yet: ${errorText(error)}`);
+    };
+    void this.#checking.run(() => this.#check(file).catch(failed));
+    for (let to = Number.NaN; this.#checking.current !== undefined && to !== this.#checked.to; ) {
       to = this.#checked.to;
-      await within(clock, PROGRESS_MS, this.#checking, undefined);
+      await within(clock, PROGRESS_MS, this.#checking.current, undefined);
     }
   }
 

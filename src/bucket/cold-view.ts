@@ -7,7 +7,7 @@ import { compareLogs, divergenceOf, type UploadDependencies, type Uploader } fro
 import { hasBytes } from '../replication/history/index.ts';
 import type { MessageStore } from '../store/index.ts';
 import { Catalog, forkIn } from './cold/index.ts';
-import { type BucketLog, epochOf, type Manifest, readStoreNote } from './format/index.ts';
+import { type BucketLog, epochOf, firstForkAfter, type Manifest, readStoreNote } from './format/index.ts';
 import type { Bucket } from './target/index.ts';
 
 /** Readers that fail or wait make the broker load the catalog again, but not more often than this. */
@@ -259,11 +259,10 @@ export class ColdView {
   }
 
   /** Returns the lowest fork since the writer that this store's note names, or Infinity if there is none. */
-  #laterFork({ forks, storeId }: Manifest): number {
+  #laterFork(manifest: Manifest): number {
     const { fs, store } = this.#deps;
-    const note = forks.length === 0 ? undefined : readStoreNote(fs, store.config.storePathRootDir);
-    if (note?.storeId !== storeId) return Infinity;
-    return Math.min(...forks.filter(({ epoch }) => epoch > epochOf(note.writer)).map(({ at }) => at));
+    const note = manifest.forks.length === 0 ? undefined : readStoreNote(fs, store.config.storePathRootDir);
+    return note?.storeId === manifest.storeId ? firstForkAfter(manifest, epochOf(note.writer)) : Infinity;
   }
 
   /** Returns whether the bucket has this store's log. If the two logs overlap, some of their bytes are compared. */

@@ -51,14 +51,10 @@ export async function clusterLag(
 export function mergeGroups(brokers: ReadonlyArray<Pick<BrokerGroups, 'groups'>>): GroupSnapshot[] {
   const groups = brokers.flatMap((broker) => broker.groups);
   return byKey(groups, ({ group }) => group).map((parts) => {
-    const topics = byKey(
-      parts.flatMap((part) => part.topics),
-      ({ topic }) => topic,
-    ).map(mergeTopic);
-    const clients = byKey(
-      parts.flatMap((part) => part.clients),
-      ({ clientId }) => clientId,
-    ).map(([client]) => client!);
+    const allTopics = parts.flatMap((part) => part.topics);
+    const topics = byKey(allTopics, ({ topic }) => topic).map(mergeTopic);
+    const allClients = parts.flatMap((part) => part.clients);
+    const clients = byKey(allClients, ({ clientId }) => clientId).map(([client]) => client!);
     return {
       ...parts[0]!,
       consumeEnable: parts.every((part) => part.consumeEnable),

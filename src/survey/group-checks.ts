@@ -31,12 +31,10 @@ const CLOCK_SKEW_MS = 10_000;
 /** `members` have the same broker name. */
 export function groupFindings(survey: Survey, members: readonly MemberState[]): Finding[] {
   const present = members.filter(({ error }) => error === undefined);
+  const routed = present.filter((member) => !isHeldBack(member));
   return [
     ...masters(survey, members, present),
-    ...routes(
-      survey,
-      present.filter((member) => !isHeldBack(member)),
-    ),
+    ...routes(survey, routed),
     ...ledgerMembers(members, present),
     ...replicaCount(members, present),
     ...syncStateSet(survey, present),

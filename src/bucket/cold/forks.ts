@@ -1,7 +1,7 @@
 // A fork is a physical offset from which a later master has replaced the log in the bucket, as after a restore to an
 // earlier time. What the cold tier has indexed from there on is wrong, and this file takes it out of the catalog.
 
-import { epochOf, type Manifest } from '../format/index.ts';
+import { epochOf, firstForkAfter, type Manifest } from '../format/index.ts';
 import type { Catalog, Chain, ColdQueue } from './catalog.ts';
 import { Section, type SectionDependencies } from './section.ts';
 
@@ -13,12 +13,8 @@ export interface ForkDependencies extends SectionDependencies {
 
 /** Returns the start of the first file that the catalog describes wrongly, or undefined if there is none. */
 export function forkIn(catalog: Catalog, manifest: Manifest): number | undefined {
-  const at = firstFork(catalog, manifest);
+  const at = firstForkAfter(manifest, catalog.epoch);
   return at < catalog.log.to ? at - (at % manifest.fileSize) : undefined;
-}
-
-function firstFork(catalog: Catalog, { forks }: Manifest): number {
-  return Math.min(...forks.filter(({ epoch }) => epoch > catalog.epoch).map(({ at }) => at));
 }
 
 /**
@@ -32,7 +28,7 @@ export async function followFork(
   file: number,
 ): Promise<void> {
   const isGone = file < Math.min(manifest.start, draft.log.from);
-  const at = isGone ? firstFork(draft, manifest) : file;
+  const at = isGone ? firstForkAfter(manifest, draft.epoch) : file;
   for (const [topic, chain] of draft.packs) {
     if (chain.to <= at) continue;
     const last = await lastBefore(deps, chain, at);

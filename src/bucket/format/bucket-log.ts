@@ -8,13 +8,12 @@ import { scanBlocks } from './blocks.ts';
 import { BucketDamage } from './damage.ts';
 import { newestManifest } from './find-manifest.ts';
 import { LogIndex } from './log-index.ts';
-import type { Manifest, Piece } from './manifest.ts';
+import { firstForkAfter, type Manifest, type Piece } from './manifest.ts';
 import { epochOf, manifestKey, pieceKey } from './names.ts';
 
 /** Returns the physical offset up to which two manifests of one bucket describe the same log. */
 export function sharedEnd(older: Manifest, newer: Manifest): number {
-  const since = newer.forks.filter(({ epoch }) => epoch > epochOf(older.writer));
-  return Math.min(older.end, newer.end, ...since.map(({ at }) => at));
+  return Math.min(older.end, newer.end, firstForkAfter(newer, epochOf(older.writer)));
 }
 
 export class BucketLog {

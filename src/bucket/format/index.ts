@@ -9,6 +9,7 @@ export {
   decodeDocument,
   type Entry,
   encodeDocument,
+  firstForkAfter,
   isEntryList,
   isPiece,
   type Manifest,

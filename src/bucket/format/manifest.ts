@@ -134,6 +134,11 @@ export function wholeFrom(manifest: Manifest): number {
   return Math.max(manifest.start, manifest.gaps.at(-1)?.[1] ?? 0);
 }
 
+/** Returns the lowest offset from which a writer after `epoch` has replaced the log, or Infinity if none has. */
+export function firstForkAfter({ forks }: Manifest, epoch: number): number {
+  return Math.min(...forks.filter((fork) => fork.epoch > epoch).map(({ at }) => at));
+}
+
 /** Returns the head and the JSON of a manifest or a page. */
 export function encodeDocument(value: unknown): Uint8Array {
   const json = deflateRawSync(JSON.stringify(value));

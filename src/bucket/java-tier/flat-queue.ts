@@ -11,7 +11,14 @@ import {
   readRecord,
   Verify,
 } from '../../message/index.ts';
-import { CQ_UNIT_BYTES, type OlderRecord, type OlderRun, unitOffset, unitSize } from '../../store/index.ts';
+import {
+  CQ_UNIT_BYTES,
+  type OlderRecord,
+  type OlderRun,
+  storeTimeIn,
+  unitOffset,
+  unitSize,
+} from '../../store/index.ts';
 import { endOf, readFile, segmentOf } from './segments.ts';
 import type { ListedQueue, Segment } from './tier-list.ts';
 
@@ -128,7 +135,7 @@ export class FlatQueue {
     const offset = await firstReachedAsync(this.first, this.end, async (n) => {
       const [record] = (await this.read(n, 1, 1)).records;
       // A damaged message is treated as new enough, so that the result errs towards too many messages and skips none.
-      return record === undefined || storeTimeOf(record.bytes) >= time;
+      return record === undefined || storeTimeIn(viewOf(record.bytes), 0) >= time;
     });
     return offset < this.end ? offset : undefined;
   }
@@ -152,10 +159,4 @@ export class FlatQueue {
 
 export function queueOffsetOf(record: Uint8Array): number {
   return peekI64(viewOf(record), QUEUE_OFFSET_AT);
-}
-
-export function storeTimeOf(bytes: Uint8Array): number {
-  const record = new RecordView();
-  readRecord(bytes, viewOf(bytes), 0, bytes.length, Verify.STRUCTURE, record);
-  return record.storeTimestamp;
 }

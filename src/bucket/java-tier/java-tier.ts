@@ -18,6 +18,7 @@ import {
   reportBroken,
   type Timer,
   toJson,
+  viewOf,
 } from '../../common/index.ts';
 import { type DiskDependencies, findSaved, StateFile } from '../../io/index.ts';
 import {
@@ -27,8 +28,9 @@ import {
   type MessageStore,
   type OlderMessages,
   type OlderRun,
+  storeTimeIn,
 } from '../../store/index.ts';
-import { FlatQueue, queueOffsetOf, storeTimeOf } from './flat-queue.ts';
+import { FlatQueue, queueOffsetOf } from './flat-queue.ts';
 import { candidatesIn, type IndexFile, openIndexFiles } from './tier-index.ts';
 import {
   lackingFiles,
@@ -66,7 +68,7 @@ export class JavaTier implements OlderMessages {
   readonly #deleted = new Map<string, number>();
   /** The topics that are deleted here, but that the master's tier served when its list was last adopted. */
   #deletedAlone: readonly string[] = [];
-  readonly #notePath: string;
+  readonly #note: StateFile;
   #timer: Timer | undefined;
   #countedAtMs = Number.NEGATIVE_INFINITY;
 
@@ -74,8 +76,8 @@ export class JavaTier implements OlderMessages {
     const { fs, config, logger, store } = deps;
     const root = store.config.storePathRootDir;
     this.#deps = deps;
-    this.#notePath = `${root}/gantry/java-tier.json`;
-    findSaved(fs, logger, this.#notePath, (note) => this.#readNote(note));
+    this.#note = new StateFile(fs, `${root}/gantry/java-tier.json`, 'if missing');
+    findSaved(fs, logger, this.#note.path, (note) => this.#readNote(note));
     this.#serve(readTierList(fs, root, config));
   }
 
@@ -84,9 +86,7 @@ export class JavaTier implements OlderMessages {
   }
 
   #saveNote(): void {
-    new StateFile(this.#deps.fs, this.#notePath, 'if missing').save(
-      JSON.stringify({ version: 1, deleted: [...this.#deleted] }),
-    );
+    this.#note.save(JSON.stringify({ version: 1, deleted: [...this.#deleted] }));
   }
 
   #serve(list: TierList): void {
@@ -201,7 +201,7 @@ export class JavaTier implements OlderMessages {
       if (records.size >= maxCount) break;
       const bytes = await this.#told(queues.get(queueId)?.recordAt(position) ?? Promise.resolve(undefined));
       if (bytes === undefined || !hasKey(bytes, topic, key, type)) continue;
-      const [offset, time] = [queueOffsetOf(bytes), storeTimeOf(bytes)];
+      const [offset, time] = [queueOffsetOf(bytes), storeTimeIn(viewOf(bytes), 0)];
       // The tier also has messages that are still in the log, where the store has found them already.
       if (time >= begin && time <= end && offset < store.older.localMin(topic, queueId))
         records.set(`${queueId} ${offset}`, bytes);

@@ -8,7 +8,7 @@
 
 import type { QueueMove, Removal } from '../../store/index.ts';
 import { type Catalog, type Chain, type ColdQueue, Section, type SectionDependencies } from '../cold/index.ts';
-import { BucketDamage } from '../format/index.ts';
+import { BucketDamage, unlessDamaged } from '../format/index.ts';
 import { type RepackDependencies, Repacker } from './repacker.ts';
 
 export interface ExpiryDependencies extends SectionDependencies, RepackDependencies {
@@ -77,14 +77,9 @@ async function firstYoung(deps: SectionDependencies, chain: Chain, since: number
 
 /** Returns undefined for a damaged section, which must not keep all later ones from expiring. */
 async function soundSection(deps: SectionDependencies, chain: Chain, number: number): Promise<Section | undefined> {
-  try {
-    const section = await Section.open(deps, chain, number);
-    await section.directory();
-    return section;
-  } catch (error) {
-    if (error instanceof BucketDamage) return undefined;
-    throw error;
-  }
+  const section = await unlessDamaged(Section.open(deps, chain, number));
+  const directory = section && (await unlessDamaged(section.directory()));
+  return directory && section;
 }
 
 async function removalOf(chain: Chain, last: Section, queues: readonly ColdQueue[]): Promise<Removal> {

@@ -56,11 +56,8 @@ export class Repacker {
    * fetched only once.
    */
   async add(section: Section, below: number = Infinity): Promise<void> {
-    const wanted = (units: Units): Units =>
-      units.slice(
-        0,
-        units.firstWith((i) => units.position(i) >= below),
-      );
+    const countBelow = (units: Units): number => units.firstWith((i) => units.position(i) >= below);
+    const wanted = (units: Units): Units => units.slice(0, countBelow(units));
     const all: Part[][] = [];
     for (const topic of this.#topics) {
       const queues = this.#draft.queuesOf(topic);

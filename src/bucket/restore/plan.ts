@@ -56,14 +56,8 @@ export async function planRestore(
 ): Promise<RestorePlan> {
   const whole = await planWhole(bucket, wishes, fs, logger);
   const isWanted = (name: string): boolean => !wishes.withoutUsers || !name.replace(SEALED, '').startsWith(USERS);
-  const plan = {
-    ...whole,
-    isRehearsal: wishes.isRehearsal,
-    tables: openSealed(
-      [...whole.tables].filter(([name]) => isWanted(name)),
-      wishes.secretsKey,
-    ),
-  };
+  const wanted = [...whole.tables].filter(([name]) => isWanted(name));
+  const plan = { ...whole, isRehearsal: wishes.isRehearsal, tables: openSealed(wanted, wishes.secretsKey) };
   if (wishes.withoutUsers) logger.warn('the users are left out, so they must be created again; their permissions stay');
   // Refuse a time in the future: with a wrong time zone, the restore would include the very messages that were to be
   // left out. The manifest's time is allowed too, because the broker's clock may have been ahead.

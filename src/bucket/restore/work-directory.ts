@@ -19,7 +19,7 @@ import {
   RESTORE_STATE,
   segmentName,
 } from '../../store/index.ts';
-import { epochOf } from '../format/index.ts';
+import { epochOf, firstForkAfter } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 
 export interface RestoreState {
@@ -98,10 +98,9 @@ export class WorkDirectory {
     const state = this.#state;
     if (state === undefined || state.storeId !== newest.storeId || state.from > from) return from;
     if (epochOf(state.writer) > epochOf(newest.writer)) return from;
-    const forks = newest.forks.filter(({ epoch }) => epoch > epochOf(state.writer));
     // Building opens the store, which may change the log's last file. So after that step, that file is fetched again.
     const fetched = state.step === 'fetching' ? state.fetched : this.#baseOf(state.fetched - 1);
-    return Math.max(from, Math.min(fetched, end, ...forks.map(({ at }) => at)));
+    return Math.max(from, Math.min(fetched, end, firstForkAfter(newest, epochOf(state.writer))));
   }
 
   /** Clears the directory, except for the log up to `keptFor(plan)` and the two files that keep brokers out. */

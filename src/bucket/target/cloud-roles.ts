@@ -105,14 +105,8 @@ export function podRole(endpoint: string | undefined, deps: CredentialsDependenc
       'X-TC-Timestamp': `${Math.floor(clock.now() / 1000)}`,
     };
     const role = { ProviderId: variable('TKE_PROVIDER_ID'), RoleArn: variable('TKE_ROLE_ARN') };
-    return ask(
-      server,
-      'POST',
-      '/',
-      headers,
-      JSON.stringify({ ...role, WebIdentityToken: token, RoleSessionName: 'gantry' }),
-      deps,
-    );
+    const body = JSON.stringify({ ...role, WebIdentityToken: token, RoleSessionName: 'gantry' });
+    return ask(server, 'POST', '/', headers, body, deps);
   };
   const fetch = async (): Promise<S3Credentials> => {
     // Kubernetes replaces the token from time to time.

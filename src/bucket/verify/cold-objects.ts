@@ -2,7 +2,7 @@
 // without them no consumer reaches the messages that have left the disk.
 
 import { Catalog, checkSection, sectionKeys } from '../cold/index.ts';
-import { BucketDamage } from '../format/index.ts';
+import { BucketDamage, unlessDamaged } from '../format/index.ts';
 import { type Bucket, listAll } from '../target/index.ts';
 
 export interface ColdObject {
@@ -50,11 +50,8 @@ export class ColdObjects {
   }
 
   async #loadCatalog(onDamage?: (damage: BucketDamage) => void): Promise<void> {
-    try {
-      this.#catalog = await Catalog.load(this.#bucket, this.#catalog, onDamage);
-    } catch (error) {
-      // No catalog is intact, and `onDamage` has been told of each.
-      if (!(error instanceof BucketDamage)) throw error;
-    }
+    // Damage means that no catalog is intact, and `onDamage` has been told of each.
+    const loaded = Catalog.load(this.#bucket, this.#catalog, onDamage);
+    this.#catalog = (await unlessDamaged(loaded)) ?? this.#catalog;
   }
 }

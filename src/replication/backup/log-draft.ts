@@ -7,7 +7,6 @@ import {
   encodeDocument,
   type Manifest,
   objectBytes,
-  type Page,
   type Piece,
   pageKey,
   pieceKey,
@@ -17,6 +16,7 @@ import { alignedBytes } from '../../bucket/target/index.ts';
 import { crc32, crc32On, type GantryError, loopShare, nextTurn, raiseFinding } from '../../common/index.ts';
 import { Verify } from '../../message/index.ts';
 import { cutInSteps } from './cut-piece.ts';
+import { describePage } from './rebuild-page.ts';
 import { DEFAULT_SIZES, readLocal, type UploadDependencies, type UploadSizes } from './source.ts';
 
 /** This many pieces are read or sent at a time. They take 32 MiB of memory. */
@@ -119,14 +119,7 @@ export class LogDraft {
       if (first < 0) return;
       const entries = final.slice(first, first + pageEntries);
       const bytes = encodeDocument(entries);
-      const page: Page = {
-        level: entries[0]!.level + 1,
-        start: entries[0]!.start,
-        end: entries.at(-1)!.end,
-        writer: this.#writer,
-        newestMs: Math.max(...entries.map(({ newestMs }) => newestMs)),
-        crc: crc32(bytes),
-      };
+      const page = describePage(entries, bytes, this.#writer);
       await this.#deps.bucket.put(pageKey(page), bytes);
       this.log = this.log.toSpliced(first, pageEntries, page);
     }

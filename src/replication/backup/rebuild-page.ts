@@ -59,12 +59,12 @@ async function entryOf(bucket: Bucket, object: Listed, fileSize: number): Promis
   const bytes = await getNeeded(bucket, key);
   const entries = decodeDocument(bucket.url, key, bytes);
   if (!isEntryList(entries, level)) throw new BucketDamage(bucket.url, pageKey(object), 'is no valid page');
-  return {
-    level,
-    start,
-    end,
-    writer,
-    newestMs: Math.max(...entries.map(({ newestMs }) => newestMs)),
-    crc: crc32(bytes),
-  };
+  return entries.length === 0 ? undefined : describePage(entries, bytes, writer);
+}
+
+/** Returns the entry for the page that lists `entries`, and whose object is `bytes`. */
+export function describePage(entries: readonly Entry[], bytes: Uint8Array, writer: string): Page {
+  const { level, start } = entries[0]!;
+  const newestMs = Math.max(...entries.map((entry) => entry.newestMs));
+  return { level: level + 1, start, end: entries.at(-1)!.end, writer, newestMs, crc: crc32(bytes) };
 }

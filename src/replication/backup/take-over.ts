@@ -6,7 +6,7 @@
 // decides, because the previous writer may have added a manifest before the claim was stored.
 
 import {
-  BucketDamage,
+  type BucketDamage,
   BucketLog,
   EPOCHS,
   earlierManifests,
@@ -16,6 +16,7 @@ import {
   readStoreNote,
   readTable,
   type StoreNote,
+  unlessDamaged,
   writerId,
 } from '../../bucket/format/index.ts';
 import { bytesText, durationText, GantryError, timeText, viewOf, waitFor } from '../../common/index.ts';
@@ -315,17 +316,15 @@ async function progressWithin(deps: UploadDependencies, head: Manifest, end: num
   const warn = (damage: BucketDamage): void => logger.warn(`${damage.message}; the tables are uploaded again`);
   for await (const manifest of earlierManifests(bucket, head, Number.POSITIVE_INFINITY, warn)) {
     if (manifest.progressAt > end) continue;
-    try {
-      const tables: PackedTable[] = [];
-      for (const table of manifest.tables) {
-        if (table.isProgress) tables.push(await packTable(table.name, true, await readTable(bucket, table)));
-      }
-      return { tables, logEnd: manifest.progressAt, timeMs: manifest.completeMs };
-    } catch (error) {
-      if (!(error instanceof BucketDamage)) throw error;
-      warn(error);
-      break;
-    }
+    return (await unlessDamaged(readProgress(deps, manifest), warn)) ?? NO_PROGRESS;
   }
   return NO_PROGRESS;
+}
+
+async function readProgress({ bucket }: UploadDependencies, manifest: Manifest): Promise<TableCopy> {
+  const tables: PackedTable[] = [];
+  for (const table of manifest.tables) {
+    if (table.isProgress) tables.push(await packTable(table.name, true, await readTable(bucket, table)));
+  }
+  return { tables, logEnd: manifest.progressAt, timeMs: manifest.completeMs };
 }
