@@ -1,7 +1,7 @@
 // Makes the changes that a visitor asks for. Each is a request to the broker like that of any client, so the same rules
 // hold.
 
-import { topicNames } from '../../broker/index.ts';
+import { type Broker, topicNames } from '../../broker/index.ts';
 import { type EncodedMessage, encodeMessage, sendHeader } from '../../client/index.ts';
 import { errorText, type Logger } from '../../common/index.ts';
 import { UniqueIds } from '../../message/index.ts';
@@ -91,14 +91,7 @@ export async function ask(
   header: ExtFields,
   body?: Uint8Array,
 ): Promise<RemotingResponse> {
-  const channel = broker.connectLoopback({
-    remoteAddress: addressText(visitor.ip, visitor.port),
-    remoteHost: hostBytes(visitor.ip, visitor.port),
-    localAddress: broker.internals.brokerAddress,
-    languageCode: LanguageCode.HTTP,
-    version: MQ_VERSION,
-    asked: () => undefined,
-  });
+  const channel = loopbackFrom(broker, visitor.ip, visitor.port);
   const response = await channel.ask(code, header, body).finally(() => channel.close());
   if (STORED.some((name) => ResponseCode[name] === response.code)) return response;
   throw new Refusal(409, response.remark ?? `The broker refused with code ${response.code}.`);
@@ -106,4 +99,16 @@ export async function ask(
 
 export function logChange(logger: Logger, visitor: Visitor, what: string): void {
   logger.info(`a visitor of the dashboard ${what}`, { user: visitor.user ?? '', from: visitor.ip });
+}
+
+/** Opens a connection inside this process, which the broker sees as coming from the given address. */
+export function loopbackFrom(broker: Call['broker'], ip: string, port: number): ReturnType<Broker['connectLoopback']> {
+  return broker.connectLoopback({
+    remoteAddress: addressText(ip, port),
+    remoteHost: hostBytes(ip, port),
+    localAddress: broker.internals.brokerAddress,
+    languageCode: LanguageCode.HTTP,
+    version: MQ_VERSION,
+    asked: () => undefined,
+  });
 }

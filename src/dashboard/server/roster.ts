@@ -88,16 +88,10 @@ export class Roster {
     );
     if (signature !== (this.#signature ?? signature)) this.#changed();
     this.#signature = signature;
+    const members = onePerAddress(controllers.flatMap((group) => group.members));
     return {
       groups,
-      controllers: byKey(
-        controllers.flatMap(({ members }) => members),
-        ({ address }) => address,
-      ).map(([one]) => ({
-        address: one!.address,
-        leader: one!.isLeader,
-        error: one!.error,
-      })),
+      controllers: members.map(({ address, isLeader, error }) => ({ address, leader: isLeader, error })),
       nameServers: asked.map(({ address, error }) => ({ address, error })),
     };
   }
@@ -115,7 +109,7 @@ export class Roster {
   }
 
   #askAll(places: readonly BrokerPlace[]): Promise<Heard[]> {
-    return Promise.all(byKey(places, ({ address }) => address).map(([place]) => this.#ask(place!)));
+    return Promise.all(onePerAddress(places).map((place) => this.#ask(place)));
   }
 
   async #ask({ address, brokerName, cluster }: BrokerPlace): Promise<Heard> {
@@ -195,4 +189,8 @@ function groupOf(members: readonly Heard[], routes: readonly Routes[], set: Repl
   });
   copies.sort((a, b) => (set === undefined ? 0 : (a.id ?? 0) - (b.id ?? 0)) || (a.address < b.address ? -1 : 1));
   return { name, cluster, epoch: set?.masterEpoch, copies };
+}
+
+function onePerAddress<T extends { address: string }>(all: readonly T[]): T[] {
+  return byKey(all, ({ address }) => address).map(([first]) => first!);
 }

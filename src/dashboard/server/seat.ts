@@ -6,15 +6,15 @@ import type { Broker } from '../../broker/index.ts';
 import { AdminRequests } from '../../client/index.ts';
 import { type Clock, GantryError, type Logger } from '../../common/index.ts';
 import {
-  hostBytes,
+  type ExtFields,
   type Invoke,
-  LanguageCode,
   MASTER_ID,
-  MQ_VERSION,
   RemotingClient,
+  type RemotingResponse,
   type Tls,
 } from '../../remoting/index.ts';
 import { ANSWER_MS, routesAt } from '../../survey/index.ts';
+import { loopbackFrom } from './changes.ts';
 import type { ClusterReach, DashboardOptions } from './dashboard.ts';
 import { impatient } from './impatient.ts';
 
@@ -69,29 +69,26 @@ function seatInFront(cluster: ClusterReach, logger: Logger): Seat {
 
   // Users are looked up on the first broker of the cluster that answers, and masters are tried first. A proxy without a
   // broker also fetches its users from the cluster.
-  const accounts = new RemoteAccounts(
-    async (code, ext) => {
-      const routes = await Promise.any(
-        nameServers().map((address) => routesAt(requests.within(ANSWER_MS), address)),
-      ).catch(() => {
-        throw new GantryError('NO_ROUTE', 'no name server answers');
-      });
-      const brokers = routes.brokers.filter((one) => one.cluster === clusterName);
-      let failure: unknown = new GantryError('NO_ROUTE', `no broker of ${clusterName} is registered`);
-      for (const { address } of brokers.sort(
-        (a, b) => Number(a.brokerId !== MASTER_ID) - Number(b.brokerId !== MASTER_ID),
-      )) {
-        try {
-          return await invoke(address, code, ext, null, ANSWER_MS);
-        } catch (error) {
-          failure = error;
-        }
+  const askBroker = async (code: number, ext: ExtFields): Promise<RemotingResponse> => {
+    const routes = await Promise.any(
+      nameServers().map((address) => routesAt(requests.within(ANSWER_MS), address)),
+    ).catch(() => {
+      throw new GantryError('NO_ROUTE', 'no name server answers');
+    });
+    const brokers = routes.brokers.filter((one) => one.cluster === clusterName);
+    let failure: unknown = new GantryError('NO_ROUTE', `no broker of ${clusterName} is registered`);
+    for (const { address } of brokers.sort(
+      (a, b) => Number(a.brokerId !== MASTER_ID) - Number(b.brokerId !== MASTER_ID),
+    )) {
+      try {
+        return await invoke(address, code, ext, null, ANSWER_MS);
+      } catch (error) {
+        failure = error;
       }
-      throw failure;
-    },
-    clock,
-    logger,
-  );
+    }
+    throw failure;
+  };
+  const accounts = new RemoteAccounts(askBroker, clock, logger);
   return {
     broker: undefined,
     clusterName,
@@ -110,18 +107,11 @@ function seatInFront(cluster: ClusterReach, logger: Logger): Seat {
  * Passes requests for this broker's own address straight to the broker, because that address may be unreachable from
  * here.
  */
-export function withLoopback(broker: Pick<Broker, 'connectLoopback' | 'internals'>, invoke: Invoke): Invoke {
+export function withLoopback(broker: Broker, invoke: Invoke): Invoke {
   const { brokerAddress } = broker.internals;
   return (address, code, ext, body, timeoutMs) => {
     if (address !== brokerAddress) return invoke(address, code, ext, body, timeoutMs);
-    const channel = broker.connectLoopback({
-      remoteAddress: '127.0.0.1:0',
-      remoteHost: hostBytes('127.0.0.1', 0),
-      localAddress: brokerAddress,
-      languageCode: LanguageCode.HTTP,
-      version: MQ_VERSION,
-      asked: () => undefined,
-    });
+    const channel = loopbackFrom(broker, '127.0.0.1', 0);
     return channel.ask(code, ext, body ?? undefined).finally(() => channel.close());
   };
 }

@@ -11,7 +11,7 @@ import { loadOverview, OverviewPage } from './pages/overview.tsx';
 import { TopicPage, TopicsPage } from './pages/topics.tsx';
 import { WaitingPage } from './pages/waiting.tsx';
 import { Card, Failure } from './parts/basics.tsx';
-import { Dialog, Field, Form } from './parts/forms.tsx';
+import { Dialog, Form, InputField } from './parts/forms.tsx';
 import { isNote } from './parts/problems.tsx';
 import { get, type Loaded, NO_ANSWER, post, Shared, usePolling } from './requests.ts';
 import { currentRoute, link } from './route.ts';
@@ -187,14 +187,8 @@ function Login({ session, onDone }: { session: Session; onDone(): void }) {
           ? t('Use your access key and secret key of this broker.')
           : t('Use the password that Gantry printed at its start, or the one in GANTRY_DASHBOARD_PASSWORD.')}
       </p>
-      {session.acl && (
-        <Field label={t('User')}>
-          <input name="user" autocomplete="username" required />
-        </Field>
-      )}
-      <Field label={t('Password')}>
-        <input name="password" type="password" autocomplete="current-password" required />
-      </Field>
+      {session.acl && <InputField label={t('User')} name="user" autocomplete="username" required />}
+      <InputField label={t('Password')} name="password" type="password" autocomplete="current-password" required />
     </Form>
   );
 }

@@ -1,7 +1,7 @@
 import { useContext, useState } from 'preact/hooks';
 import type { MessageRow } from '../../api.ts';
 import { Card, Heading, Name, Progress } from '../parts/basics.tsx';
-import { BrokerField, Field, Form, TopicField } from '../parts/forms.tsx';
+import { BrokerField, Field, Form, InputField, QueueField, TopicField } from '../parts/forms.tsx';
 import { SendButton } from '../parts/send.tsx';
 import { type Column, Table } from '../parts/table.tsx';
 import { Shared, useRead } from '../requests.ts';
@@ -55,38 +55,15 @@ function Search({ query, onSearch }: { query: Query; onSearch(values: Query): vo
             <option value="offset">{t('from an offset')}</option>
           </select>
         </Field>
-        {by === 'key' && (
-          <Field label={t('Key')}>
-            <input name="key" required defaultValue={query.key} />
-          </Field>
-        )}
-        {by === 'id' && (
-          <Field label={t('Id')}>
-            <input name="id" required defaultValue={query.id} />
-          </Field>
-        )}
+        {by === 'key' && <InputField label={t('Key')} name="key" required defaultValue={query.key} />}
+        {by === 'id' && <InputField label={t('Id')} name="id" required defaultValue={query.id} />}
         {by === 'time' && (
-          <Field label={timeLabel()}>
-            <input name="time" type="datetime-local" step={1} required defaultValue={time} />
-          </Field>
+          <InputField label={timeLabel()} name="time" type="datetime-local" step={1} required defaultValue={time} />
         )}
         <BrokerField broker={query.broker} none={['*', 'all']} />
-        {by !== 'key' && by !== 'id' && (
-          <Field label={t('Queue')}>
-            <input
-              name="queue"
-              type="number"
-              min={0}
-              placeholder={t('all')}
-              required={by === 'offset'}
-              defaultValue={query.queue}
-            />
-          </Field>
-        )}
+        {by !== 'key' && by !== 'id' && <QueueField required={by === 'offset'} defaultValue={query.queue} />}
         {by === 'offset' && (
-          <Field label={t('Offset')}>
-            <input name="offset" type="number" min={0} required defaultValue={query.offset} />
-          </Field>
+          <InputField label={t('Offset')} name="offset" type="number" min={0} required defaultValue={query.offset} />
         )}
       </Form>
     </search>

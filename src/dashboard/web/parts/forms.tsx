@@ -1,3 +1,4 @@
+import type { ComponentProps } from 'preact';
 import { useContext, useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { Shared, useRead } from '../requests.ts';
 import type { Query } from '../route.ts';
@@ -80,6 +81,19 @@ export function Field({ label, children }: { label: string } & Children) {
   );
 }
 
+export function InputField({ label, ...input }: { label: string } & ComponentProps<'input'>) {
+  return (
+    <Field label={label}>
+      <input {...input} />
+    </Field>
+  );
+}
+
+/** Asks for one queue. Left empty, it means all queues. */
+export function QueueField(props: { required: boolean; defaultValue: string | number | undefined }) {
+  return <InputField label={t('Queue')} name="queue" type="number" min={0} placeholder={t('all')} {...props} />;
+}
+
 /** Suggests topics while one types. */
 export function TopicField({ topic = '', required = true }: { topic: string | undefined; required?: boolean }) {
   const [filter, setFilter] = useState(topic);
@@ -87,16 +101,15 @@ export function TopicField({ topic = '', required = true }: { topic: string | un
   const id = useId();
   return (
     <>
-      <Field label={t('Topic')}>
-        <input
-          name="topic"
-          list={id}
-          value={filter}
-          required={required}
-          autocomplete="off"
-          onInput={(event) => setFilter(event.currentTarget.value)}
-        />
-      </Field>
+      <InputField
+        label={t('Topic')}
+        name="topic"
+        list={id}
+        value={filter}
+        required={required}
+        autocomplete="off"
+        onInput={(event) => setFilter(event.currentTarget.value)}
+      />
       <datalist id={id}>
         {data?.rows.map(({ name }) => (
           <option key={name} value={name} />

@@ -5,7 +5,7 @@ import type { GroupQueue, Reset } from '../../api.ts';
 import { post, Shared } from '../requests.ts';
 import type { Query } from '../route.ts';
 import { count, localTime, t, timeLabel } from '../text.ts';
-import { BrokerField, Field, Form } from './forms.tsx';
+import { BrokerField, Field, Form, InputField, QueueField } from './forms.tsx';
 import { Table } from './table.tsx';
 
 /** With `skip`, the form is filled in to step over the next message of that queue. */
@@ -49,16 +49,7 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
             </select>
           </Field>
           <BrokerField broker={skip && (skip.broker ?? (brokers.length > 1 ? home : undefined))} none={['', 'all']} />
-          <Field label={t('Queue')}>
-            <input
-              name="queue"
-              type="number"
-              min={0}
-              placeholder={t('all')}
-              required={to === 'offset'}
-              defaultValue={skip?.queue}
-            />
-          </Field>
+          <QueueField required={to === 'offset'} defaultValue={skip?.queue} />
         </div>
         <div class="row">
           <Field label={t('Move to')}>
@@ -70,14 +61,24 @@ export function ResetForm({ group, topics, skip }: { group: string; topics: stri
             </select>
           </Field>
           {to === 'time' && (
-            <Field label={timeLabel()}>
-              <input name="time" type="datetime-local" step={1} required defaultValue={anHourAgo} />
-            </Field>
+            <InputField
+              label={timeLabel()}
+              name="time"
+              type="datetime-local"
+              step={1}
+              required
+              defaultValue={anHourAgo}
+            />
           )}
           {to === 'offset' && (
-            <Field label={t('Offset')}>
-              <input name="offset" type="number" min={0} required defaultValue={skip && skip.offset + 1} />
-            </Field>
+            <InputField
+              label={t('Offset')}
+              name="offset"
+              type="number"
+              min={0}
+              required
+              defaultValue={skip && skip.offset + 1}
+            />
           )}
         </div>
       </Form>

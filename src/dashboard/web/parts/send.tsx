@@ -3,7 +3,7 @@ import type { MessageDetail, Sent } from '../../api.ts';
 import { post } from '../requests.ts';
 import { link, type Query } from '../route.ts';
 import { t, visible } from '../text.ts';
-import { BrokerField, Change, Field, Form, TopicField } from './forms.tsx';
+import { BrokerField, Change, Field, Form, InputField, TopicField } from './forms.tsx';
 
 export function SendButton({ topic }: { topic?: string | undefined }) {
   return (
@@ -26,21 +26,13 @@ function SendForm({ topic }: { topic: string | undefined }) {
         <textarea name="body" rows={4} required autofocus={topic !== undefined} />
       </Field>
       <div class="row">
-        <Field label={t('Tag')}>
-          <input name="tag" />
-        </Field>
-        <Field label={t('Keys')}>
-          <input name="keys" />
-        </Field>
+        <InputField label={t('Tag')} name="tag" />
+        <InputField label={t('Keys')} name="keys" />
       </div>
       <div class="row">
         <BrokerField none={['', 'any']} />
-        <Field label={t('Queue')}>
-          <input name="queue" type="number" min={0} placeholder={t('any')} />
-        </Field>
-        <Field label={t('Delay in seconds')}>
-          <input name="delay" type="number" min={0} placeholder="0" />
-        </Field>
+        <InputField label={t('Queue')} name="queue" type="number" min={0} placeholder={t('any')} />
+        <InputField label={t('Delay in seconds')} name="delay" type="number" min={0} placeholder="0" />
       </div>
       <Field label={t('Properties')}>
         <textarea name="properties" rows={2} placeholder={t('name=value, one on each line')} />
