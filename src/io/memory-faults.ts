@@ -123,19 +123,14 @@ export class Faults {
 
   /** Returns the first rule that makes this operation fail. */
   strike(operation: Operation, path: string): FaultRule | undefined {
-    for (const fault of this.#faults) if (fault.strike(operation, path)) return fault.rule;
-    return undefined;
+    return this.#faults.find((fault) => fault.strike(operation, path))?.rule;
   }
 
   /** Returns true if a hold has taken the completion. */
   held(operation: Operation, path: string, task: () => void): boolean {
-    for (const hold of this.#holds) {
-      if (hold.active && hold.operation === operation && matches(hold.path, path)) {
-        hold.add(task);
-        return true;
-      }
-    }
-    return false;
+    const hold = this.#holds.find((one) => one.active && one.operation === operation && matches(one.path, path));
+    hold?.add(task);
+    return hold !== undefined;
   }
 
   clear(): void {

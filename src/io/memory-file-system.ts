@@ -57,7 +57,6 @@ export class MemoryFileSystem implements FileSystem {
   readonly #ids = new WeakMap<MemoryNode, number>();
   #lastId = 0;
   #epoch = 0;
-  #openHandles = 0;
   /** Holds the open handles by descriptor number; the lowest free number goes to the next one, as POSIX has it. */
   #descriptors: Array<MemoryFileHandle | undefined> = [];
   #capacityPages: number | undefined;
@@ -92,7 +91,6 @@ export class MemoryFileSystem implements FileSystem {
       this.#begin('create', path);
       node = this.#tree.create(path);
     }
-    this.#openHandles++;
     return new MemoryFileHandle(this, path, node, mode !== 'read');
   }
 
@@ -306,7 +304,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Returns the number of open handles. A power failure or kill closes all. */
   get openHandles(): number {
-    return this.#openHandles;
+    return this.#descriptors.filter((handle) => handle !== undefined).length;
   }
 
   /** Makes everything that programs see durable, as after a long quiet time. */
@@ -364,7 +362,6 @@ export class MemoryFileSystem implements FileSystem {
 
   handleClosed(epoch: number, number: number): void {
     if (epoch !== this.#epoch) return;
-    this.#openHandles--;
     this.#descriptors[number] = undefined;
   }
 
@@ -394,13 +391,9 @@ export class MemoryFileSystem implements FileSystem {
     const fault = this.#attempt('write', handle.path);
     const bytes = new Uint8Array(source);
     const run = (): void => {
-      assert(same(source, bytes), 'the source of an asynchronous write changed before it completed');
-      try {
-        this.#write(handle.path, this.#holder(handle.number, 'write', handle.path), bytes, position, fault);
-      } catch (error) {
-        return done(error as GantryError);
-      }
-      done(undefined);
+      assert(Buffer.compare(source, bytes) === 0, 'the source of an asynchronous write changed before it completed');
+      const { number, path } = handle;
+      done(failureOf(() => this.#write(path, this.#holder(number, 'write', path), bytes, position, fault)));
     };
     const leave = (random: Random): void => {
       if (fault !== undefined || random.int(2) === 1) return;
@@ -420,22 +413,17 @@ export class MemoryFileSystem implements FileSystem {
     done: DoneBytes,
   ): void {
     const fault = this.#attempt('read', handle.path);
-    this.#submit(
-      'read',
-      handle.path,
-      undefined,
-      (error) => done(error, 0),
-      () => {
-        if (fault !== undefined) return done(fault.error, 0);
-        let node: FileNode;
-        try {
-          node = this.#holder(handle.number, 'read', handle.path);
-        } catch (error) {
-          return done(error as GantryError, 0);
-        }
-        done(undefined, node.seen.read(target, start, length, position));
-      },
-    );
+    const run = (): void => {
+      if (fault !== undefined) return done(fault.error, 0);
+      let node: FileNode;
+      try {
+        node = this.#holder(handle.number, 'read', handle.path);
+      } catch (error) {
+        return done(error as GantryError, 0);
+      }
+      done(undefined, node.seen.read(target, start, length, position));
+    };
+    this.#submit('read', handle.path, undefined, (error) => done(error, 0), run);
   }
 
   syncNow(handle: MemoryFileHandle): void {
@@ -445,15 +433,11 @@ export class MemoryFileSystem implements FileSystem {
   syncLater(handle: MemoryFileHandle, done: Done): void {
     const fault = this.#attempt('sync', handle.path);
     const order = handle.node.order;
-    this.#submit('sync', handle.path, undefined, done, () => {
-      try {
-        const node = this.#holder(handle.number, 'sync', handle.path);
-        if (node === handle.node) this.#sync(node, order, fault);
-      } catch (error) {
-        return done(error as GantryError);
-      }
-      done(undefined);
-    });
+    const sync = (): void => {
+      const node = this.#holder(handle.number, 'sync', handle.path);
+      if (node === handle.node) this.#sync(node, order, fault);
+    };
+    this.#submit('sync', handle.path, undefined, done, () => done(failureOf(sync)));
   }
 
   truncateNow(handle: MemoryFileHandle, length: number): void {
@@ -507,13 +491,7 @@ export class MemoryFileSystem implements FileSystem {
       return this.failLater(done, error as GantryError);
     }
     this.#submit(operation, path, fault === undefined ? leave : undefined, done, () => {
-      let failure = fault?.error;
-      try {
-        if (failure === undefined) work();
-      } catch (error) {
-        failure = error as GantryError;
-      }
-      done(failure);
+      done(fault?.error ?? failureOf(work));
     });
   }
 
@@ -546,7 +524,6 @@ export class MemoryFileSystem implements FileSystem {
       attempt(() => entry.leave?.(random));
     }
     this.#epoch++;
-    this.#openHandles = 0;
     this.#descriptors = [];
   }
 
@@ -596,6 +573,12 @@ interface Struck {
   silent: boolean;
 }
 
-function same(a: Uint8Array, b: Uint8Array): boolean {
-  return Buffer.compare(a, b) === 0;
+/** Returns what `work` throws, or undefined if it succeeds. */
+function failureOf(work: () => void): GantryError | undefined {
+  try {
+    work();
+    return undefined;
+  } catch (error) {
+    return error as GantryError;
+  }
 }

@@ -1,6 +1,6 @@
 // Holds the in-memory disk's directory tree: the visible names, and the name changes that are not synced yet.
 
-import { type Clock, GantryError, type Random } from '../common/index.ts';
+import { type Clock, GantryError, type Random, sumBy } from '../common/index.ts';
 import {
   DirectoryNode,
   FileNode,
@@ -115,7 +115,7 @@ export class MemoryTree {
   settle(): void {
     for (const change of this.#changes) settleNames(change);
     this.#changes = [];
-    eachFile(this.#root, (file) => file.settle(file.order));
+    for (const file of filesBelow(this.#root)) file.settle(file.order);
   }
 
   /** Lets the seed decide which unsynced changes survive. */
@@ -138,19 +138,12 @@ export class MemoryTree {
   }
 
   get usedPages(): number {
-    let pages = 0;
-    eachFile(this.#root, (file) => {
-      pages += file.seen.pageCount;
-    });
-    return pages;
+    return sumBy(filesBelow(this.#root), (file) => file.seen.pageCount);
   }
 }
 
-function eachFile(directory: DirectoryNode, visit: (file: FileNode) => void): void {
-  for (const node of directory.seen.values()) {
-    if (node instanceof DirectoryNode) eachFile(node, visit);
-    else visit(node);
-  }
+function filesBelow(directory: DirectoryNode): FileNode[] {
+  return [...directory.seen.values()].flatMap((node) => (node instanceof DirectoryNode ? filesBelow(node) : node));
 }
 
 export function ioError(action: string, path: string, reason: string): GantryError {

@@ -91,19 +91,11 @@ class NodeFileHandle implements FileHandle {
   }
 
   syncSync(): void {
-    try {
-      fs.fdatasyncSync(this.fd);
-    } catch (error) {
-      throw ioError(error, 'sync', this.path);
-    }
+    withIoError('sync', this.path, () => fs.fdatasyncSync(this.fd));
   }
 
   truncateSync(length: number): void {
-    try {
-      fs.ftruncateSync(this.fd, length);
-    } catch (error) {
-      throw ioError(error, 'change the length of', this.path);
-    }
+    withIoError('change the length of', this.path, () => fs.ftruncateSync(this.fd, length));
   }
 
   readNoMore(): void {
@@ -113,11 +105,7 @@ class NodeFileHandle implements FileHandle {
   }
 
   size(): number {
-    try {
-      return fs.fstatSync(this.fd).size;
-    } catch (error) {
-      throw ioError(error, 'look at', this.path);
-    }
+    return withIoError('look at', this.path, () => fs.fstatSync(this.fd).size);
   }
 
   close(): void {
