@@ -73,10 +73,7 @@ export function limitedOffsets(store: StoreDirectory): { offsets: GroupOffset[];
  */
 export function offsetsText(store: StoreDirectory, offsets: readonly GroupOffset[]): string {
   const table = new Map<string, Map<number, number>>();
-  for (const { topic, group, queueId, offset } of offsets) {
-    const key = `${topic}@${group}`;
-    table.set(key, (table.get(key) ?? new Map()).set(queueId, offset));
-  }
+  for (const { topic, group, queueId, offset } of offsets) innerMap(table, `${topic}@${group}`).set(queueId, offset);
   return withTable(store.tables.json('consumerOffsets'), 'offsetTable', table);
 }
 

@@ -1,6 +1,6 @@
 // Builds queues and index from the log into a new folder, with the broker's own dispatcher.
 
-import { type Clock, CollectingLogger, GantryError, nextTurn, silentLogger } from '../../common/index.ts';
+import { type Clock, CollectingLogger, GantryError, nextTurn, promised, silentLogger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably } from '../../io/index.ts';
 import { Verify } from '../../message/index.ts';
 import {
@@ -293,8 +293,7 @@ export async function continueBatchQueues(
     for (const { topic, queueId, minOffset } of queues)
       kinds.batch.beginAt(kinds.batch.findOrCreate(topic, queueId), minOffset, logStart);
     while (kinds.sweep());
-    const failure = await new Promise<GantryError | undefined>((resolve) => kinds.flush(resolve));
-    if (failure !== undefined) throw failure;
+    await promised((done) => kinds.flush(done));
   } finally {
     await kinds.close();
   }

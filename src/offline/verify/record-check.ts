@@ -1,6 +1,6 @@
 // Compares each record of the log with what queues, index, timer and compaction logs hold of it.
 
-import { ByteTable, getOrCreate, javaHashUtf8 } from '../../common/index.ts';
+import { ByteTable, getOrCreate, indexOfByte, javaHashUtf8 } from '../../common/index.ts';
 import type { FileSystem } from '../../io/index.ts';
 import {
   isCounted,
@@ -27,7 +27,7 @@ import {
 } from '../../store/index.ts';
 import { BatchCheck } from './batch-check.ts';
 import { CompactionCheck } from './compaction-check.ts';
-import { DamagedRuns, type Fault } from './fault.ts';
+import { DamagedRuns, type Fault, MAX_FAULTS } from './fault.ts';
 import { IndexCheck } from './index-check.ts';
 import type { Damage } from './log-cursor.ts';
 import type { LogFiles } from './log-files.ts';
@@ -39,8 +39,6 @@ import type { SavedQueues } from './saved-queues.ts';
 import { TimerCheck } from './timer-check.ts';
 import { UnitOf } from './unit-of.ts';
 import type { StoreReport, VerifyOptions } from './verify-store.ts';
-
-const MAX_POP_FAULTS = 100;
 
 /** What is known of a topic. */
 interface Topic {
@@ -76,7 +74,6 @@ export class RecordCheck {
   readonly #popFaults: Fault[] = [];
   readonly #fs: FileSystem;
   readonly #root: string;
-  readonly #logStart: number;
   readonly #delayLevels: readonly number[];
   readonly #topics = new Map<string, Topic>();
   readonly #properties = new RecordProperties();
@@ -99,7 +96,6 @@ export class RecordCheck {
     this.#fs = fs;
     this.#root = root;
     this.#log = log;
-    this.#logStart = log.start;
     this.#marks = marks;
     this.#options = options;
     this.#saved = saved;
@@ -127,7 +123,7 @@ export class RecordCheck {
     index.close();
     timer.end({
       files: this.#log.files,
-      start: Math.max(this.#logStart, this.#log.folderStart),
+      start: Math.max(this.#log.start, this.#log.folderStart),
       end,
       newestMs: this.#newestMs,
       damaged,
@@ -208,14 +204,8 @@ export class RecordCheck {
     }
     if ((record.sysFlag & SysFlag.TRANSACTION_MASK) === SysFlag.TRANSACTION_ROLLBACK) return;
     const hasTag = p.tagsEnd > p.tagsStart;
-    this.#index.record(
-      physicalOffset,
-      record.storeTimestamp,
-      this.#hashes,
-      this.#hashKeys(bytes, topic),
-      hasTag,
-      this.#logStart,
-    );
+    const keyCount = this.#hashKeys(bytes, topic);
+    this.#index.record(physicalOffset, record.storeTimestamp, this.#hashes, keyCount, hasTag, this.#log.start);
   }
 
   /** Fills in the fields that all units of the record share, as LogDispatcher does. */
@@ -262,7 +252,7 @@ export class RecordCheck {
     if (tagsEnd === tagsStart) return;
     this.#popRecords++;
     const reason = popFault(bytes.toString('utf8', tagsStart, tagsEnd), bytes.toString('utf8', bodyStart, bodyEnd));
-    if (reason !== undefined && this.#popFaults.length < MAX_POP_FAULTS)
+    if (reason !== undefined && this.#popFaults.length < MAX_FAULTS)
       this.#popFaults.push({ ...this.#log.faultAt(physicalOffset, reason), of: 'pop' });
   }
 
@@ -285,8 +275,7 @@ export class RecordCheck {
     let count = 0;
     if (p.uniqKeyEnd > p.uniqKeyStart) hashes[count++] = keyHash(seeds.key, bytes, p.uniqKeyStart, p.uniqKeyEnd);
     for (let start = p.keysStart; start < p.keysEnd; ) {
-      let end = start;
-      while (end < p.keysEnd && bytes[end] !== 0x20) end++;
+      const end = indexOfByte(bytes, 0x20, start, p.keysEnd);
       if (end > start) hashes[count++] = keyHash(seeds.key, bytes, start, end);
       start = end + 1;
     }
@@ -306,12 +295,11 @@ export class RecordCheck {
   }
 
   #topic(name: string): Topic {
-    let topic = this.#topics.get(name);
-    if (topic === undefined) {
+    return getOrCreate(this.#topics, name, () => {
       const has = (kind: string): boolean =>
         canBeFolder(name) && this.#fs.stat(`${this.#root}/${kind}/${name}`)?.isDirectory === true;
       const isBatch = has('batchconsumequeue') || this.#options.isBatchTopic?.(name) === true;
-      topic = {
+      return {
         name,
         role: roleOf(name),
         seeds: topicSeeds(name),
@@ -323,30 +311,22 @@ export class RecordCheck {
         copies: has('compaction/compactionCq') ? new Map() : undefined,
         deletedBelow: this.#marks.deleted.endOf(name),
       };
-      this.#topics.set(name, topic);
-    }
-    return topic;
+    });
   }
 
   #queueOf({ name, queues }: Topic, queueId: number): QueueCheck | undefined {
     if (queues === undefined) return undefined;
-    return getOrCreate(
-      queues,
-      queueId,
-      () =>
-        new QueueCheck(
-          this.#saved.unitsOf(name, queueId)!,
-          this.#fs,
-          `${this.#root}/consumequeue_ext/${name}/${queueId}`,
-        ),
-    );
+    return getOrCreate(queues, queueId, () => {
+      const extFolder = `${this.#root}/consumequeue_ext/${name}/${queueId}`;
+      return new QueueCheck(this.#saved.unitsOf(name, queueId)!, this.#fs, extFolder);
+    });
   }
 
   #batchOf({ name }: Topic, batches: Map<number, BatchCheck>, queueId: number): BatchCheck {
     return getOrCreate(
       batches,
       queueId,
-      () => new BatchCheck(this.#fs, this.#root, name, queueId, this.#logStart, this.#damaged),
+      () => new BatchCheck(this.#fs, this.#root, name, queueId, this.#log.start, this.#damaged),
     );
   }
 

@@ -171,12 +171,10 @@ export class TimerCheck {
     if (readMs % this.#precisionMs !== 0)
       this.#fault(this.#checkpointPath, 0, `lastReadTimeMs is ${readMs}, no multiple of ${this.#precisionMs} ms`);
     if (this.faults.length > 0) return;
-    [this.#readMs, this.#flushPos, this.#queueOffset, this.#masterOffset] = [
-      readMs,
-      flushPos,
-      queueOffset,
-      masterOffset,
-    ];
+    this.#readMs = readMs;
+    this.#flushPos = flushPos;
+    this.#queueOffset = queueOffset;
+    this.#masterOffset = masterOffset;
   }
 
   /** Opens the timer log. Returns undefined if its files are inconsistent; a start refuses such files. */
@@ -242,12 +240,11 @@ export class TimerCheck {
   #stray(position: number, raw: FileBytes): void {
     this.#strays.add(position);
     const left = raw.fileBytes - (position % raw.fileBytes);
-    const { file, byte } = raw.place(position);
     if (left < TIMER_UNIT_BYTES + FILLER_BYTES)
-      return this.#fault(file, byte, `it is no filler; ${left} bytes are left in the file, and no unit has room`);
+      return this.#logFault(position, `it is no filler; ${left} bytes are left in the file, and no unit has room`);
     const at = raw.at(position, 16);
     const what = at < 0 ? 'nothing' : `a size of ${raw.view.getInt32(at)} and the magic ${raw.view.getInt32(at + 12)}`;
-    this.#fault(file, byte, `it is no unit: it has ${what}, and must have ${TIMER_UNIT_BYTES} and 1, with 2 or 4`);
+    this.#logFault(position, `it is no unit: it has ${what}, and must have ${TIMER_UNIT_BYTES} and 1, with 2 or 4`);
   }
 
   /** Full files end with a filler that says how long it is. */
@@ -257,12 +254,8 @@ export class TimerCheck {
       const at = raw.at(position, FILLER_BYTES);
       const left = base + log.fileSize - position;
       if (at < 0 || !isFiller(raw.view, at) || raw.view.getInt32(at) === left) continue;
-      const { file, byte } = raw.place(position);
-      this.#fault(
-        file,
-        byte,
-        `the filler says that ${raw.view.getInt32(at)} bytes are left in the file; there are ${left}`,
-      );
+      const reason = `the filler says that ${raw.view.getInt32(at)} bytes are left in the file; there are ${left}`;
+      this.#logFault(position, reason);
     }
   }
 
@@ -297,9 +290,7 @@ export class TimerCheck {
       slot.num += (unit.magic & TimerMagic.DELETE) !== 0 ? -1 : 1;
       this.#wheel.write(slotTime, slot);
     }
-    if (wrong === '') return;
-    const byte = position % log.fileSize;
-    this.#fault(`${log.folder}/${segmentName(position - byte)}`, byte, wrong);
+    if (wrong !== '') this.#logFault(position, wrong);
   }
 
   /** Reads a unit's record. Returns false if no record of the timer's topic is there. */
@@ -385,19 +376,21 @@ export class TimerCheck {
         if (!this.#readMessage(records, offset, unitSize(queue.view, at))) continue;
         const dueMs = Number(this.#properties.get(TIMER_OUT_MS));
         if (dueMs < newestMs + LATE_MS || this.#properties.find(REAL_TOPIC) < 0) continue;
-        const byte = end % this.#log!.fileSize;
-        const file = `${this.#log!.folder}/${segmentName(end - byte)}`;
-        this.#fault(
-          file,
-          byte,
-          `no unit names message ${queueOffset} of ${TIMER_TOPIC}, at ${offset}, which is due at ${dueMs}`,
-        );
+        const reason = `no unit names message ${queueOffset} of ${TIMER_TOPIC}, at ${offset}, which is due at ${dueMs}`;
+        this.#logFault(end, reason);
       }
     }
   }
 
   #tick(timeMs: number): number {
     return Math.floor(timeMs / this.#precisionMs) * this.#precisionMs;
+  }
+
+  /** Reports a fault at a position of the timer log. */
+  #logFault(position: number, reason: string): void {
+    const { folder, fileSize } = this.#log!;
+    const byte = position % fileSize;
+    this.#fault(`${folder}/${segmentName(position - byte)}`, byte, reason);
   }
 
   #fault(file: string, byte: number, reason: string): void {
