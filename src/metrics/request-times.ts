@@ -1,6 +1,7 @@
 // Counts the durations of requests, by request code and response code.
 
 import { RequestCode, ResponseCode } from '../remoting/index.ts';
+import { MS } from './families/reading.ts';
 import { Buckets, type Family, histogram, type Labels, type Point } from './family.ts';
 import type { LeftOut } from './left-out.ts';
 
@@ -43,14 +44,7 @@ export class RequestTimes {
   }
 
   latencies(): Family[] {
-    return [
-      histogram(
-        'rocketmq_rpc_latency',
-        'Time from a request to its answer',
-        [...this.#series.values()],
-        'milliseconds',
-      ),
-    ];
+    return [histogram('rocketmq_rpc_latency', 'Time from a request to its answer', [...this.#series.values()], MS)];
   }
 
   creations(): Family[] {
@@ -62,8 +56,8 @@ export class RequestTimes {
     const topics = points(RequestCode.UPDATE_AND_CREATE_TOPIC, { is_system: false });
     const groups = points(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, {});
     return [
-      histogram('rocketmq_topic_create_execution_time', 'Time to create a topic', topics, 'milliseconds'),
-      histogram('rocketmq_consumer_group_create_execution_time', 'Time to create a group', groups, 'milliseconds'),
+      histogram('rocketmq_topic_create_execution_time', 'Time to create a topic', topics, MS),
+      histogram('rocketmq_consumer_group_create_execution_time', 'Time to create a group', groups, MS),
     ];
   }
 }

@@ -56,9 +56,8 @@ export async function messagesOfTopic(broker: Broker, topic: string): Promise<Re
 }
 
 function queuesOf(broker: Broker, topic: string): number[] {
-  const ids: number[] = [];
-  for (const queue of broker.internals.store.queues()) if (queue.topic === topic) ids.push(queue.queueId);
-  return ids.sort((a, b) => a - b);
+  const queues = [...broker.internals.store.queues()].filter((queue) => queue.topic === topic);
+  return queues.map(({ queueId }) => queueId).sort((a, b) => a - b);
 }
 
 /** Returns the offset that a group has committed in a queue, or -1. @throws GantryError for a wrong argument */
@@ -120,9 +119,7 @@ async function retriesOn(broker: Broker, group: string): Promise<number> {
   let count = 0;
   for (const queueId of queuesOf(broker, SCHEDULE_TOPIC)) {
     const waiting = await read(broker, SCHEDULE_TOPIC, queueId, schedule.offsets.of(queueId + 1));
-    for (const { properties } of waiting) {
-      if (properties.get(PropertyName.REAL_TOPIC) === retryTopic(group)) count++;
-    }
+    count += waiting.filter(({ properties }) => properties.get(PropertyName.REAL_TOPIC) === retryTopic(group)).length;
   }
   return count;
 }

@@ -53,7 +53,6 @@ export class TestBroker extends TestHelpers {
   readonly faults: FaultSwitches;
   readonly #deps: TestBrokerDependencies;
   #broker: Broker;
-  readonly #proxy: GrpcProxy;
   #disk: MemoryFileSystem | undefined;
   readonly #publisher: Publisher;
   #stopped: Promise<void> | undefined;
@@ -68,7 +67,6 @@ export class TestBroker extends TestHelpers {
     this.#deps = deps;
     this.#publisher = publisher;
     this.#broker = deps.broker;
-    this.#proxy = deps.proxy;
     this.#disk = deps.disk;
     this.address = deps.broker.address;
     this.grpcAddress = `127.0.0.1:${deps.proxy.port}`;
@@ -106,11 +104,11 @@ export class TestBroker extends TestHelpers {
   async #restart(kind: CrashKind | undefined): Promise<void> {
     const before = this.#broker;
     if (kind !== undefined) this.#disk = await this.#end(kind, this.#deps.random);
-    await this.#proxy.suspend();
+    await this.#deps.proxy.suspend();
     if (kind === undefined) await before.stop();
     this.#broker = await this.#deps.start(before.port, this.#disk);
-    this.faults.attach(this.#broker, this.#proxy);
-    this.#proxy.resume(() => localBrokers(this.#broker, true));
+    this.faults.attach(this.#broker, this.#deps.proxy);
+    this.#deps.proxy.resume(() => localBrokers(this.#broker, true));
   }
 
   /**
@@ -132,8 +130,8 @@ export class TestBroker extends TestHelpers {
     if (disk === undefined) throw new TypeError('a crash needs a disk in memory: start without dir');
     const survivor = crashDisk(disk, kind, random);
     for (const channel of this.#broker.server.channels) channel.close(kind);
-    this.#proxy.disconnect();
-    await this.#proxy.suspend();
+    this.#deps.proxy.disconnect();
+    await this.#deps.proxy.suspend();
     await this.#broker.stop().catch(() => {});
     return survivor;
   }
@@ -155,7 +153,7 @@ export class TestBroker extends TestHelpers {
   async #stop(): Promise<void> {
     try {
       await this.#publisher.close();
-      await this.#proxy.close();
+      await this.#deps.proxy.close();
       await this.#broker.stop();
     } finally {
       await this.nameServer?.stop();

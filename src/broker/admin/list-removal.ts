@@ -8,7 +8,7 @@ import { bodyObject } from '../client/heartbeat-data.ts';
 import { readBoolean, readList, readText } from '../json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { type GroupRemovalContext, removeGroup, removeTopic } from './removal.ts';
-import { deletionFault } from './topic-admin.ts';
+import { deletionFault, refuseIfInvalid } from './topic-admin.ts';
 
 type Context = GroupRemovalContext & Pick<BrokerContext, 'peerClock'>;
 
@@ -21,8 +21,7 @@ const MAX_WAIT_MS = 100;
 export function registerListRemoval(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.DELETE_TOPIC_IN_BROKER_LIST, (request) => {
     const topics = namesIn(bodyObject(request.bodyCopy()), 'topicList', 'topic');
-    const fault = topics.map((topic) => deletionFault(context, topic)).find(Boolean);
-    if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+    for (const topic of topics) refuseIfInvalid(deletionFault(context, topic));
     removeAll(context, request, topics, context.config.batchDeleteTopicMaxRate, (topic) => removeTopic(context, topic));
   });
   registry.register(RequestCode.DELETE_SUBSCRIPTION_GROUP_LIST, (request) => {

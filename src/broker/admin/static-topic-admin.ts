@@ -6,10 +6,10 @@ import { GantryError } from '../../common/index.ts';
 import { parseJson, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { readObject } from '../json-fields.ts';
-import { answerLater, type HandlerRegistry, NO_REMARK_SET, refuse } from '../requests/handler-registry.ts';
+import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
 import { readDetail, type TopicQueueMappingDetail } from '../statictopic/topic-queue-mapping.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
-import { filterTypeIn, queueFieldsIn, queuesFault, topicFault } from './topic-admin.ts';
+import { filterTypeIn, queueFieldsIn, queuesFault, refuseIfInvalid, topicFault } from './topic-admin.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'mappings' | 'topics'>;
 
@@ -22,8 +22,7 @@ function updateStaticTopic(context: Context, request: Request): void {
   const name = header.get('topic') ?? '';
   const topicFilterType = filterTypeIn(header);
   const topic = new TopicConfig(name, { ...queueFieldsIn(header), topicFilterType });
-  const fault = topicFault(context, name) ?? queuesFault(topic);
-  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+  refuseIfInvalid(topicFault(context, name) ?? queuesFault(topic));
   const detail = detailOf(request, name);
   const { topics, mappings } = context;
   const checked = detail && mappings.checked(detail, header.bool('force', false));

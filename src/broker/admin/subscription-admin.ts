@@ -10,7 +10,7 @@ import { groupFields, readGroupConfig } from '../subscription/subscription-group
 import { FORBIDDEN_READ } from '../subscription/subscription-group-manager.ts';
 import { queueNumsFault } from '../topic/topic-config.ts';
 import { type GroupRemovalContext as Context, removeGroup } from './removal.ts';
-import { requestedPage } from './topic-admin.ts';
+import { refuseIfInvalid, requestedPage } from './topic-admin.ts';
 
 export function registerSubscriptionAdmin(registry: HandlerRegistry, context: Context): void {
   registry.register(RequestCode.UPDATE_AND_CREATE_SUBSCRIPTIONGROUP, (request) => {
@@ -57,11 +57,9 @@ function update(context: Context, request: Request, list: readonly JsonObject[])
   const names = wishes.map(({ groupName }) => groupName);
   for (const wish of wishes) {
     // A negative retryQueueNums is allowed, and acts like 0: failed messages are dropped.
-    const fault =
-      groupNameFault(wish.groupName) ??
-      context.groups.diskFault(wish.groupName, names) ??
-      queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums));
-    if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+    refuseIfInvalid(groupNameFault(wish.groupName));
+    refuseIfInvalid(context.groups.diskFault(wish.groupName, names));
+    refuseIfInvalid(queueNumsFault('retryQueueNums', Math.max(0, wish.retryQueueNums)));
   }
   context.groups.update(wishes);
   request.respond(ResponseCode.SUCCESS);

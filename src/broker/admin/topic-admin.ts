@@ -73,20 +73,17 @@ export function queueFieldsIn(header: Request['header']): TopicConfigFields {
 function updateTopic(context: Context, request: Request): void {
   const { header } = request;
   const name = header.required('topic');
-  const fault = topicFault(context, name);
-  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+  refuseIfInvalid(topicFault(context, name));
   const topicFilterType = filterTypeIn(header);
   const attributes = parseAttributes(header.get('attributes'));
-  const refusal = attributeFault(context, attributes);
-  if (refusal !== undefined) refuse(ResponseCode.INVALID_PARAMETER, refusal);
+  refuseIfInvalid(attributeFault(context, attributes));
   const topic = new TopicConfig(name, {
     ...queueFieldsIn(header),
     topicFilterType,
     order: header.bool('order', false),
     attributes,
   });
-  const queues = queuesFault(topic);
-  if (queues !== undefined) refuse(ResponseCode.INVALID_PARAMETER, queues);
+  refuseIfInvalid(queuesFault(topic));
   const existing = context.topics.select(name);
   // A topic propagated from another broker never changes an existing one.
   const unwanted = existing !== undefined && header.bool('gantryOnlyIfAbsent', false);
@@ -104,9 +101,9 @@ function updateTopicList(context: Context, request: Request): void {
   const names: string[] = [];
   for (const json of objectsOf(bodyObject(request.bodyCopy()), 'topicConfigList')) {
     const topic = readTopicConfig(json, readText(json, 'topicName') ?? '');
-    const fault =
-      topicFault(context, topic.topicName, names) ?? attributeFault(context, topic.attributes) ?? queuesFault(topic);
-    if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+    refuseIfInvalid(
+      topicFault(context, topic.topicName, names) ?? attributeFault(context, topic.attributes) ?? queuesFault(topic),
+    );
     names.push(topic.topicName);
     context.topics.entryNamed(topic.topicName);
     // Unlike Gantry, RocketMQ reports success as soon as it meets an unchanged topic, and does not create the other
@@ -129,8 +126,7 @@ export function deletionFault(context: Pick<Context, 'config' | 'topics'>, topic
 
 function deleteTopic(context: Context, request: Request): void {
   const topic = request.header.get('topic') ?? '';
-  const fault = deletionFault(context, topic);
-  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
+  refuseIfInvalid(deletionFault(context, topic));
   answerLater(request, async (responder) => {
     responder.respond(ResponseCode.SUCCESS, (await removeTopic(context, topic)) ?? null);
   });
@@ -205,4 +201,9 @@ function getTopic(context: Context, request: Request): void {
   const fields =
     detail === undefined ? topicFields(topic) : { ...topicFields(topic), mappingDetail: detailFields(detail) };
   answerJson(request, fields);
+}
+
+/** Ends the handler with INVALID_PARAMETER if a check has found a fault. */
+export function refuseIfInvalid(fault: string | undefined): void {
+  if (fault !== undefined) refuse(ResponseCode.INVALID_PARAMETER, fault);
 }

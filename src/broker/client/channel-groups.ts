@@ -2,7 +2,7 @@
 // table and the producer table each have their own instance. RocketMQ has this in ConsumerManager#doChannelCloseEvent
 // and ProducerManager#doChannelCloseEvent.
 
-import type { Logger } from '../../common/index.ts';
+import { innerSet, type Logger } from '../../common/index.ts';
 import type { Channel } from '../../remoting/index.ts';
 
 /** The broker looks this often for clients without a heartbeat. */
@@ -36,13 +36,9 @@ export class ChannelGroups {
   }
 
   add(channel: Channel, group: string): void {
-    const groups = this.#groups.get(channel);
-    if (groups !== undefined) {
-      groups.add(group);
-      return;
-    }
-    this.#groups.set(channel, new Set([group]));
-    channel.onClose(() => this.#closed(channel));
+    const isNew = !this.#groups.has(channel);
+    innerSet(this.#groups, channel).add(group);
+    if (isNew) channel.onClose(() => this.#closed(channel));
   }
 
   delete(channel: Channel, group: string): void {

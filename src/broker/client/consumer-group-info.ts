@@ -90,8 +90,7 @@ export class ConsumerGroupInfo {
   }
 
   findClient(clientId: string): ClientChannelInfo | undefined {
-    for (const client of this.channels.values()) if (client.clientId === clientId) return client;
-    return undefined;
+    return [...this.channels.values()].find((client) => client.clientId === clientId);
   }
 
   /** Records a heartbeat. Returns true if the connection is new to the group. */

@@ -91,9 +91,7 @@ export class ConsumerManager {
 
   /** Returns the connected groups that subscribe to a topic. */
   groupsOfTopic(topic: string): string[] {
-    const groups: string[] = [];
-    for (const info of this.#groups.values()) if (info.subscriptions.has(topic)) groups.push(info.groupName);
-    return groups;
+    return [...this.#groups.values()].filter((info) => info.subscriptions.has(topic)).map((info) => info.groupName);
   }
 
   /**

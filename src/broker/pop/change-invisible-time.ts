@@ -200,15 +200,10 @@ export class ChangeInvisibleTimeProcessor {
     const { clock, offsets, pop } = this.#context;
     const { group, handle, invisibleTimeMs, offset, queueId, topic } = change;
     const isPast = (): boolean => offset < offsets.query(group, topic, queueId);
-    if (isPast()) {
-      responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
-      return;
-    }
+    const answerUnchanged = (): void => responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
+    if (isPast()) return answerUnchanged();
     pop.queues.whenFree(topic, group, queueId, () => {
-      if (isPast()) {
-        responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, NO_FIELDS);
-        return;
-      }
+      if (isPast()) return answerUnchanged();
       const visibleMs = clock.now() + invisibleTimeMs;
       pop.order.updateNextVisibleTime(topic, group, queueId, offset, handle.popTime, visibleMs);
       responder.respond(ResponseCode.SUCCESS, NO_REMARK_SET, {

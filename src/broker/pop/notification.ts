@@ -156,10 +156,10 @@ export class NotificationProcessor {
     const start = random.int(100);
     const addAll = (name: string, filter: TagFilter): void => {
       const count = topics.select(name)?.readQueueNums ?? 0;
-      for (let i = 0; i < count; i++) places.push(placeOf(name, (start + i) % count, filter));
+      for (let i = 0; i < count; i++) places.push({ topic: name, queueId: (start + i) % count, filter, seenEnd: 0 });
     };
     if (queueId < 0) addAll(topic, wants.filter);
-    else places.push(placeOf(topic, queueId, wants.filter));
+    else places.push({ topic, queueId, filter: wants.filter, seenEnd: 0 });
     for (const retry of retryTopicsToRead(config, topic, group))
       addAll(retry, ownRetries(this.#context, retry, group, MATCH_ALL));
     return places;
@@ -193,10 +193,6 @@ interface Place {
   readonly filter: TagFilter;
   /** Where the queue ended when it was looked at. */
   seenEnd: number;
-}
-
-function placeOf(topic: string, queueId: number, filter: TagFilter): Place {
-  return { topic, queueId, filter, seenEnd: 0 };
 }
 
 type Wants = Omit<PopWants, 'maxMessages' | 'invisibleTimeMs' | 'initMode'>;

@@ -74,7 +74,7 @@ export class NameServerPeer {
   #version: string | undefined;
   #hasRefusedParts = false;
   #running: Promise<void> | undefined;
-  #waiting: Array<() => void> = [];
+  readonly #waiting: Array<() => void> = [];
   #failures = 0;
   #error: string | undefined;
   #everRegistered = false;
@@ -183,8 +183,7 @@ export class NameServerPeer {
         await pause;
         continue;
       }
-      const served = this.#waiting;
-      this.#waiting = [];
+      const served = this.#waiting.splice(0);
       try {
         const channel = this.#channel ?? (await this.#connect());
         await this.#step(channel);

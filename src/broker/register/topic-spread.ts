@@ -60,22 +60,17 @@ export class TopicSpread {
       for (const [name, peer] of this.#peers) {
         if (!masters.has(name) && peer.isIdle) this.#peers.delete(name);
       }
-      for (const [name, address] of masters) this.#peer(name, address).add(topics);
+      const { select } = this.#options;
+      for (const [name, address] of masters) {
+        const peer = getOrCreate(this.#peers, name, () => new SpreadPeer(name, select, this.#deps, this.#warnings));
+        peer.address = address;
+        peer.add(topics);
+      }
       return [];
     } catch (error) {
       this.#warnings.warn('route', `new topics do not spread, as other brokers are not found: ${errorText(error)}`);
       return topics;
     }
-  }
-
-  #peer(name: string, address: string): SpreadPeer {
-    const peer = getOrCreate(
-      this.#peers,
-      name,
-      () => new SpreadPeer(name, this.#options.select, this.#deps, this.#warnings),
-    );
-    peer.address = address;
-    return peer;
   }
 
   /**

@@ -1,5 +1,6 @@
 // Names the topics and clients that cause the most traffic, for `gantry top`.
 
+import { getOrCreate } from '../../common/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import type { Busiest } from './types.ts';
 
@@ -8,17 +9,13 @@ const MAX_ROWS = 10;
 export function busiest(context: Pick<BrokerContext, 'consumers' | 'producers' | 'traffic' | 'watch'>): Busiest {
   const { consumers, producers, traffic, watch } = context;
   const topics = new Map<string, { topic: string; rateIn: number; rateOut: number }>();
-  for (const [set, rate] of [
-    [traffic.puts, 'rateIn'],
-    [traffic.gets, 'rateOut'],
-  ] as const) {
-    for (const [key] of set.entries()) {
-      // Deliveries are counted by `topic@group`.
-      const topic = key.split('@', 1)[0]!;
-      if (!topics.has(topic)) topics.set(topic, { topic, rateIn: 0, rateOut: 0 });
-      topics.get(topic)![rate] += set.tps(key);
-    }
-  }
+  const ratesOf = (key: string) => {
+    // Deliveries are counted by `topic@group`.
+    const topic = key.split('@', 1)[0]!;
+    return getOrCreate(topics, topic, () => ({ topic, rateIn: 0, rateOut: 0 }));
+  };
+  for (const [key] of traffic.puts.entries()) ratesOf(key).rateIn += traffic.puts.tps(key);
+  for (const [key] of traffic.gets.entries()) ratesOf(key).rateOut += traffic.gets.tps(key);
   const groups = [
     ...[...producers.groups()].map(([, all]) => all),
     ...[...consumers.groups()].map((one) => one.channels),

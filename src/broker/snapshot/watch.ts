@@ -1,7 +1,7 @@
 // Samples the broker once a second, for the figures that a single snapshot can't give: how fast totals grow, and for
 // how long a watermark has been lagging.
 
-import type { Clock, Timer } from '../../common/index.ts';
+import { type Clock, sumBy, type Timer } from '../../common/index.ts';
 import type { Traffic } from '../../remoting/index.ts';
 import type { HARuntimeInfo } from '../../replication/ha/index.ts';
 import type { MessageStore } from '../../store/index.ts';
@@ -171,10 +171,7 @@ export class Watch {
       bytesIn: stats.putBytes,
       messagesOut: stats.getMessages,
       logBytes: Math.max(0, watermarks.wrote - recovery.end),
-      refused: UNCONFIRMED.reduce(
-        (sum, cause) => sum + (refusals.get(cause) ?? 0),
-        stats.putRefused + stats.putTooLate,
-      ),
+      refused: stats.putRefused + stats.putTooLate + sumBy(UNCONFIRMED, (cause) => refusals.get(cause) ?? 0),
       syncs: times.flush.count,
       syncMs: times.flush.sumMs,
       coldBytes: stats.coldBytes,

@@ -54,8 +54,7 @@ export class OpBatches {
 
   /** Returns whether there are ends that are not written yet. */
   get waiting(): boolean {
-    for (const { offsets } of this.#queues.values()) if (offsets.length > 0) return true;
-    return false;
+    return [...this.#queues.values()].some(({ offsets }) => offsets.length > 0);
   }
 
   /** Returns false if too many ends wait, because the store accepts nothing. */
@@ -118,10 +117,7 @@ export class OpBatches {
     if (this.#timer !== undefined || this.#stopped) return;
     // Waits at least a moment, to include further ends in the same record.
     const waitMs = Math.max(ms, Math.min(100, this.#deps.config.transactionOpBatchInterval));
-    this.#timer = this.#deps.clock.after(waitMs, () => {
-      this.#timer = undefined;
-      this.flush();
-    });
+    this.#timer = this.#deps.clock.after(waitMs, () => this.flush());
   }
 
   /** Writes one record. */
