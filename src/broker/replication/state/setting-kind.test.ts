@@ -47,3 +47,21 @@ test('an edit of the file is not undone, neither in the original nor after a res
   assert.equal(start(saved, 'copy', '1'), '2');
   assert.equal(start(saved, 'copy', '1'), '1');
 });
+
+test('a former master saves an adopted value that a failed request has already put in force', () => {
+  const values = { inForce: '1', inFile: '1' };
+  let listener = (_key: string, _value: string): void => {};
+  const settings = {
+    value: () => values.inForce,
+    beforeChange: (given: typeof listener) => (listener = given),
+    change: (body: Uint8Array) => (values.inFile = Buffer.from(body).toString().trim().split('=')[1]!),
+  };
+  const saved = new Map<string, JsonObject>();
+  const table = { entry: saved.get.bind(saved), persistIfChanged() {}, adoptEntry: saved.set.bind(saved) };
+  const around = { clock: new FakeClock(), logger: silentLogger, isMaster: () => true, hasReplicas: () => true };
+  const kind = new SettingKind({ ...around, settings, table } as unknown as SettingDependencies);
+  listener(KEY, '2');
+  values.inForce = '2';
+  kind.adopt({ entries: { [KEY]: { value: '2', atMs: around.clock.now() + 1 } }, fields: undefined, isWhole: false });
+  assert.equal(values.inFile, '2');
+});

@@ -54,10 +54,8 @@ export class SettingKind implements StateKind {
   /** An entry has the value as text, and in `atMs` when it was set. One that an edit has superseded is not sent. */
   readonly entries: Entries;
   readonly #deps: SettingDependencies;
-  /** The values that this broker has started with. */
+  /** The values that this broker has started with, for the settings that have changed since. */
   readonly #atStart = new Map<string, string>();
-  /** These are in force, but the disk was too full for the file. */
-  readonly #unsaved = new Set<string>();
   #onlyHere: readonly string[] = [];
 
   constructor(deps: SettingDependencies) {
@@ -148,16 +146,13 @@ export class SettingKind implements StateKind {
   #change(key: string, value: string, isRetried = false): boolean {
     const { clock, logger, settings } = this.#deps;
     try {
-      if (value !== this.#valueOf(key) || this.#unsaved.has(key))
+      // An earlier change may be in force without being in the file, if the disk was full.
+      if (value !== this.#valueOf(key) || this.#atStart.has(key))
         settings.change(Buffer.from(editProperties('', key, value)), 'the master', clock.now());
-      this.#unsaved.delete(key);
       clearFinding(logger, FINDING, key);
       return true;
     } catch (error) {
-      if (isRetried && error instanceof GantryError && error.code === 'DISK_FULL') {
-        this.#unsaved.add(key);
-        throw error;
-      }
+      if (isRetried && error instanceof GantryError && error.code === 'DISK_FULL') throw error;
       raiseFinding(logger, {
         id: FINDING,
         subject: key,
