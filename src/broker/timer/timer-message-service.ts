@@ -276,9 +276,9 @@ export class TimerMessageService implements RetentionFloor {
     const record = offset < store.watermarks.minimum ? undefined : await store.recordAt(offset);
     if (record === undefined || record.length !== size) return undefined;
     const [message] = decodeMessages(record);
-    if (message?.topic !== TIMER_TOPIC || message.queueOffset >= store.maxOffsetInQueue(TIMER_TOPIC, 0))
-      return undefined;
-    return message.queueOffset;
+    if (message?.topic !== TIMER_TOPIC) return undefined;
+    const isQueued = message.queueOffset < store.maxOffsetInQueue(TIMER_TOPIC, 0);
+    return isQueued || offset >= store.watermarks.dispatched ? message.queueOffset : undefined;
   }
 
   /** Starts to read and deliver. */
@@ -365,7 +365,7 @@ export class TimerMessageService implements RetentionFloor {
     this.#drainFor = -1;
     this.#rollCheck = new RollCheck(state);
     saving.forgetPending();
-    if (state.queueOffset <= queueMax) return false;
+    if (Math.max(state.queueOffset, queue.linked.to) <= queueMax) return false;
     state.running = false;
     return true;
   }

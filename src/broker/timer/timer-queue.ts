@@ -24,6 +24,8 @@ const UNIQ_KEY = nameBytes(PropertyName.UNIQ_KEY);
 const NO_BYTES = Buffer.alloc(0);
 
 export class TimerQueue {
+  /** The messages in [from, to) are read again, but are in the wheel already. */
+  readonly linked: { readonly from: number; readonly to: number };
   readonly #state: TimerState;
   readonly #delivery: TimerDelivery;
   readonly #wake: () => void;
@@ -54,11 +56,12 @@ export class TimerQueue {
   #lateEnds: number[] = [];
 
   /** `wake` is called when slots may be delivered. */
-  constructor(state: TimerState, delivery: TimerDelivery, { knownOffset, readMs }: RecoveredTimer, wake: () => void) {
+  constructor(state: TimerState, delivery: TimerDelivery, recovered: RecoveredTimer, wake: () => void) {
     this.#state = state;
     this.#delivery = delivery;
-    this.#knownOffset = knownOffset;
-    this.#handledMs = readMs;
+    this.#knownOffset = recovered.knownOffset;
+    this.#handledMs = recovered.readMs;
+    this.linked = { from: recovered.queueOffset, to: recovered.linkedOffset ?? 0 };
     this.#wake = wake;
     this.#copies = new RolledCopies(state);
     this.#isRecovering = state.catchingUp;
@@ -256,6 +259,7 @@ export class TimerQueue {
       state.noteMove(slotMs + state.precisionMs, true);
       return true;
     }
+    if (message.queueOffset >= this.linked.from && message.queueOffset < this.linked.to) return true;
     if (state.slots.isOccupied(message, slotMs)) {
       state.catchUpTo = 0;
       return false;

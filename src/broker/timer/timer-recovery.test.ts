@@ -267,3 +267,16 @@ for (const how of ['has not read them', 'has lost its files'] as const) {
     await w.stop();
   });
 }
+
+test('a saved position behind the timer log links no message twice', async () => {
+  const w = await new TimerWorld().start();
+  for (const body of numbered(4)) await w.at(w.clock.now() + 20_000, body);
+  await w.pass(3000);
+  await w.stop();
+  setCheckpoint(w, 16, 1);
+  await w.start();
+  await w.at(w.clock.now() + 20_000, 'new');
+  await w.pass(25_000);
+  assert.deepEqual(await w.bodies(), [...numbered(4), 'new']);
+  await w.stop();
+});

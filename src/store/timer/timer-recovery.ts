@@ -48,6 +48,11 @@ export interface RecoveredTimer {
   readonly queueOffset: number;
   /** Messages before this one were handled by an earlier run, if they were due before `readMs`. */
   readonly knownOffset: number;
+  /**
+   * Messages from `queueOffset` up to this one have their units already. That happens when a replica starts with an
+   * outdated confirm offset, so that its queue is shorter than the one that the timer had read.
+   */
+  readonly linkedOffset?: number;
   /** The time, in ms, of the first slot that is not done. */
   readonly readMs: number;
   /** For each slot in which postponed messages wait, the earliest slot that one of them came from. */
@@ -135,11 +140,13 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
   }
   const knownOffset = Math.min(saved, truth.queueMax);
   let queueOffset = knownOffset;
+  let linkedOffset = 0;
   if (newestPos >= 0) {
     const unit = new TimerUnit();
     log.read(newestPos, unit);
     const newest = await truth.ordinalOf(unit.offset, unit.size);
-    if (newest !== undefined) queueOffset = known ? Math.min(newest + 1, knownOffset) : newest + 1;
+    linkedOffset = (newest ?? -1) + 1;
+    if (newest !== undefined) queueOffset = known ? Math.min(linkedOffset, knownOffset) : linkedOffset;
   } else {
     // Java saves its queue offset before it flushes the log, so that offset may count units that were just cut.
     queueOffset = truth.queueMin;
@@ -153,7 +160,7 @@ async function recover(options: TimerOptions, truth: TimerTruth, log: TimerLog):
     checkpointWaits = !(await saveMended(wheel, checkpoint, logger));
   }
   const moves = movesOf(log, postponed, readMs);
-  return { wheel, log, checkpoint, queueOffset, knownOffset, readMs, moves, isWhole, checkpointWaits };
+  return { wheel, log, checkpoint, queueOffset, knownOffset, linkedOffset, readMs, moves, isWhole, checkpointWaits };
 }
 
 /** The first unit of a postponed message names its original slot. The whole log is read only if such a message waits. */
