@@ -85,7 +85,8 @@ function updateConsumerOffset(context: Context, request: HeaderRequest): void {
     request.respond(ResponseCode.INVALID_PARAMETER, `Offset is null, topic is ${topic}`, {});
     return;
   }
-  if (context.config.useServerSideResetOffset && context.offsets.hasReset(group, topic, queueId)) {
+  const isReset = context.config.useServerSideResetOffset && context.offsets.hasReset(group, topic, queueId);
+  if (isReset || context.offsets.rewindTarget(group, topic, queueId, commitOffset) >= 0) {
     request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
     return;
   }

@@ -237,6 +237,18 @@ export class ConsumerOffsetManager extends ConfigManager {
     for (const listener of this.#resetListeners) listener(group, topic);
   }
 
+  /**
+   * Returns where a client must go on if its `offset` stems from messages that a restore has lost, and otherwise -1.
+   * That is the committed offset, because a client that is moved drops the messages that it has not consumed yet. The
+   * limit doesn't apply once pops or a reset have taken the group past it.
+   */
+  rewindTarget(group: string, topic: string, queueId: number, offset: number): number {
+    const limit = this.starts.restoredLimit(group, topic, queueId);
+    if (limit < 0 || offset <= limit) return -1;
+    const committed = this.find(group, topic)?.committed.get(queueId) ?? limit;
+    return committed <= limit ? committed : -1;
+  }
+
   whenReset(listener: (group: string, topic: string) => void): void {
     this.#resetListeners.push(listener);
   }

@@ -16,6 +16,8 @@ const MAX_REMEMBERED_MS = 30 * 86_400_000;
 interface TopicStart {
   /** This is 0 for a group that had offsets before its start was noted. */
   sinceMs: number;
+  /** By queue id, the highest offset that a client can rightly have after a restore, or -1 once it has been checked. */
+  restoredLimits?: number[] | undefined;
   topicDeletedMs?: number;
   /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
@@ -111,6 +113,18 @@ export class GroupStarts extends KeyedManager {
     this.#changed(group);
   }
 
+  /** Returns the offset above which a client's position stems from messages that a restore has lost, or -1. */
+  restoredLimit(group: string, topic: string, queueId: number): number {
+    return this.#table.get(group)?.topics.get(topic)?.restoredLimits?.[queueId] ?? -1;
+  }
+
+  /** Notes that a client has pulled a queue from a valid offset. */
+  liftLimit(group: string, topic: string, queueId: number): void {
+    if (this.restoredLimit(group, topic, queueId) < 0) return;
+    this.#table.get(group)!.topics.get(topic)!.restoredLimits![queueId] = -1;
+    this.#changed(group);
+  }
+
   /** Returns the groups whose start in a topic is noted. */
   groupsOf(topic: string): string[] {
     return [...this.#table].filter(([, { topics }]) => topics.has(topic)).map(([group]) => group);
@@ -180,7 +194,7 @@ export class GroupStarts extends KeyedManager {
 }
 
 function fieldsOf({ deletedMs, topics }: GroupStart): PrettyBean {
-  return { deletedMs, topics: new Map([...topics].map(([topic, start]) => [topic, { ...start }])) };
+  return { deletedMs, topics: new Map([...topics].map(([topic, start]) => [topic, { ...structuredClone(start) }])) };
 }
 
 function readGroupStart(json: JsonObject): GroupStart {
@@ -190,9 +204,10 @@ function readGroupStart(json: JsonObject): GroupStart {
 function readTopicStart(json: JsonObject): TopicStart {
   const sinceMs = readInteger(json, 'sinceMs') ?? 0;
   const topicDeletedMs = readInteger(json, 'topicDeletedMs');
-  if (topicDeletedMs === undefined) return { sinceMs };
+  const restoredLimits = readList(json, 'restoredLimits')?.map((limit) => toInteger(limit, 'restoredLimits'));
+  if (topicDeletedMs === undefined) return { sinceMs, restoredLimits };
   const staleQueues = (readList(json, 'staleQueues') ?? []).map((queueId) => toInteger(queueId, 'staleQueues'));
   const pop = readObject(json, 'firstPop');
   const firstPop = pop && { deletedBelow: readInteger(pop, 'deletedBelow') ?? 0, ms: readInteger(pop, 'ms') ?? 0 };
-  return { sinceMs, topicDeletedMs, staleQueues, firstPop };
+  return { sinceMs, restoredLimits, topicDeletedMs, staleQueues, firstPop };
 }

@@ -131,6 +131,7 @@ export class PullMessageProcessor {
     const place = mapped.committed(logicOffset);
     const { topic } = mapped.queue.detail;
     if (place === undefined || offsets.hasReset(group, topic, place.queueId)) return;
+    if (offsets.rewindTarget(group, topic, place.queueId, place.offset) >= 0) return;
     offsets.commit(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
   }
 
@@ -307,7 +308,12 @@ export class PullMessageProcessor {
     }
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
-    const reset = config.useServerSideResetOffset ? taken : -1;
+    let rewind = offsets.rewindTarget(wants.group, wants.topic, wants.queueId, wants.offset);
+    // The group's offset says nothing about a broadcasting member.
+    if (rewind >= 0 && this.#context.consumers.find(wants.group)?.isBroadcasting) rewind = -1;
+    // A restore's limit stays until a pull respects it, because an answer may be lost.
+    if (rewind < 0) offsets.starts.liftLimit(wants.group, wants.topic, wants.queueId);
+    const reset = config.useServerSideResetOffset && taken >= 0 ? taken : rewind;
     pull.newLogMark = newLogMark(this.#context, wants);
     const moved = reset >= 0 ? reset : this.#initialOffset(pull);
     if (moved === undefined) return;

@@ -2,11 +2,13 @@
 
 import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { isRecord } from '../../common/index.ts';
+import { isRecord, toJsonBytes } from '../../common/index.ts';
 import { type DiskDependencies, type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
+import type { StoreDirectory } from '../../offline/index.ts';
+import { isSystemPullGroup } from '../../protocol/index.ts';
 import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
-import { markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
-import { storeFileOf } from '../../tables/index.ts';
+import { type MessageStore, markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
+import { BROADCAST_SUFFIX, groupAt, storeFileOf } from '../../tables/index.ts';
 import { decodeRows, manifestKey, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { jsonOf } from './read-tables.ts';
@@ -72,4 +74,41 @@ export function* queueEndsOf({ tables }: RestorePlan): Generator<QueueBeginning>
       if (Number.isSafeInteger(end)) yield { topic, queueId: Number(queueId), minOffset: end as number };
     }
   }
+}
+
+const STARTS = 'config/gantryGroupStarts.json';
+/** A group that has not committed this long after a message keeps its offsets elsewhere, and must not reread it. */
+const FIRST_COMMIT_MS = 60_000;
+
+type Starts = Record<string, { topics: Record<string, { sinceMs: number; restoredLimits?: number[] }> }>;
+
+/**
+ * A restored broker reuses the queue offsets of the messages that the bucket lacks, so a consumer that had read those
+ * would skip as many new ones. This notes, for each group and queue, the highest offset that a client can rightly have.
+ * The broker moves back a client that asks for more (ConsumerOffsetManager.rewindTarget). A pending reset would do too
+ * much: it also moves clients forward, and releases the messages that an ordered pop holds.
+ *
+ * Unlike the other tables, this one needs the built queues. It is made from the bucket's copy, so a resumed restore may
+ * write it again.
+ */
+export async function writeLimits(directory: StoreDirectory, store: MessageStore, plan: RestorePlan): Promise<void> {
+  const groupTable: Starts = Object.assign(Object.create(null), jsonOf(plan.tables.get(STARTS))['groupTable']);
+  const offsets = directory.tables.entries('consumerOffsets');
+  for (const key of offsets.keys()) {
+    const [topic, group] = [key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1)];
+    if (!directory.topics.has(topic) || isSystemPullGroup(group) || group.endsWith(BROADCAST_SUFFIX)) continue;
+    groupTable[group] = { ...groupTable[group], topics: { [topic]: { sinceMs: 0 }, ...groupTable[group]?.topics } };
+  }
+  for (const [group, { topics }] of Object.entries(groupTable)) {
+    for (const [topic, start] of Object.entries(topics)) {
+      const ms = Math.max(start.sinceMs, plan.tablesOf.timeMs - FIRST_COMMIT_MS);
+      start.restoredLimits = [];
+      for (let id = 0; id < Number(directory.topics.get(topic)?.['readQueueNums']); id++) {
+        const hasOffset = offsets.get(`${topic}@${group}`)?.[id] !== undefined;
+        const limit = hasOffset ? store.maxOffsetInQueue(topic, id) : store.offsetInQueueByTime(topic, id, ms, 'LOWER');
+        start.restoredLimits.push(await limit);
+      }
+    }
+  }
+  writeFile(directory.writableFs, `${directory.root}/${STARTS}`, toJsonBytes({ groupTable }), false);
 }
