@@ -1,4 +1,5 @@
 export type * from './message-trace.ts';
+export { type LogExtent, lacksOldLog, logExtentOf } from './missing-log.ts';
 export * from './names.ts';
 export * as topicNames from './names.ts';
 export * from './permissions.ts';

@@ -120,6 +120,25 @@ const STATES: Array<[string, Record<string, string>, (cluster: Scripted) => unkn
   ['a whole group under controllers', CONTROLLED, () => {}, []],
   ['a whole DLedger group', LEDGER, () => {}, []],
   ['a slave that has only the last file', {}, (c) => (c.logBegins[B] = 50), [`g at ${B}: replica-incomplete`]],
+  ['a leader that lacks old messages', LEDGER, (c) => (c.logBegins[A] = 50), [`g at ${A}: replica-incomplete`]],
+  [
+    'old messages that only one follower has',
+    LEDGER,
+    (c) => (c.logBegins = { [A]: 50, [B]: 50 }),
+    [A, B].map((one) => `g at ${one}: replica-incomplete`),
+  ],
+  [
+    'a master that lacks only expired messages',
+    { fileReservedTime: '72' },
+    (c) => Object.assign(c, { logBegins: { [A]: 50 }, firstMs: new FakeClock().now() - 73 * 3_600_000 }),
+    [],
+  ],
+  [
+    'members that keep to their limit of bytes',
+    { gantryLocalReservedBytes: '50' },
+    (c) => (c.logBegins = { [A]: 50, [B]: 50 }),
+    [],
+  ],
   [
     'a slave that lacks only expired messages',
     { fileReservedTime: '72' },

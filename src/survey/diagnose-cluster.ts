@@ -83,16 +83,7 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
         "Keep the slave's store. If this master was started on an empty or restored store, stop it, export what it has stored since, and start it on an empty store while that slave runs: it then copies the log back.",
     };
   }
-  if (member.missingOldBytes !== undefined) {
-    yield {
-      id: 'replica-incomplete',
-      severity: 'warning',
-      figures: { address, bytes: member.missingOldBytes },
-      text: `This slave lacks the oldest ${bytesText(member.missingOldBytes)} of its master's log, which would be lost with the master's disk.`,
-      advice:
-        "Stop it, and start it with an empty store and without syncFromLastFile; a Java slave needs a copy of the master's store. Or wait until the master's old files expire.",
-    };
-  }
+  if (member.missingOld !== undefined) yield incompleteMember(member, member.missingOld);
   if (report === undefined) {
     yield {
       id: 'no-report',
@@ -102,6 +93,24 @@ function* memberFindings(survey: Survey, member: MemberState): Iterable<Finding>
       advice: 'Run "gantry doctor DIRECTORY" on its store.',
     };
   }
+}
+
+function incompleteMember(member: MemberState, { bytes, holder }: { bytes: number; holder: string }): Finding {
+  const { address, brokerName, isMaster, settings } = member;
+  // DLedger replicates only its entries, and not the CommitLog from before an upgrade in place.
+  const refill =
+    settings.get('enableDLegerCommitLog') === 'true'
+      ? `stop this member and empty its store. If ${holder} has files in its folder commitlog, copy that folder into the empty store, since DLedger does not. Then start this member.`
+      : "stop this member, and start it with an empty store and without syncFromLastFile; a Java slave needs a copy of the master's store.";
+  return {
+    id: 'replica-incomplete',
+    severity: isMaster ? 'error' : 'warning',
+    figures: { address, bytes, holder },
+    text: `This ${isMaster ? 'master' : 'slave'} lacks the oldest ${bytesText(bytes)} of the log that ${holder} has. While it is the master, consumers skip those messages, and timed ones are not delivered.`,
+    advice: isMaster
+      ? `Keep the store of ${holder}, and make it the master: run "gantry cluster handover -b ${brokerName} --to ${holder} --yes", or promote it if roles are fixed. Then move groups that have skipped messages back with "gantry reset".`
+      : `While ${holder} is the master, ${refill} Or wait until the old files expire.`,
+  };
 }
 
 /** A broker group that has left gracefully may have been retired, so this is only a note. */

@@ -4,12 +4,11 @@
 
 import type { AdminRequests } from '../client/index.ts';
 import { type Clock, errorText, pause } from '../common/index.ts';
+import { type LogExtent, lacksOldLog, logExtentOf } from '../protocol/index.ts';
 import { parseJson } from '../remoting/index.ts';
 import { type BrokerGroups, byKey, clusterLag } from './cluster-lag.ts';
 import { PROMPT_MS, promptReport, type Reported, reportOf } from './reports.ts';
 import { type BrokerPlace, possiblyWaiting, type Routes, routesAt } from './routes.ts';
-
-const HOUR_MS = 3_600_000;
 
 export interface SurveyOptions {
   readonly requests: AdminRequests;
@@ -38,10 +37,8 @@ export interface MemberState extends BrokerPlace, Reported {
    * the slave has reached that point.
    */
   readonly missingBytes?: number;
-  /**
-   * How many bytes later a slave's log begins than its master's. It is absent if the slave's log does not begin later.
-   */
-  readonly missingOldBytes?: number;
+  /** The unexpired log that the member at `holder` has before this one's begins. It is absent if there is none. */
+  readonly missingOld?: { readonly bytes: number; readonly holder: string };
   /** How many bytes a slave's log has beyond its master's, in a group with fixed roles. It is absent if there are none. */
   readonly surplusBytes?: number;
   /** The address that the broker advertises, if the broker can't be reached at that address from this machine. */
@@ -313,23 +310,14 @@ export function isElected({ settings }: MemberState): boolean {
   return settings.get('enableControllerMode') === 'true' || settings.get('enableDLegerCommitLog') === 'true';
 }
 
-/** The offsets are NaN if the broker has not answered. */
-interface LogRange {
-  readonly begin: number;
-  readonly end: number;
-  readonly firstMs: number;
+interface LogRange extends LogExtent {
   readonly atMs: number;
 }
 
 async function logOf(requests: AdminRequests, clock: Clock, { address }: MemberState): Promise<LogRange> {
   type Info = { table?: Record<string, string> };
   const { table } = (await requests.json<Info>(address, 'GET_BROKER_RUNTIME_INFO').catch(() => undefined)) ?? {};
-  return {
-    begin: Number(table?.['commitLogMinOffset']),
-    end: Number(table?.['commitLogMaxOffset']),
-    firstMs: Number(table?.['earliestMessageTimeStamp']),
-    atMs: clock.monotonic(),
-  };
+  return { ...logExtentOf(table), atMs: clock.monotonic() };
 }
 
 /**
@@ -346,30 +334,40 @@ async function compareLogs(
   const masters = group.filter(({ isMaster }) => isMaster);
   if (masters.length !== 1 || group.length === 1) return group;
   const target = await ends.get(masters[0]!.address)!;
-  const isBackedUp = masters[0]!.report?.broker.bucket?.state === 'uploading';
-  const expiredToMs = clock.now() - Number(masters[0]!.settings.get('fileReservedTime')) * HOUR_MS;
+  const logs = new Map([[masters[0]!, target]]);
   const follow = async (slave: MemberState): Promise<MemberState> => {
     for (;;) {
       const askedMs = clock.monotonic();
-      const { begin, end, firstMs } = await logOf(requests, clock, slave);
-      const missingBytes = target.end - end;
+      const log = await logOf(requests, clock, slave);
+      const missingBytes = target.end - log.end;
       // The master is asked after the slave, so that its log has all that the slave can have copied from it.
       const isAhead = missingBytes < 0 && !isElected(slave);
-      const surplusBytes = isAhead ? end - (await logOf(requests, clock, masters[0]!)).end : 0;
+      const surplusBytes = isAhead ? log.end - (await logOf(requests, clock, masters[0]!)).end : 0;
       if (surplusBytes > 0) return { ...slave, surplusBytes };
-      // A log without files begins at -1.
-      // With a bucket, the members remove their files at different times, and the backup has the older log.
-      // A master that has copied its log keeps expired messages longer, since the age of a file counts from its last write.
-      const hasExpired = firstMs > 0 && firstMs <= expiredToMs;
       // A slave that does not follow its master may have the better log, and must not be advised to give that up.
       const isApart = slave.report?.broker.replication.master?.connected === false;
-      const missingOldBytes = target.begin < 0 || isBackedUp || hasExpired || isApart ? 0 : begin - target.begin;
-      if (!(missingBytes > 0)) return missingOldBytes > 0 ? { ...slave, missingOldBytes } : slave;
+      if (missingBytes <= 0 && !isApart) logs.set(slave, log);
+      if (!(missingBytes > 0)) return slave;
       if (askedMs - target.atMs >= CATCH_UP_MS) return { ...slave, missingBytes };
       await pause(clock, CATCH_UP_LOOK_MS);
     }
   };
-  return Promise.all(group.map((member) => (member.isMaster || member.error !== undefined ? member : follow(member))));
+  const followed = await Promise.all(group.map((one) => (one.isMaster || one.error !== undefined ? one : follow(one))));
+  return followed.map((member) => withMissingOld(member, masters[0]!, logs, clock.now()));
+}
+
+/** Compares a member's log with the one that begins first. `logs` has the master, then the slaves that have caught up. */
+function withMissingOld(one: MemberState, master: MemberState, logs: Map<MemberState, LogRange>, nowMs: number) {
+  const log = logs.get(one);
+  // With a bucket, the members remove their files at different times, and the backup has the older log. A master reads
+  // from there even while it does not upload, as just after its election.
+  const bucket = master.report?.broker.bucket;
+  const sources = [...logs].filter(([other, { begin }]) => begin >= 0 && (other === master || !bucket));
+  const [holder, oldest] = sources.sort(([, a], [, b]) => a.begin - b.begin)[0] ?? [];
+  if (log === undefined || oldest === undefined || bucket?.state === 'uploading') return one;
+  const limit = (setting: string): number => Number(master.settings.get(setting));
+  if (!lacksOldLog(log, oldest.begin, limit('fileReservedTime'), limit('gantryLocalReservedBytes'), nowMs)) return one;
+  return { ...one, missingOld: { bytes: log.begin - oldest.begin, holder: advertised(holder!) } };
 }
 
 async function lagOf(

@@ -29,7 +29,8 @@ const PHASES = {
 export async function handOver(cluster: Cluster, options: HandoverOptions): Promise<void> {
   const [address, other] = await cluster.addresses();
   if (other !== undefined) throw new CommandFailure('there are several masters; choose one with -b', ExitCode.USAGE);
-  const ask: Ask = (request, fields) => stateOf(cluster, address!, request, { to: options.to, ...fields });
+  const { allowIncomplete, to } = options;
+  const ask: Ask = (request, fields) => stateOf(cluster, address!, request, { to, allowIncomplete, ...fields });
   const say = (text: string): void => (cluster.options.json ? undefined : print(safeText(text)));
   const status = new StatusLines();
 

@@ -4,6 +4,7 @@ import { clusterCommand, durationOption, onCluster, timeSpan } from './cluster-c
 export interface HandoverOptions {
   yes?: boolean;
   to?: string;
+  allowIncomplete?: boolean;
   hold: number;
   linger: number;
   timeout: number;
@@ -20,6 +21,7 @@ that an error. On a slave there is nothing to do, which counts as done.`,
   })
     .option('--yes', 'move the master; without it this is a preview')
     .option('--to <replica>', 'the id or host:port of the successor (default: the first that is in sync)')
+    .option('--allow-incomplete', 'accept a successor that lacks old messages, which consumers then skip')
     .addOption(durationOption('--hold', 'abort if the successor has not caught up in this time', '1500ms'))
     .addOption(durationOption('--linger', 'wait this long afterwards, until old routes have expired', '35s'))
     .addOption(durationOption('--timeout', 'wait this long for a successor, and again for late senders', '30s'))

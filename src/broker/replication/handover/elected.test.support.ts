@@ -39,7 +39,8 @@ export async function controlledGroup(t: TestContext, group: Group): Promise<() 
   };
 }
 
-export async function ledgerGroup(t: TestContext, group: Group): Promise<Broker[]> {
+/** The members start on `disks`, or on empty ones. */
+export async function ledgerGroup(t: TestContext, group: Group, disks: MemoryFileSystem[] = []): Promise<Broker[]> {
   // Each port stays taken until its broker needs it.
   const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
   t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
@@ -49,7 +50,7 @@ export async function ledgerGroup(t: TestContext, group: Group): Promise<Broker[
   for (const [i, holder] of holders.entries()) {
     await holder.close(0);
     const store = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` };
-    brokers.push(await group.start({}, store));
+    brokers.push(await group.start({}, store, disks[i] && { internals: { fs: disks[i] } }));
   }
   return brokers;
 }

@@ -1,25 +1,32 @@
 // Finds out which replica can take over from this master, and what an operator should know beforehand.
 
-import { errorText } from '../../../common/index.ts';
+import { type Clock, errorText } from '../../../common/index.ts';
+import { lacksOldLog, logExtentOf } from '../../../protocol/index.ts';
 import { parseJson } from '../../../remoting/index.ts';
+import { readObject } from '../../json-fields.ts';
 import type { PopState } from '../../pop/pop-state.ts';
 import type { Elector, Replica } from '../role/elector.ts';
 import type { Member } from '../role/member.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import type { Candidate, HandoverPlan, HandoverState } from './types.ts';
 
-export type PlanDependencies = Pick<Member, 'config' | 'reach' | 'store'> & { readonly pop: PopState };
+export type PlanDependencies = Pick<Member, 'config' | 'reach' | 'store'> & Readonly<{ clock: Clock; pop: PopState }>;
 
 const PROBE_MS = 3000;
 const NO_POP_ROWS =
   'it does not copy kvStore, so unacknowledged pops would not come back; upgrade it, and set popConsumerKVServiceInit=true there';
+const INCOMPLETE =
+  'it lacks old messages of this master, which consumers would skip; see "gantry doctor", or accept that with --allow-incomplete';
 const FOREIGN = "it is RocketMQ's broker or an older Gantry, which takes no forwarded requests";
 
 /** `wanted` is the address or the id of a replica. By default, the eligible replica with the lowest id is chosen. */
-export async function planHandover(deps: PlanDependencies, elector: Elector, wanted?: string): Promise<HandoverPlan> {
+type Wish = { readonly wanted: string | undefined; readonly allowsIncomplete: boolean };
+
+export async function planHandover(deps: PlanDependencies, elector: Elector, wish: Wish): Promise<HandoverPlan> {
+  const { allowsIncomplete, wanted } = wish;
   const replicas = (await elector.replicas()).sort((a, b) => a.id - b.id);
   const candidates = await Promise.all(
-    replicas.map(async (replica) => ({ ...replica, obstacle: await obstacleOf(deps, replica) })),
+    replicas.map(async (replica) => ({ ...replica, obstacle: await obstacleOf(deps, replica, allowsIncomplete) })),
   );
   const chosen = candidates.filter(({ address, id }) => [undefined, address, String(id)].includes(wanted));
   const warnings = [...warningsOf(deps, elector, candidates)];
@@ -27,7 +34,8 @@ export async function planHandover(deps: PlanDependencies, elector: Elector, wan
   const successor = lasting === undefined ? chosen.find(({ obstacle }) => obstacle === undefined) : undefined;
   const reasons = chosen.map(({ id, obstacle }) => `replica ${id}: ${obstacle}`).join('; ');
   const obstacle = lasting ?? (successor === undefined ? `no replica can take over (${reasons})` : undefined);
-  return { candidates, successor, obstacle, mayPass: lasting === undefined, warnings };
+  const mayPass = chosen.some(({ obstacle }) => obstacle !== FOREIGN && obstacle !== INCOMPLETE);
+  return { candidates, successor, obstacle, mayPass, warnings };
 }
 
 /**
@@ -54,17 +62,24 @@ function lastingObstacle(chosen: readonly Candidate[], wanted: string | undefine
 }
 
 async function obstacleOf(
-  { config, pop, reach }: PlanDependencies,
+  { clock, config, pop, reach, store }: PlanDependencies,
   { address, inSync }: Replica,
+  allowsIncomplete: boolean,
 ): Promise<string | undefined> {
   if (!inSync) return 'it is not in sync';
   if (address === undefined) return 'no name server knows it';
   try {
-    const body = await new PeerBroker(reach.invoke, address).ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
+    const peer = new PeerBroker(reach.invoke, address);
+    const body = await peer.ifKnown('GANTRY_GET_HANDOVER', {}, PROBE_MS);
     if (body === undefined) return FOREIGN;
     const { copiesPopRows, isFollowing } = parseJson(body) as unknown as HandoverState;
     if (!copiesPopRows && (config.popConsumerKVServiceEnable || (await pop.openInRows(1)) > 0)) return NO_POP_ROWS;
-    return isFollowing ? undefined : 'it does not follow yet';
+    if (!isFollowing) return 'it does not follow yet';
+    // With a bucket, a master reads from there what its disk lacks.
+    if (allowsIncomplete || config.gantryBucket !== '') return undefined;
+    const log = logExtentOf(readObject(await peer.json('GET_BROKER_RUNTIME_INFO', {}, PROBE_MS), 'table'));
+    const { fileReservedTime: hours, gantryLocalReservedBytes: bytes } = store.config;
+    return lacksOldLog(log, store.watermarks.minimum, hours, bytes, clock.now()) ? INCOMPLETE : undefined;
   } catch (error) {
     return errorText(error);
   }
