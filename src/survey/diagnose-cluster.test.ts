@@ -31,6 +31,8 @@ class Scripted {
   stopped: object[] = [];
   logBegins: Record<string, number> = {};
   firstMs = -1;
+  /** These members answer with a report, as Gantry does. */
+  reports: Record<string, () => object> = {};
   logEnds: Record<string, number> = {};
   settings: Record<string, string>;
 
@@ -58,7 +60,7 @@ class Scripted {
     );
   }
 
-  readonly #invoke: Invoke = async (address, code) => {
+  readonly #invoke: Invoke = async (address, code, fields) => {
     if (this.down.includes(address)) throw new GantryError('REMOTING_CONNECT', `cannot connect to ${address}`);
     const up = CONTROLLERS.filter((one) => !this.down.includes(one));
     const leader = up.length > 1 ? up[0]! : '';
@@ -67,7 +69,7 @@ class Scripted {
       controllerLeaderAddress: leader,
       peers: CONTROLLERS.map((one, n) => `n${n}:${one};`).join(''),
     };
-    const body = this.#body(address, code);
+    const body = (fields?.['gantryReport'] && this.reports[address]?.()) || this.#body(address, code);
     return {
       code: 0,
       remark: undefined,
@@ -246,4 +248,17 @@ test('an election by hand is advised only if an unlimited wait has a member with
     [await advises('-1', false), await advises('-1', true), await advises('20000', false)],
     [true, false, false],
   );
+});
+
+test('a follower gets a moment to find its new leader, but not for ever', async () => {
+  const isConnectedAfter = async (reports: number): Promise<boolean | undefined> => {
+    const cluster = new Scripted(LEDGER);
+    cluster.reports[B] = () => {
+      const replication = { role: 'SLAVE', master: { connected: reports-- <= 0 } };
+      return { broker: { address: B, network: { nameServers: [] }, replication } };
+    };
+    const { members } = await cluster.survey();
+    return members.find(({ address }) => address === B)?.report?.broker.replication.master?.connected;
+  };
+  assert.deepEqual([await isConnectedAfter(2), await isConnectedAfter(Infinity)], [true, false]);
 });

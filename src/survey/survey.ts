@@ -347,9 +347,13 @@ async function compareLogs(
       // A slave that does not follow its master may have the better log, and must not be advised to give that up.
       const isApart = slave.report?.broker.replication.master?.connected === false;
       if (missingBytes <= 0 && !isApart) logs.set(slave, log);
-      if (!(missingBytes > 0)) return slave;
-      if (askedMs - target.atMs >= CATCH_UP_MS) return { ...slave, missingBytes };
+      // Just after an election, a follower has yet to learn its master's address from the name servers.
+      const isSearching = isApart && isElected(slave);
+      const isOver = askedMs - target.atMs >= CATCH_UP_MS;
+      if (!(missingBytes > 0) && (!isSearching || isOver || Number.isNaN(missingBytes))) return slave;
+      if (isOver) return { ...slave, missingBytes };
       await pause(clock, CATCH_UP_LOOK_MS);
+      if (isSearching) slave = { ...slave, ...(await reportOf(requests, slave.address).catch(() => undefined)) };
     }
   };
   const followed = await Promise.all(group.map((one) => (one.isMaster || one.error !== undefined ? one : follow(one))));
