@@ -4,6 +4,7 @@ import { GantryError, innerMap } from '../common/index.ts';
 import { CK_TAG, decodeCheckPoint, offsetByIndex, PropertyName, toMessage } from '../message/index.ts';
 import { isInternalTopic, isRetryTopic, REVIVE_GROUP, withoutRetryPrefix } from '../protocol/index.ts';
 import { isLightQueue } from '../store/index.ts';
+import { groupAt } from '../tables/index.ts';
 import { withTable } from './config-files.ts';
 import type { Progress, StoreDirectory } from './store-directory.ts';
 import { LogCursor, type QueueFiles } from './verify/index.ts';
@@ -40,7 +41,7 @@ export function savedOffsets(store: StoreDirectory): GroupOffset[] {
 }
 
 function splitReader(key: string): { topic: string; group: string } {
-  const at = key.lastIndexOf('@');
+  const at = groupAt(key);
   return { topic: key.slice(0, at), group: key.slice(at + 1) };
 }
 

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import type { FileStat } from '../io/index.ts';
 import { isSystemGroup } from '../protocol/index.ts';
 import { type FolderUsage, usageOfFolders } from '../store/index.ts';
-import type { TableLayout } from '../tables/index.ts';
+import { BROADCAST_SUFFIX, type TableLayout } from '../tables/index.ts';
 import { fileFaults } from './check.ts';
 import { queuesByTopic, savedOffsets } from './consumer-offsets.ts';
 import { otherDatabases } from './other-databases.ts';
@@ -160,7 +160,7 @@ function groupsOf(store: StoreDirectory): Inspection['groups'] {
   const groups = new Map<string, { group: string; topic: string; lag: number }>();
   for (const { topic, group, queueId, offset } of savedOffsets(store)) {
     const queue = queues.get(topic)?.get(queueId);
-    if (queue === undefined || isSystemGroup(group)) continue;
+    if (queue === undefined || isSystemGroup(group) || group.endsWith(BROADCAST_SUFFIX)) continue;
     const lag = offset >= queue.maxOffset ? 0 : queue.maxOffset - Math.max(offset, queue.minOffset(store.log.start));
     const key = `${topic}@${group}`;
     groups.set(key, { group, topic, lag: lag + (groups.get(key)?.lag ?? 0) });

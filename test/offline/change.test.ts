@@ -247,3 +247,19 @@ test('one bad line refuses an import, and is named with the reason', async () =>
   }
   assert.deepEqual(fingerprint(store), before);
 });
+
+test('a repair caps the offset of a broadcasting group at the end of its queue', async () => {
+  const store = plain.open();
+  const { topic, queueId, maxOffset } = store.queues.find((queue) => queue.topic === victim.topic)!;
+  const offsetTable = { [`${topic}@G@broadcast`]: { [queueId]: maxOffset + 5 }, '%LMQ%a@b@G@broadcast': { 0: 7 } };
+  writeWhole(store.writableFs, `${ROOT}/config/consumerOffset.json`, JSON.stringify({ offsetTable }), true);
+  await repair(store.reread());
+  assert.deepEqual(
+    new Set(savedOffsets(store.reread())),
+    new Set([
+      { topic, group: 'G@broadcast', queueId, offset: maxOffset },
+      { topic: '%LMQ%a@b', group: 'G@broadcast', queueId: 0, offset: 7 },
+    ]),
+  );
+  assert.deepEqual(inspectStore(store.reread()).groups, []);
+});
