@@ -303,3 +303,17 @@ test('a stop ends it: nothing more is asked or said', async () => {
   assert.deepEqual(await world.settle(), []);
   assert.deepEqual(world.logger.lines, []);
 });
+
+for (const outcome of ['arrives', 'fails']) {
+  test(`a route that ${outcome} after a stop leads to no request and no warning`, async () => {
+    const world = new World({ b: {} }, ['slow:1']);
+    if (outcome === 'fails') world.answers.set('slow:1 route', { code: ResponseCode.SYSTEM_ERROR });
+    world.hold = true;
+    world.create('T');
+    assert.deepEqual(await world.settle(), ['slow:1 route']);
+    world.spread.stop();
+    world.release();
+    assert.deepEqual(await world.settle(), []);
+    assert.deepEqual(world.logger.lines, []);
+  });
+}

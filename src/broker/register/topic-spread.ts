@@ -32,6 +32,7 @@ export class TopicSpread {
   readonly #warnings: SeldomWarning;
   readonly #waiting: TwoTries;
   readonly #peers = new Map<string, SpreadPeer>();
+  #stopped = false;
 
   constructor(options: SpreadOptions, deps: SpreadDependencies) {
     this.#options = options;
@@ -50,6 +51,7 @@ export class TopicSpread {
 
   /** Stops all work in progress. */
   stop(): void {
+    this.#stopped = true;
     this.#waiting.stop();
     for (const peer of this.#peers.values()) peer.stop();
   }
@@ -57,6 +59,7 @@ export class TopicSpread {
   async #giveToPeers(topics: readonly TopicConfig[]): Promise<readonly TopicConfig[]> {
     try {
       const masters = await this.#masters();
+      if (this.#stopped) return [];
       for (const [name, peer] of this.#peers) {
         if (!masters.has(name) && peer.isIdle) this.#peers.delete(name);
       }
@@ -68,6 +71,7 @@ export class TopicSpread {
       }
       return [];
     } catch (error) {
+      if (this.#stopped) return [];
       this.#warnings.warn('route', `new topics do not spread, as other brokers are not found: ${errorText(error)}`);
       return topics;
     }
