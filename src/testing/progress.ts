@@ -48,11 +48,11 @@ async function read(broker: Broker, topic: string, queueId: number, from: number
 /** Returns all messages of a topic, in the order in which they were stored. */
 export async function messagesOfTopic(broker: Broker, topic: string): Promise<ReceivedMessage[]> {
   const { store } = broker.internals;
-  const all: ReceivedMessage[] = [];
+  const queues: ReceivedMessage[][] = [];
   for (const queueId of queuesOf(broker, topic)) {
-    all.push(...(await read(broker, topic, queueId, store.minOffsetInQueue(topic, queueId))));
+    queues.push(await read(broker, topic, queueId, store.minOffsetInQueue(topic, queueId)));
   }
-  return all.sort((a, b) => a.physicalOffset - b.physicalOffset);
+  return queues.flat().sort((a, b) => a.physicalOffset - b.physicalOffset);
 }
 
 function queuesOf(broker: Broker, topic: string): number[] {

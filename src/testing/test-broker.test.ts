@@ -279,3 +279,11 @@ test('a group does not wait for the retries of a group whose name begins with it
   await assert.rejects(broker.waitUntilConsumed('G2', options), /1 messages wait for their next try/);
   await broker.waitUntilConsumed('G', options);
 });
+
+test('messages() returns a queue that has more messages than a call can have arguments', async (t) => {
+  const broker = await started(t, { topics: { long: { writeQueueNums: 1, readQueueNums: 1 } } });
+  const producer = await producing(t, broker, { sendTimeoutMs: 60_000 });
+  const batch = Array.from({ length: 1000 }, () => ({ topic: 'long', body: 'x' }));
+  for (let i = 0; i < 140; i++) await producer.sendBatch(batch);
+  assert.equal((await broker.messages('long')).length, 140_000);
+});
