@@ -173,7 +173,7 @@ test("only sends of clients count as refused, and not the puts of the broker's o
   assert.equal(store.refusals.get('slave'), 1);
   await patient.doctor('', 0);
   await asSlave(() => patient.send(1));
-  await patient.has('sends-refused', /^1 send failed/);
+  await patient.has('sends-refused', /^1 write to the log failed/);
 });
 
 test('top names the busiest topics and clients', async (t) => {

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
+import { systemClock } from '../../common/index.ts';
 import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { Broker } from '../broker.ts';
 import { Group } from '../replication/role/group.test.support.ts';
@@ -97,14 +98,8 @@ for (const hasBegun of [true, false]) {
     assert.equal(await next(broker, 2), '0');
     if (hasBegun) assert.equal(await next(broker, 0), '3');
     await cluster.copied(broker, slave);
-    const state = ({ internals: { offsets, store, topics } }: Broker) =>
-      JSON.stringify([
-        [...offsets.starts.staleQueues()],
-        offsets.hasReset('Pulls', 'T', 0),
-        store.maxOffsetInQueue('T', 0),
-        topics.select('T')?.readQueueNums,
-      ]);
-    await cluster.until(() => state(slave) === state(broker));
+    const since = systemClock.monotonic();
+    await cluster.until(() => slave.internals.role.hasCopiedSince(since));
     await broker.stop();
     await slave.internals.role.become({ brokerRole: 'ASYNC_MASTER', brokerId: 0 }, async () =>
       slave.ha!.setMaster(undefined),
