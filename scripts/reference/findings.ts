@@ -19,7 +19,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'no-master':
     'a slave copies from no master, because that is down or cannot feed it, or because its own log takes no writes',
   'replica-behind': 'a slave does not get within 2 s what its master had, or holds back sends',
-  'replica-incomplete': 'a slave lacks old files that its master has',
+  'replica-incomplete': 'a member lacks unexpired messages that another has',
   'group-stopped': 'a whole broker group was shut down gracefully in the last day (a note)',
   'snapshot-not-copied': 'a new replica lacks state that is not in the log, and cannot lead yet',
   'table-not-copied': 'a kind of state on a slave is 15 s older than it should be',
