@@ -11,8 +11,8 @@ import type { SystemKind } from '../system.ts';
 
 /** Gantry has no thread pools, and scans the merge buffer of pops only while it is in use. */
 const JAVA_ONLY = /^rocketmq_(processor_watermark|pop_buffer_scan_time)/;
-/** RocketMQ counts its light queues only since 5.5.1. */
-const GANTRY_ONLY = /^(gantry_|rocketmq_lmq_number)/;
+/** RocketMQ counts its light queues only since 5.5.1, and has no metrics of its process. */
+const GANTRY_ONLY = /^(gantry_|process_|nodejs_|rocketmq_lmq_number)/;
 
 async function scrapeUnderLoad(env: Env, kind: SystemKind, store: string): Promise<Scrape> {
   const port = await env.freePort();
