@@ -124,8 +124,9 @@ async function everyPage(visit: Visit): Promise<void> {
     for (const route of ['cluster', 'messages', ...PAGES]) {
       await page.goto(`${api.url}/#/${route}`);
       await page.reload();
-      await page.locator('.scroll td:visible').first().waitFor();
-      if (route.startsWith('message?')) await see(page, '"order": 9007199254740993,');
+      if (route.startsWith('message?'))
+        await Promise.all([see(page, 'billing'), see(page, '"order": 9007199254740993,')]);
+      else await page.locator('.scroll td:visible').first().waitFor();
       await checkLayout(page, `${look}-${route.split('?')[0]}`);
     }
     await see(page, look.includes('chinese') ? '半事务消息' : 'Half messages');
