@@ -344,6 +344,7 @@ export class TimerMessageService implements RetentionFloor {
   /**
    * Saves the progress that a new copy has adopted. Without it, a start after a crash would deliver all timed messages
    * of the log again. A long queue is not waited for: the regular saves cover it.
+   * @throws GantryError IO, DISK_FULL
    */
   async saveAdopted(): Promise<void> {
     if (this.#work === undefined) return;

@@ -61,11 +61,14 @@ export class TimerSaving implements TimerProgress {
 
   /** Saves changes, unless a save is in progress. */
   begin(): void {
-    const state = this.#state;
-    if (this.#flushing !== undefined || !(state.changed || this.#isSnapshotDue)) return;
-    this.#flushing = this.#save()
+    if (this.#flushing === undefined && (this.#state.changed || this.#isSnapshotDue)) this.#track(this.#save());
+  }
+
+  /** Keeps other saves from starting until this one has ended, and logs its failure. */
+  #track(save: Promise<void>): void {
+    this.#flushing = save
       .catch((error: unknown) =>
-        state.seldom.warn('save', `the timer cannot be saved (${errorText(error)}); it is tried again`),
+        this.#state.seldom.warn('save', `the timer cannot be saved (${errorText(error)}); it is tried again`),
       )
       .finally(() => {
         this.#flushing = undefined;
@@ -75,14 +78,16 @@ export class TimerSaving implements TimerProgress {
   /**
    * Saves the progress that a slave has adopted. Its log is durable and confirmed as far as that progress needs, whereas
    * a regular save would also wait for the records that have arrived since.
+   * @throws GantryError IO, DISK_FULL
    */
   async saveNow(): Promise<void> {
     while (this.#flushing !== undefined) await this.#flushing;
     if (!this.#state.running) return;
     this.forgetPending();
     if (!this.#queue.isRecovering) this.#safe = this.#mark(0);
-    this.begin();
-    await this.#flushing;
+    const save = this.#save();
+    this.#track(save);
+    await save;
   }
 
   /** Saves the exact progress, after all deliveries are on disk. `leave` first cleans up an interrupted slot. */

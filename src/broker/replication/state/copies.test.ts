@@ -5,8 +5,10 @@ import { type TestContext, test } from 'node:test';
 import { CollectingLogger, FakeClock, GantryError, Rounds, systemClock, withFindings } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole, writeWhole } from '../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
+import { TimerLog } from '../../../store/index.ts';
 import type { Broker } from '../../broker.ts';
 import { defaultBrokerConfig } from '../../broker-config.ts';
+import { TimerSaving } from '../../timer/timer-saving.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { PeerBroker, TOPICS } from '../role/peer-broker.ts';
 import { CopyStatus } from './copy-status.ts';
@@ -181,6 +183,19 @@ test("a new copy saves the timer's progress before it is in sync, and a master t
     assert.equal(stored(again, 'Later'), 1);
     await again.stop();
   }
+});
+
+test("a new copy lacks its snapshot while it cannot save the timer's progress", async (t) => {
+  const group = new Group(t);
+  const master = await group.start({});
+  await group.send(master, { TIMER_DELAY_SEC: '3600' }, 'Later');
+  const flush = t.mock.method(TimerLog.prototype, 'flush', () => Promise.reject(new GantryError('IO', 'EIO')));
+  const saves = t.mock.method(TimerSaving.prototype, 'saveNow');
+  const { state } = (await group.start({ brokerId: 1 }, { brokerRole: 'SLAVE' })).internals;
+  await group.until(() => saves.mock.callCount() > 1 || !state.lacksSnapshot);
+  assert.ok(state.lacksSnapshot);
+  flush.mock.restore();
+  await group.until(() => !state.lacksSnapshot);
 });
 
 test('members that read a long timer at different times put it into the same intermediate slot', async (t) => {
