@@ -2,8 +2,8 @@
 // primary files from here. test/store-files.test.ts fails on a file that is missing.
 
 /**
- * `primary` can't be rebuilt, and belongs on every copy and in the backup. `derived` is rebuilt from the log, or sent
- * again by clients. `local` describes this machine's store alone, and a copy must not have it.
+ * `primary` can't be rebuilt, and a kind of primary state says how it reaches replicas and the backup. `derived` is
+ * rebuilt from the log, or sent again by clients. `local` describes this machine's store alone: no copy may have it.
  */
 export type FileClass = 'log' | 'primary' | 'derived' | 'local';
 
@@ -13,6 +13,8 @@ export interface StoreFile {
   readonly is: FileClass;
   /** Whether it names physical offsets, and so fits only a log whose records lie at the same places. */
   readonly hasPositions?: true;
+  /** The field whose keys are TOPIC@GROUP, if its entries name queue offsets and so end with their topic. */
+  readonly offsetsIn?: string;
   /** Whether it holds passwords. */
   readonly isSecret?: true;
 }
@@ -23,10 +25,10 @@ const each = (is: FileClass, paths: string, more: Partial<StoreFile> = {}): Stor
 export const STORE_FILES: readonly StoreFile[] = [
   ...each('log', 'commitlog dledger-*'),
   ...each('primary', 'config/topics.json config/topicQueueMapping.json config/subscriptionGroup.json'),
-  ...each('primary', 'config/consumerOffset.json config/lmqConsumerOffset.json config/delayOffset.json'),
-  ...each('primary', 'config/consumerOrderInfo.json config/messageRequestMode.json config/timercheck kvStore'),
-  ...each('primary', 'config/gantryGroupStarts.json config/gantryResets.json config/gantryColdLimits.json'),
-  ...each('primary', 'config/gantryGroupHistory.json'),
+  ...each('primary', 'config/consumerOffset.json config/lmqConsumerOffset.json', { offsetsIn: 'offsetTable' }),
+  ...each('primary', 'config/consumerOrderInfo.json config/gantryResets.json', { offsetsIn: 'table' }),
+  ...each('primary', 'config/delayOffset.json config/messageRequestMode.json config/timercheck kvStore'),
+  ...each('primary', 'config/gantryGroupStarts.json config/gantryGroupHistory.json config/gantryColdLimits.json'),
   ...each('primary', 'config/gantrySettings.json config/consumerFilter.json gantry/state.json gantry/drain.json'),
   ...each('primary', 'config/gantryUserVersions.json'),
   ...each('primary', 'config/gantryQueueLocks.json config/gantrySubscriptions.json config/gantryRollbacks.json'),

@@ -2,17 +2,12 @@
 // election or the deletion of a topic. The log does not record either, so both are taken from the newest manifest.
 
 import { isRecord, type JsonObject, parseJson, toJsonBytes } from '../../common/index.ts';
+import { STORE_FILES } from '../../tables/index.ts';
 import { type Manifest, QUEUE_ENDS, readTable, unlessDamaged } from '../format/index.ts';
 import type { Bucket } from '../target/index.ts';
 
 const EPOCHS = 'epochFileCheckpoint';
 const DELETED = 'gantry/deleted-topics.json';
-/** In these tables, each key of that field is TOPIC@GROUP. */
-const POSITIONS = [
-  ['config/consumerOffset.json', 'offsetTable'],
-  ['config/lmqConsumerOffset.json', 'offsetTable'],
-  ['config/consumerOrderInfo.json', 'table'],
-] as const;
 
 type Tables = Map<string, Uint8Array>;
 
@@ -50,9 +45,10 @@ function applyDeletions(tables: Tables, later: ReadonlyMap<string, number>, logE
   const without = (entries: unknown): JsonObject =>
     Object.fromEntries(Object.entries(entries ?? {}).filter(([key]) => !deleted.has(key.split('@', 1)[0]!)));
   tables.set(QUEUE_ENDS, toJsonBytes(without(jsonOf(tables.get(QUEUE_ENDS)))));
-  for (const [name, field] of POSITIONS) {
-    const json = jsonOf(tables.get(name));
-    if (tables.has(name)) tables.set(name, toJsonBytes({ ...json, [field]: without(json[field]) }));
+  for (const { path, offsetsIn } of STORE_FILES) {
+    if (offsetsIn === undefined || !tables.has(path)) continue;
+    const json = jsonOf(tables.get(path));
+    tables.set(path, toJsonBytes({ ...json, [offsetsIn]: without(json[offsetsIn]) }));
   }
 }
 

@@ -362,6 +362,8 @@ test('a topic that was deleted and made anew since the last tables has none of i
   const origin = await Origin.start(t);
   await origin.send(20);
   origin.tables.set(OFFSETS, '{"offsetTable":{"T@G":{0:15},"Old@G":{0:0}}}');
+  const resets = 'config/gantryResets.json';
+  origin.tables.set(resets, '{"table":{"T@G":{"0":2},"Old@G":{"0":0}}}');
   await origin.upload();
   await origin.store.deleteTopics(['T']);
   await origin.send(3);
@@ -372,6 +374,7 @@ test('a topic that was deleted and made anew since the last tables has none of i
   await origin.restore(fs, { untilMs });
   assert.deepEqual(await origin.boundsOn(fs), [0, 3]);
   assert.deepEqual(JSON.parse(textOf(fs, `${ROOT}/${OFFSETS}`)), { offsetTable: { 'Old@G': { 0: 0 } } });
+  assert.deepEqual(JSON.parse(textOf(fs, `${ROOT}/${resets}`)), { table: { 'Old@G': { 0: 0 } } });
 });
 
 test("the broker's settings place the log, and what can't work is refused before anything is written", async (t) => {
