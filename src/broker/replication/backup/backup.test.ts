@@ -7,7 +7,7 @@ import type { MemoryBucket } from '../../../bucket/target/memory-bucket.test.sup
 import { readBrokerSettings, readNamesrvSettings } from '../../../common/config/index.ts';
 import { type GantryError, silentLogger, systemClock, systemRandom } from '../../../common/index.ts';
 import { Controller } from '../../../controller/index.ts';
-import { MemoryFileSystem } from '../../../io/index.ts';
+import { MemoryFileSystem, readWhole, writeWhole } from '../../../io/index.ts';
 import { RemotingServer, RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import { Broker } from '../../broker.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
@@ -61,6 +61,16 @@ for (const [name, config, store] of [
     assert.ok(end > first.internals.store.watermarks.wrote);
   });
 }
+
+test('a restore has the settings of the name server that shares the store', async (t) => {
+  const group = new Group(t);
+  const broker = await group.start(ON);
+  const [path, text] = ['/store/gantry/kvConfig.json', '{"configTable":{"ORDER_TOPIC_CONFIG":{"T":"broker-a:4"}}}'];
+  writeWhole(broker.internals.fs, path, text);
+  await group.send(broker);
+  await broker.stop();
+  assert.equal(Buffer.from(readWhole((await restored(group)).internals.fs, path)!).toString(), text);
+});
 
 test('a broker in which only time passes makes no PUT, and one without the setting has no backup', async (t) => {
   const group = new Group(t);

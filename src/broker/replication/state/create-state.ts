@@ -55,6 +55,8 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     backupOnly('epochs', () =>
       enableControllerMode ? [storeFile(fs, root, 'epochFileCheckpoint', storePathEpochFile)] : [],
     ),
+    // The name server of `gantry start` keeps its settings in the broker's store.
+    backupOnly('kvConfig', () => [{ ...storeFile(fs, root, 'gantry/kvConfig.json'), isProgress: false }]),
     new JavaTierKind(fs, root),
     backupOnly('accountFiles', () => accountFiles(fs, root)),
     ...(accounts === undefined ? [] : [new AccountKind({ ...deps, accounts, note, versions })]),
