@@ -98,12 +98,6 @@ export class Waiter {
 
 /** Returns whether `work` ends within `ms`, whether it succeeds or fails. */
 export function endsWithin(clock: Clock, ms: number, work: Promise<unknown>): Promise<boolean> {
-  return new Promise((resolve) => {
-    const timer = clock.after(ms, () => resolve(false));
-    const ended = (): void => {
-      timer.cancel();
-      resolve(true);
-    };
-    work.then(ended, ended);
-  });
+  const ended = (): boolean => true;
+  return within(clock, ms, work.then(ended, ended), false);
 }
