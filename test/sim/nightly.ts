@@ -35,6 +35,8 @@ import { runHistory } from './power-cut.ts';
 import { QUEUE_LAYOUTS } from './queue-layouts.ts';
 import { runRaftHistory } from './raft/history.ts';
 
+const PROGRESS_MS = 60_000;
+
 const { values } = parseArgs({
   options: {
     seeds: { type: 'string', default: '1000' },
@@ -131,6 +133,7 @@ if (values.seed !== undefined) {
   const started = performance.now();
   const totals: Record<string, number> = {};
   let failed = 0;
+  let reportedAt = started;
   for (let seed = from; seed < to; seed++) {
     try {
       for (const [name, n] of Object.entries(await run(seed, options))) totals[name] = (totals[name] ?? 0) + n;
@@ -140,6 +143,9 @@ if (values.seed !== undefined) {
       console.log(`  replay: npm run sim -- --seed ${seed}${flags}`);
       if (values['first-failure']) break;
     }
+    if (performance.now() - reportedAt < PROGRESS_MS) continue;
+    reportedAt = performance.now();
+    console.error(`${seed + 1 - from} of ${to - from} seeds have run, with ${failed} failures`);
   }
   console.log(totals);
   console.log(`${to - from - failed} passed, ${failed} failed, ${Math.round((performance.now() - started) / 1000)} s`);
