@@ -2,7 +2,6 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { readBrokerSettings } from '../../../common/config/index.ts';
 import { systemClock } from '../../../common/index.ts';
 import { MemoryFileSystem, readWhole } from '../../../io/index.ts';
 import { JOURNAL_TOPIC, ROCKSDB_TRANS_OP_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../../protocol/index.ts';
@@ -11,92 +10,8 @@ import { PutMessageStatus, type PutResult } from '../../../store/index.ts';
 import type { Broker } from '../../broker.ts';
 import { putInternal } from '../../internal-put.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
-import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
-
-const FILES = { mappedFileSizeCommitLog: 8192 } as const;
-const MASTER = { ...FILES, brokerRole: 'SYNC_MASTER', inSyncReplicas: 2 } as const;
-const SLAVE = { ...FILES, brokerRole: 'SLAVE' } as const;
-const ACL = [
-  'authenticationEnabled=true',
-  'authorizationEnabled=true',
-  'innerClientAuthenticationCredentials={"accessKey":"cluster","secretKey":"inner-secret"}',
-].join('\n');
-
-class Pair {
-  readonly group: Group;
-
-  constructor(t: TestContext, conf?: string) {
-    this.group = new Group(
-      t,
-      conf === undefined ? undefined : readBrokerSettings({ file: { path: '/b.conf', text: conf } }),
-    );
-  }
-
-  async slaveOf(master: Broker, before?: Broker): Promise<Broker> {
-    const slave = await this.group.start({ brokerId: 1 }, SLAVE, before);
-    await this.group.until(() => slave.internals.role.hasMaster && !slave.internals.state.lacksSnapshot);
-    await this.current(master, slave);
-    return slave;
-  }
-
-  async start(): Promise<[master: Broker, slave: Broker]> {
-    const master = await this.group.start({}, MASTER);
-    return [master, await this.slaveOf(master)];
-  }
-
-  async current(master: Broker, slave: Broker): Promise<void> {
-    await this.group.copied(master, slave);
-    const since = systemClock.monotonic();
-    await this.group.until(() => slave.internals.role.hasCopiedSince(since));
-  }
-
-  /** Stops both, and starts the slave's store as the master. */
-  async promote(master: Broker, slave: Broker): Promise<Broker> {
-    await Promise.all([master.stop(), slave.stop()]);
-    return await this.group.start({}, FILES, slave);
-  }
-
-  async must(broker: Broker, name: keyof typeof RequestCode, ext: ExtFields, body: unknown = ''): Promise<void> {
-    const text = typeof body === 'string' ? body : JSON.stringify(body);
-    const { code, remark } = await this.group.ask(broker, RequestCode[name], ext, text);
-    assert.equal(code, ResponseCode.SUCCESS, `${name}: ${remark}`);
-  }
-
-  createTopic(broker: Broker, topic: string, attributes = ''): Promise<void> {
-    const fields = { defaultTopic: 'TBW102', readQueueNums: 1, writeQueueNums: 1, perm: 6, order: false };
-    return this.must(broker, 'UPDATE_AND_CREATE_TOPIC', {
-      ...fields,
-      topicFilterType: 'SINGLE_TAG',
-      topic,
-      attributes,
-    });
-  }
-
-  async send(broker: Broker, topic: string, count: number, properties: Record<string, string> = {}): Promise<void> {
-    for (let i = 0; i < count; i++)
-      assert.equal(await this.group.send(broker, properties, topic), ResponseCode.SUCCESS);
-    await broker.internals.store.whenDispatched(broker.internals.store.watermarks.wrote);
-  }
-
-  /** Lets all records so far expire. */
-  async expire(broker: Broker): Promise<void> {
-    const { store } = broker.internals;
-    const { wrote } = store.watermarks;
-    await this.send(broker, 'Filler', 150);
-    this.group.aheadMs += 100 * HOUR_MS;
-    await this.group.until(() => {
-      store.retention.request();
-      return store.watermarks.minimum >= wrote;
-    });
-  }
-
-  createUser(broker: Broker, username: string, password: string): Promise<void> {
-    return this.must(broker, 'AUTH_CREATE_USER', { username }, { username, password });
-  }
-}
-
-const passwordOf = (broker: Broker, username: string) => broker.access.accounts.get(username)?.user.password;
-const findings = (broker: Broker): string[] => broker.internals.logger.findings!.list().map(({ id }) => id);
+import { GROUP, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
+import { ACL, FILES, findings, MASTER, Pair, passwordOf, SLAVE } from './pair.test.support.ts';
 
 test('a new replica continues queues whose records have expired, and has the compacted keys', async (t) => {
   const pair = new Pair(t);
@@ -413,27 +328,6 @@ test('a repeated request is written to the journal again, since its first attemp
   assert.deepEqual(lacking, []);
 });
 
-test('users that differ when members first meet are reported, and kept until the master changes them', async (t) => {
-  const pair = new Pair(t, ACL);
-  const other = await pair.group.start({ brokerName: 'elsewhere' }, FILES);
-  for (const name of ['both', 'here']) await pair.createUser(other, name, 'of-the-slave');
-  await other.stop();
-  const master = await pair.group.start({}, FILES);
-  for (const name of ['both', 'there']) await pair.createUser(master, name, 'of-the-master');
-  const slave = await pair.slaveOf(master, other);
-  const passwords = () => ['both', 'here', 'there'].map((name) => passwordOf(slave, name));
-  assert.deepEqual(passwords(), ['of-the-slave', 'of-the-slave', 'of-the-master']);
-  assert.ok(findings(slave).includes('users-differ'));
-
-  await pair.must(master, 'AUTH_UPDATE_USER', { username: 'both' }, { password: 'decided' });
-  await pair.must(master, 'AUTH_DELETE_USER', { username: 'here' });
-  await pair.current(master, slave);
-  assert.deepEqual(passwords(), ['decided', undefined, 'of-the-master']);
-  assert.ok(!findings(slave).includes('users-differ'));
-  // mqadmin sends each change to the slaves too.
-  await pair.createUser(slave, 'there', 'of-the-master');
-});
-
 test('a master on a new disk copies every kind back', async (t) => {
   const pair = new Pair(t, ACL);
   const [master, slave] = await pair.start();
@@ -523,56 +417,6 @@ test('a slave leaves the expiry of a lite topic to its master, which may have ne
   await master.internals.lite.lifecycle.clean();
   await pair.current(master, slave);
   assert.deepEqual(lifecycle.queuesOf('Chats'), []);
-});
-
-test('what a master decides about disputed users reaches a slave that was down, also after a restart', async (t) => {
-  const pair = new Pair(t, ACL);
-  let master = await pair.group.start({}, FILES);
-  let slave = await pair.slaveOf(master);
-  const names = ['deleted', 'changed', 'revoked', 'undecided'];
-  const policies = [{ entries: [{ resource: 'Topic:A', actions: ['Pub'], decision: 'Allow' }] }];
-  await pair.createUser(master, 'undecided', 'first');
-  await pair.must(master, 'AUTH_DELETE_USER', { username: 'undecided' });
-  await pair.current(master, slave);
-  await pair.createUser(slave, 'undecided', 'of-the-slave');
-  await pair.group.holdState(master, slave);
-  for (const name of names.slice(0, 3)) {
-    for (const member of [master, slave]) {
-      await pair.createUser(member, name, 'first');
-      await pair.must(member, 'AUTH_CREATE_ACL', { subject: `User:${name}` }, { policies });
-    }
-  }
-  await slave.stop();
-  await pair.must(master, 'AUTH_DELETE_USER', { username: 'deleted' });
-  await pair.must(master, 'AUTH_UPDATE_USER', { username: 'changed' }, { password: 'second' });
-  await pair.must(master, 'AUTH_DELETE_ACL', { subject: 'User:revoked' });
-  await master.stop();
-  master = await pair.group.start({}, FILES, master);
-  slave = await pair.slaveOf(master, slave);
-  assert.ok(findings(slave).includes('users-differ'));
-  const next = await pair.promote(master, slave);
-  assert.deepEqual(
-    names.map((name) => passwordOf(next, name)),
-    [undefined, 'second', 'first', 'of-the-slave'],
-  );
-  assert.deepEqual(next.access.accounts.get('revoked')!.entries, []);
-});
-
-test('a later master passes the deletion of users on, and other users stay disputed at every meeting', async (t) => {
-  const pair = new Pair(t, ACL);
-  let other = await pair.group.start({ brokerName: 'elsewhere' }, FILES);
-  for (const name of ['deleted', 'both']) await pair.createUser(other, name, 'of-the-slave');
-  await other.stop();
-  const [master, slave] = await pair.start();
-  for (const name of ['deleted', 'both']) await pair.createUser(master, name, 'of-the-master');
-  await pair.must(master, 'AUTH_DELETE_USER', { username: 'deleted' });
-  await pair.current(master, slave);
-  const next = await pair.promote(master, slave);
-  for (let meeting = 0; meeting < 2; meeting++) {
-    other = await pair.slaveOf(next, other);
-    assert.deepEqual([passwordOf(other, 'deleted'), passwordOf(other, 'both')], [undefined, 'of-the-slave']);
-    await other.stop();
-  }
 });
 
 test('as in RocketMQ, messages that wait for their time or commit outlast the deletion of their topic', async (t) => {
