@@ -23,6 +23,8 @@ export interface StateDependencies extends JournalDependencies, StateCopyDepende
   readonly reach: { readonly invoke: Invoke };
   readonly recovery: TopicRecovery;
   restoreSettings(): void;
+  /** Whether the store came with a table of topics. */
+  hasTables(): boolean;
   /** Whether the sender of a request may get the passwords of users. */
   maySeeSecrets(request: Request): boolean;
 }
@@ -81,7 +83,9 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     if (this.#isMaster && !isConfirmedByOthers(store.config)) return;
     // A copy needs the note before it gets a record of the journal. After a crash it would otherwise skip that record.
     if (!hasNote) note.markUnsaved();
-    this.#setLacksSnapshot(this.lacksSnapshot || this.#isLogEmpty);
+    // A DLedger member that was given only the plain log is a new copy too, unlike one that was given the whole store.
+    const hasOnlyPlainLog = store.ledger?.endIndex === -1 && !this.#deps.hasTables();
+    this.#setLacksSnapshot(this.lacksSnapshot || this.#isLogEmpty || hasOnlyPlainLog);
   }
 
   register(registry: HandlerRegistry): void {
