@@ -1,13 +1,19 @@
 // DLedger does not replicate the CommitLog from before an upgrade in place, so a member with a new disk lacks it.
 
 import assert from 'node:assert/strict';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import type { Broker } from '../src/broker/index.ts';
-import { handOver, ledgerGroup, PATIENT, stateOf } from '../src/broker/replication/handover/elected.test.support.ts';
+import {
+  controlledPair,
+  handOver,
+  ledgerGroup,
+  PATIENT,
+  stateOf,
+} from '../src/broker/replication/handover/elected.test.support.ts';
 import { Group, HOUR_MS, stored } from '../src/broker/replication/role/group.test.support.ts';
 import { systemClock } from '../src/common/index.ts';
 import { MemoryFileSystem } from '../src/io/index.ts';
-import { ResponseCode } from '../src/remoting/index.ts';
+import { RequestCode, ResponseCode } from '../src/remoting/index.ts';
 import { backupOf, restore } from './sim/cluster/backup.ts';
 
 function diskWith(source: Broker, folder: string): MemoryFileSystem {
@@ -51,4 +57,102 @@ test('a member without the old CommitLog takes over only once it has a copy of t
   assert.equal((await group.pull(member, 0)).code, ResponseCode.SUCCESS);
   group.aheadMs = HOUR_MS;
   await group.until(() => stored(member) === 2);
+});
+
+/** Upgrades a broker with a message and a timer in place. Only the leader keeps its disk, and so the old CommitLog. */
+async function upgraded(t: TestContext) {
+  const group = new Group(t);
+  const plain = await group.start();
+  for (const properties of [{}, { TIMER_DELAY_SEC: '3600' }]) await group.send(plain, properties);
+  await plain.stop();
+  const members = await ledgerGroup(
+    t,
+    group,
+    [0, 1, 2].map(() => diskWith(plain, '/store')),
+  );
+  await group.until(() => members.filter(({ internals }) => internals.role.hasMaster).length === 2);
+  const complete = members.find(isMaster)!;
+  const others: Broker[] = [];
+  for (const old of members.filter((one) => one !== complete)) {
+    await old.stop();
+    const member = await group.start({}, old.internals.store.config);
+    const { role, state, store } = member.internals;
+    await group.until(() => role.hasMaster && !state.lacksSnapshot && store.replication.standing.trust === 'current');
+    others.push(member);
+  }
+  return { group, complete, others };
+}
+
+function isMaster({ internals }: Broker): boolean {
+  return internals.role.isActive;
+}
+
+test('a complete member that returns gets the lead, and delivers the old timed messages that fell due', async (t) => {
+  const { group, complete, others } = await upgraded(t);
+  await complete.stop();
+  await group.until(() => others.some(isMaster));
+  const leader = others.find(isMaster)!;
+  await group.send(leader, { TIMER_DELAY_SEC: '3700' }, 'Later');
+  group.aheadMs = 2 * HOUR_MS;
+  await group.until(() => stored(leader, 'Later') === 1);
+  const back = await group.start({}, complete.internals.store.config, complete);
+  await group.until(() => isMaster(back));
+  assert.equal((await group.pull(back, 0)).code, ResponseCode.SUCCESS);
+  await group.until(() => stored(back) === 2);
+});
+
+test('an incomplete member that wins an election passes the lead on before it serves clients', async (t) => {
+  const { group, complete, others } = await upgraded(t);
+  await complete.stop();
+  await group.until(() => others.some(isMaster));
+  // The others now have newer logs, so one of them must win.
+  await Promise.all(others.map((one) => one.stop()));
+  const back = await group.start({}, complete.internals.store.config, complete);
+  let promotions = 0;
+  for (const old of others) {
+    const member = await group.start({}, old.internals.store.config, old);
+    member.internals.role.beforeLeading(async () => void promotions++);
+  }
+  await group.until(() => isMaster(back) || promotions > 0);
+  assert.equal(promotions, 0);
+});
+
+test('a handover with allowIncomplete succeeds although a complete member follows', async (t) => {
+  const { group, complete, others } = await upgraded(t);
+  const fields = { ...PATIENT, to: others[0]!.address, allowIncomplete: true };
+  await group.until(
+    async () => (await stateOf(group, complete, { ...fields, plan: true })).plan?.successor !== undefined,
+  );
+  await stateOf(group, complete, fields, RequestCode.GANTRY_HAND_OVER);
+  await group.until(async () => (await stateOf(group, complete)).attempt?.phase === 'done');
+  assert.equal(await group.send(others[0]!), ResponseCode.SUCCESS);
+});
+
+test('a member with only the folder commitlog may not lead before it has the state of a leader', async (t) => {
+  const group = new Group(t);
+  const plain = await group.start();
+  await group.send(plain);
+  await plain.stop();
+  const disks = ['/store/commitlog', '/store/commitlog', '/store'].map((folder) => diskWith(plain, folder));
+  const members = await ledgerGroup(t, group, disks);
+  const incomplete = () => members.map(({ internals }) => internals.store.replication.standing.isIncomplete);
+  assert.deepEqual(incomplete(), [true, true, false]);
+  await group.until(() => isMaster(members[2]!) && !incomplete().includes(true));
+});
+
+test('after early deletion on a full disk, a handover is refused only while the master has more', async (t) => {
+  const group = new Group(t);
+  const [master, slave] = await controlledPair(t, group);
+  for (let i = 0; i < 5; i++) await group.send(master, { filler: 'x'.repeat(20_000) });
+  const planAfterDeletion = async ({ internals: { fs, store } }: Broker) => {
+    (fs as MemoryFileSystem).reportedUsedFraction = 0.88;
+    await group.until(() => {
+      store.retention.request();
+      return store.retention.counts.forcedFiles > 0;
+    });
+    return (await stateOf(group, master, { plan: true })).plan!;
+  };
+  assert.match((await planAfterDeletion(slave)).obstacle ?? '', /lacks old messages/);
+  assert.equal((await group.pull(master, 0)).code, ResponseCode.SUCCESS);
+  assert.equal((await planAfterDeletion(master)).obstacle, undefined);
 });

@@ -15,6 +15,8 @@ const TRANSFER_TICKS = 2 * TICKS_PER_SECOND;
  * offsets.
  */
 const PREFERRED_TICKS = 15 * TICKS_PER_SECOND;
+/** An interim leader looks for a complete member for this long before it serves clients, who would skip messages. */
+const SEARCH_TICKS = 2 * TICKS_PER_SECOND;
 
 export interface LeaderOptions {
   readonly selfId: string;
@@ -23,14 +25,17 @@ export interface LeaderOptions {
   readonly logger: Logger;
   readonly followers: readonly string[];
   readonly preferred: readonly string[];
+  /** This member lacks the plain log, and leads only until a member that has it can. */
+  readonly isInterim: boolean;
   readonly send: Send;
-  /** The first entry of the term is committed, and with it the whole log. */
+  /** The first entry of the term is committed, and with it the whole log. Clients may be served. */
   established(): void;
   stepDown(): void;
   warn(about: string, text: string): void;
 }
 
 export class Leader {
+  isEstablished = false;
   readonly #options: LeaderOptions;
   readonly #ledger: Ledger;
   readonly #pushers = new Map<string, Pusher>();
@@ -39,6 +44,7 @@ export class Leader {
   #lastRead: { readonly index: number; readonly entries: Entries } | undefined;
   #transfer: { readonly to: string; readonly reply: Reply; ticksLeft: number; isAsked: boolean } | undefined;
   #ticksToPreferred = 0;
+  #searchTicks: number;
   #hasResigned = false;
   #stopped = false;
 
@@ -46,6 +52,7 @@ export class Leader {
     const { ledger, term, send, warn } = options;
     this.#options = options;
     this.#ledger = ledger;
+    this.#searchTicks = options.isInterim ? SEARCH_TICKS : 0;
     ledger.beginTerm(term);
     this.#firstIndex = ledger.endIndex;
     for (const id of options.followers) {
@@ -59,10 +66,6 @@ export class Leader {
       this.#pushers.set(id, pusher);
       pusher.tick();
     }
-  }
-
-  get isEstablished(): boolean {
-    return this.#ledger.committedIndex >= this.#firstIndex;
   }
 
   /** Returns the members that follow now, each with the bytes that it lacks. */
@@ -80,6 +83,7 @@ export class Leader {
 
   tick(): void {
     for (const pusher of this.#pushers.values()) pusher.tick();
+    if (this.#transfer === undefined && this.#searchTicks > 0 && --this.#searchTicks === 0) this.#advance();
     if (this.#transfer === undefined) this.#offerToPreferred();
     else if (--this.#transfer.ticksLeft <= 0) this.#endTransfer(LedgerCode.TAKE_LEADERSHIP_FAILED);
   }
@@ -91,7 +95,8 @@ export class Leader {
   transfer(to: string, reply: Reply): void {
     const pusher = this.#pushers.get(to);
     if (pusher === undefined) return reply({ code: LedgerCode.UNKNOWN_MEMBER });
-    if (this.#transfer !== undefined || !this.isEstablished) return reply({ code: LedgerCode.LEADER_TRANSFERRING });
+    if (this.#transfer !== undefined || this.#ledger.committedIndex < this.#firstIndex)
+      return reply({ code: LedgerCode.LEADER_TRANSFERRING });
     if (!pusher.isFit) return reply({ code: LedgerCode.TAKE_LEADERSHIP_FAILED });
     if (pusher.steadyTicks === 0 || this.#ledger.committedIndex - pusher.matched >= TRANSFER_LAG) {
       return reply({ code: LedgerCode.FALL_BEHIND_TOO_MUCH });
@@ -111,7 +116,7 @@ export class Leader {
     if (this.#transfer !== undefined || 2 * fit.length <= this.#pushers.size + 1) return;
     // A transfer is quicker than an election after a silence. But it needs all entries committed, and so may fail.
     const { endIndex, committedIndex } = this.#ledger;
-    const successor = fit.find(([, pusher]) => pusher.matched === endIndex)?.[0];
+    const successor = fit.find(([id, pusher]) => pusher.matched === endIndex && this.#isComplete(id))?.[0];
     if (this.#hasResigned || successor === undefined || committedIndex < endIndex) return this.#options.stepDown();
     this.#hasResigned = true;
     this.transfer(successor, () => {});
@@ -135,10 +140,10 @@ export class Leader {
     // commits entries of earlier terms in the same way, although a later leader can still replace them.
     if (index < this.#firstIndex) return;
     assert(index <= ledger.endIndex, 'the DLedger commit index never passes the end of the log', this.#options.logger);
-    const wasEstablished = this.isEstablished;
     ledger.commit(index);
     this.#handOver();
-    if (wasEstablished || !this.isEstablished) return;
+    if (this.isEstablished || ledger.committedIndex < this.#firstIndex || this.#searchTicks > 0) return;
+    this.isEstablished = true;
     ledger.refusal = undefined;
     this.#options.established();
   }
@@ -151,10 +156,20 @@ export class Leader {
   }
 
   #offerToPreferred(): void {
-    const { preferred, selfId } = this.#options;
-    if (--this.#ticksToPreferred > 0 || preferred.includes(selfId)) return;
-    const to = preferred.find((id) => (this.#pushers.get(id)?.steadyTicks ?? 0) >= PREFERRED_TICKS);
+    const { followers, isInterim, preferred, selfId } = this.#options;
+    if (--this.#ticksToPreferred > 0) return;
+    const holders = isInterim ? followers.filter((id) => this.#pushers.get(id)!.plainLog === 'present') : [];
+    const wanted = preferred.includes(selfId) ? [] : preferred.filter((id) => this.#isComplete(id));
+    // Before this leader has served clients, it has no offsets of its own that a successor must copy.
+    const ticks = this.#searchTicks > 0 && holders.length > 0 ? 1 : PREFERRED_TICKS;
+    const to = (holders.length > 0 ? holders : wanted).find((id) => (this.#pushers.get(id)?.steadyTicks ?? 0) >= ticks);
     if (to !== undefined) this.transfer(to, () => {});
+  }
+
+  /** Returns false if the follower lacks a plain log that this member has, or is waiting for. */
+  #isComplete(id: string): boolean {
+    const isNeeded = this.#options.isInterim || this.#ledger.plainLog === 'present';
+    return !isNeeded || this.#pushers.get(id)?.plainLog !== 'missing';
   }
 
   #handOver(): void {
@@ -176,6 +191,6 @@ export class Leader {
   #endTransfer(code: number): void {
     this.#transfer?.reply({ code });
     this.#transfer = undefined;
-    if (!this.#stopped) this.#ledger.refusal = undefined;
+    if (!this.#stopped && this.isEstablished) this.#ledger.refusal = undefined;
   }
 }

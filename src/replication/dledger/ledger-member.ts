@@ -24,6 +24,8 @@ export interface MemberOptions extends DiskDependencies {
   /** The store must be opened with enableDLegerCommitLog. */
   readonly store: MessageStore;
   readonly random: Random;
+  /** With a bucket, a leader reads from there what its disk lacks. */
+  readonly hasBucket?: boolean;
   /** `isMaster` or `leaderId` may have changed. */
   changed(): void;
 }
@@ -123,6 +125,11 @@ export class LedgerMember {
     return !this.#ledger.hasFailed && (!(isUnfit || isIncomplete) || this.#others.length === 0);
   }
 
+  /** A member on probation could not take the lead, so it does not offer its plain log yet. */
+  get #plainLog(): Packet['gantryPlainLog'] {
+    return this.#options.hasBucket || !this.#probation.isOver ? undefined : this.#ledger.plainLog;
+  }
+
   /** Tells monitors who follows this leader, and how many followers a majority needs. */
   get replication(): { replicas: Array<{ address: string; behindBytes: number; inSync: boolean }>; needed: number } {
     const { haMaxGapNotInSync } = this.#options.store.config;
@@ -198,7 +205,9 @@ export class LedgerMember {
     this.#ballots.save(election.ballot);
     if (!this.#probation.mayAcknowledge) return reply({ code: LedgerCode.TERM_NOT_READY });
     if (code !== LedgerRequest.PUSH)
-      return reply(this.#isFit && !this.#standing.hasDiskFault ? {} : { gantryUnfit: true });
+      return reply(
+        this.#isFit && !this.#standing.hasDiskFault ? { gantryPlainLog: this.#plainLog } : { gantryUnfit: true },
+      );
     assert(this.#leader === undefined, 'a DLedger leader never takes entries or truncations from another member');
     this.#follower.push(packet, connection, reply);
     const { commitIndex = -1 } = packet;
@@ -295,6 +304,8 @@ export class LedgerMember {
       ledger: this.#ledger,
       logger: this.#options.logger,
       followers: this.#others,
+      // A member that was handed the lead keeps it. Its predecessor had a reason, and might hand it over again.
+      isInterim: this.#plainLog === 'missing' && this.#takeOver === undefined,
       preferred: this.#options.store.config.preferredLeaderId?.split(';').map((id) => id.trim()) ?? [],
       send: (to, code, request, done) => this.#send(to, code, request, done),
       established: () => {

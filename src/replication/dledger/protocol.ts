@@ -68,6 +68,8 @@ export interface Packet {
   readonly gantryPreVoteTerm?: number;
   /** In the answer to a heartbeat, this says that the member's disk is full or has failed. */
   readonly gantryUnfit?: boolean;
+  /** In the answer to a heartbeat, this is the member's `Ledger.plainLog`. */
+  readonly gantryPlainLog?: 'present' | 'missing' | undefined;
 }
 
 export type Reply = (answer: Packet) => void;

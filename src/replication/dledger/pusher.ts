@@ -33,6 +33,8 @@ export class Pusher {
   matched = -1;
   /** Whether the follower has answered the last heartbeat, and has not said that it can't lead. */
   isFit = false;
+  /** What the follower has said in its answer to the last heartbeat. */
+  plainLog: Packet['gantryPlainLog'];
   readonly #host: PusherHost;
   #stream: Stream | undefined;
   #ticksToHeartbeat = 0;
@@ -83,7 +85,8 @@ export class Pusher {
   /** A Java member leaves pushes unanswered until a heartbeat has made it a follower. */
   #heartbeat(): void {
     this.#awaitsHeartbeat = true;
-    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code, gantryUnfit }) => {
+    this.#host.send(LedgerRequest.HEART_BEAT, {}, ({ code, gantryPlainLog, gantryUnfit }) => {
+      this.plainLog = gantryPlainLog;
       this.isFit = code === LedgerCode.SUCCESS && gantryUnfit !== true;
       this.#awaitsHeartbeat = false;
       this.#ticksToHeartbeat = HEARTBEAT_TICKS;

@@ -127,6 +127,18 @@ export class Ledger {
     return this.#log.entriesFrom;
   }
 
+  /**
+   * Tells whether this member has the plain log from before an upgrade in place, which DLedger does not replicate. It is
+   * undefined if there was none, or if it has expired. After a restart, an expired one counts as missing until the first
+   * entry expires too.
+   * @internal
+   */
+  get plainLog(): 'present' | 'missing' | undefined {
+    const { minimum, entriesFrom } = this.#log;
+    if (minimum < entriesFrom) return 'present';
+    return entriesFrom === 0 && minimum > 0 && this.beginIndex === 0 ? 'missing' : undefined;
+  }
+
   /** Returns the last entry that can be read. */
   get writtenIndex(): number {
     return this.#index.lastBelow(this.#log.committed);

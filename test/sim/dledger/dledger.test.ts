@@ -150,6 +150,33 @@ test('entries continue a plain log, which then refuses to open without them', as
   await assert.rejects(node.start(), /holds a DLedger log: set enableDLegerCommitLog=true and dLegerSelfId=n0/);
 });
 
+test('a preferred member without the plain log neither gets the lead nor keeps it', async (t) => {
+  const group = new Group(1, 3, { preferredLeaderId: 'n2' });
+  const [complete, other, preferred] = group.nodes as [Node, Node, Node];
+  complete.config.enableDLegerCommitLog = false;
+  await complete.start();
+  await send(group, complete, 15);
+  await complete.stop();
+  complete.config.enableDLegerCommitLog = true;
+  await group.start();
+  await group.until('the probation', () =>
+    group.nodes.every(({ store }) => store.replication.standing.trust === 'current'),
+  );
+  // The others can vote but not campaign, since their clocks stand still.
+  const stalls = [other, preferred].map(({ clock }) => t.mock.method(clock, 'advance', () => {}));
+  await group.until('the votes', () => complete.member!.leaderId === complete.id);
+  for (const { mock } of stalls) mock.restore();
+  for (let round = 0; round < 2; round++) {
+    await group.until('the complete leader', () => complete.member!.isMaster);
+    const [{ term }, since] = [complete.member!, complete.clock.now()];
+    await group.until('two offers', () => complete.clock.now() > since + 35_000);
+    assert.equal(complete.member!.term, term);
+    await complete.stop();
+    await group.master();
+    await complete.start();
+  }
+});
+
 test('a member with another file size says so, and the others carry on', async () => {
   const group = new Group(1, 3);
   const odd = group.nodes[2]!;

@@ -46,7 +46,8 @@ export class LedgerRole implements Elector {
     this.#deps = deps;
     this.#registration = registration;
     this.#seldom = new SeldomWarning(clock, logger);
-    this.#server = new LedgerServer({ fs, clock, logger, random, store, ...port, changed: () => this.#changed() });
+    const options = { fs, clock, logger, random, store, hasBucket: deps.config.gantryBucket !== '' };
+    this.#server = new LedgerServer({ ...options, ...port, changed: () => this.#changed() });
     role.awaitRoleFrom('election');
     const { member } = this.#server;
     registration.whenMasterNamed((address) => {

@@ -19,6 +19,7 @@ import { adoptEntries, type KeyedTable, type Part, type StateKind, wholePart } f
 import { tableFile, tableKind } from './registry.ts';
 
 export interface ProgressDependencies {
+  readonly config: { readonly gantryBucket: string };
   readonly peerClock: Clock;
   readonly store: MessageStore;
   readonly offsets: ConsumerOffsetManager;
@@ -134,11 +135,19 @@ function delayKind({ schedule: { offsets } }: ProgressDependencies): StateKind {
   };
 }
 
-function timerKind({ store, timer }: ProgressDependencies): StateKind {
+function timerKind({ config, store, timer }: ProgressDependencies): StateKind {
   const base64 = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
   const take = async ({ fields = {} }: Part, what: Adoption): Promise<void> => {
     const text = readText(fields, 'timer');
     if (text === undefined) return;
+    // A leader without the plain log passes the slots of its timed messages, and delivers none of them. While any of
+    // them waits here, this timer stays where it is. If it then leads, it repeats that leader's deliveries.
+    const to = readInteger(fields, 'timerMissingTo');
+    if (to !== undefined && store.ledger?.plainLog === 'present') {
+      const plain = { start: store.watermarks.minimum, end: store.ledger.entriesFrom, forced: false };
+      await timer.prepare(plain);
+      if (timer.needed({ ...plain, moves: [{ topic: TIMER_TOPIC, queueId: 0, from: 0, to }] }) > 0) return;
+    }
     const checkpoint = Buffer.from(text, 'base64');
     if (what === 'all' && !(await timer.checkRolls(checkpoint))) return;
     timer.adopt(checkpoint, readObject(fields, 'timerMetrics'), what, 'isForeign' in fields);
@@ -152,7 +161,9 @@ function timerKind({ store, timer }: ProgressDependencies): StateKind {
       // The timer of a slave that acts as master passes the messages that no other master takes. Only its saved progress
       // stays before them.
       const progress = timer.log.sink === store ? timer.liveProgress() : timer.checkpoint;
+      const isIncomplete = store.ledger?.plainLog === 'missing' && config.gantryBucket === '';
       return {
+        timerMissingTo: isIncomplete ? String(store.minOffsetInQueue(TIMER_TOPIC, 0)) : undefined,
         timer: progress && `"${base64(progress)}"`,
         timerMetrics: withStatistics && timer.enabled ? timer.metrics.text() : undefined,
       };
