@@ -1,7 +1,7 @@
 // Consumers use these requests to ask for the members of their group, their offsets, and the bounds of queues. RocketMQ
 // has them in ConsumerManageProcessor and AdminBrokerProcessor.
 
-import { attempt } from '../../common/index.ts';
+import { attempt, SeldomWarning } from '../../common/index.ts';
 import { isRetryTopic, lightQueueOf } from '../../protocol/index.ts';
 import { RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
@@ -12,13 +12,14 @@ import { RememberedEnds } from './remembered-ends.ts';
 
 type Context = Pick<
   BrokerContext,
-  'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'offsets' | 'store' | 'topics'
+  'beginnings' | 'clock' | 'config' | 'consumers' | 'groups' | 'logger' | 'offsets' | 'store' | 'topics'
 >;
 
 export function registerConsumerManage(registry: HeaderHandlerRegistry, context: Context): void {
   const rememberedEnds = new RememberedEnds(context.clock);
+  const seldom = new SeldomWarning(context.clock, context.logger);
   registry.register(RequestCode.GET_CONSUMER_LIST_BY_GROUP, (request) => getConsumerList(context, request));
-  registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, request));
+  registry.register(RequestCode.UPDATE_CONSUMER_OFFSET, (request) => updateConsumerOffset(context, seldom, request));
   registry.register(RequestCode.QUERY_CONSUMER_OFFSET, (request) =>
     queryConsumerOffset(context, rememberedEnds, request),
   );
@@ -62,7 +63,7 @@ function getConsumerList(context: Context, request: HeaderRequest): void {
   request.respond(ResponseCode.SUCCESS, null, {}, toJsonBytes({ consumerIdList }));
 }
 
-function updateConsumerOffset(context: Context, request: HeaderRequest): void {
+function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: HeaderRequest): void {
   const { header } = request;
   const topic = header.required('topic');
   // As in RocketMQ, a missing group name counts as an unknown group.
@@ -85,10 +86,16 @@ function updateConsumerOffset(context: Context, request: HeaderRequest): void {
     request.respond(ResponseCode.INVALID_PARAMETER, `Offset is null, topic is ${topic}`, {});
     return;
   }
-  const isReset = context.config.useServerSideResetOffset && context.offsets.hasReset(group, topic, queueId);
-  if (isReset || context.offsets.rewindTarget(group, topic, queueId, commitOffset) >= 0) {
+  if (context.config.useServerSideResetOffset && context.offsets.hasReset(group, topic, queueId)) {
     request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
     return;
+  }
+  const target = context.offsets.rewindTarget(group, topic, queueId, commitOffset);
+  if (target >= 0) {
+    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore has lost; such commits are ignored until the group pulls from ${target}`;
+    seldom.warn(group, remark);
+    // This is no error, because a client that repeats a failed commit would never make the pull that moves it back.
+    return request.respond(ResponseCode.SUCCESS, remark, {});
   }
   context.beginnings.noteReading(group, topic);
   context.offsets.commit(request.channel.remoteAddress, group, topic, queueId, commitOffset);

@@ -206,8 +206,7 @@ export class ConsumerOffsetManager extends ConfigManager {
 
   /** Whether a `topic@group` key has an entry. */
   has(key: string): boolean {
-    const at = groupAt(key);
-    return this.find(key.slice(at + 1), key.slice(0, at)) !== undefined;
+    return this.find(...namesOf(key)) !== undefined;
   }
 
   /** Returns the pending reset, else the committed offset, else -1. */
@@ -274,9 +273,8 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   #mirrorResets(key: string): GroupOffsets | undefined {
-    const [group, topic] = [key.slice(groupAt(key) + 1), key.slice(0, groupAt(key))];
     const json = this.pendingResets.entry(key);
-    const offsets = json === undefined ? this.find(group, topic) : this.of(group, topic);
+    const offsets = json === undefined ? this.find(...namesOf(key)) : this.of(...namesOf(key));
     if (offsets !== undefined) offsets.resets = json && readIntegerMap({ json }, 'json');
     return offsets;
   }
@@ -313,8 +311,8 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#changedTable();
   }
 
-  /** Removes all offsets of a topic. Returns whether there were any. */
-  removeTopic(topic: string): boolean {
+  /** Removes all offsets of a topic. */
+  removeTopic(topic: string): void {
     this.history.remove((name) => name === topic);
     const chosen = this.#inTopic(topic);
     for (const offsets of chosen) {
@@ -322,7 +320,6 @@ export class ConsumerOffsetManager extends ConfigManager {
       this.deps.logger.info(`offsets of ${offsets.key} are removed`);
       this.#changedTable();
     }
-    return chosen.length > 0;
   }
 
   /**
@@ -448,10 +445,7 @@ export class ConsumerOffsetManager extends ConfigManager {
       const table = new Map(loaded);
       for (const entry of this.entries()) this.#keepOnly(entry, table.get(entry.key));
     }
-    for (const [key, offsets] of loaded) {
-      const at = groupAt(key);
-      this.#take(this.of(key.slice(at + 1), key.slice(0, at)), offsets, store, what);
-    }
+    for (const [key, offsets] of loaded) this.#take(this.of(...namesOf(key)), offsets, store, what);
     if (version !== undefined) this.dataVersion.assign(version);
   }
 
@@ -508,8 +502,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     const loaded = this.read(json);
     const version = readDataVersion(json);
     for (const [key, offsets] of loaded) {
-      const at = groupAt(key);
-      const entry = this.of(key.slice(at + 1), key.slice(0, at));
+      const entry = this.of(...namesOf(key));
       for (const [queueId, offset] of offsets) entry.committed.set(queueId, offset);
     }
     if (version !== undefined) this.dataVersion.assign(version);
@@ -555,6 +548,11 @@ export class ConsumerOffsetManager extends ConfigManager {
       yield isIn ? [offsets.key, table] : undefined;
     }
   }
+}
+
+/** Splits a `topic@group` key. */
+export function namesOf(key: string): [group: string, topic: string] {
+  return [key.slice(groupAt(key) + 1), key.slice(0, groupAt(key))];
 }
 
 function inOrder(table: ReadonlyMap<number, number>): Map<number, number> {

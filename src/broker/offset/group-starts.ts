@@ -11,6 +11,11 @@ import { readInteger, readList, readObject, readTable, toInteger } from '../json
 
 /** How long a deleted group, and the start of a group in a deleted topic, are remembered. */
 const MAX_REMEMBERED_MS = 30 * 86_400_000;
+/**
+ * A broadcasting member that is new can't be told from one that has read what a restore lost. For this long after the
+ * first member is back, both are moved to the restored end. Later, a member counts as new.
+ */
+const MEMBERS_RETURN_MS = 3_600_000;
 
 /** All times are ms since 1970. */
 interface TopicStart {
@@ -18,6 +23,10 @@ interface TopicStart {
   sinceMs: number;
   /** By queue id, the highest offset that a client can rightly have after a restore, or -1 once it has been checked. */
   restoredLimits?: number[] | undefined;
+  /** Broadcasting members are checked one by one, until this time. It is set when the first one has been checked. */
+  limitsEndMs?: number | undefined;
+  /** The broadcasting members that have been checked, each as `queueId@clientId`. */
+  checked?: PrettyBean | undefined;
   topicDeletedMs?: number;
   /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
@@ -114,14 +123,20 @@ export class GroupStarts extends KeyedManager {
   }
 
   /** Returns the offset above which a client's position stems from messages that a restore has lost, or -1. */
-  restoredLimit(group: string, topic: string, queueId: number): number {
-    return this.#table.get(group)?.topics.get(topic)?.restoredLimits?.[queueId] ?? -1;
+  restoredLimit(group: string, topic: string, queueId: number, member?: string): number {
+    const start = this.#table.get(group)?.topics.get(topic);
+    const isOver = start?.limitsEndMs !== undefined && start.limitsEndMs < this.deps.clock.now();
+    return isOver || start?.checked?.[`${queueId}@${member}`] ? -1 : (start?.restoredLimits?.[queueId] ?? -1);
   }
 
-  /** Notes that a client has pulled a queue from a valid offset. */
-  liftLimit(group: string, topic: string, queueId: number): void {
-    if (this.restoredLimit(group, topic, queueId) < 0) return;
-    this.#table.get(group)!.topics.get(topic)!.restoredLimits![queueId] = -1;
+  /** Notes that a client has pulled a queue from a valid offset. A broadcasting `member` speaks only for itself. */
+  liftLimit(group: string, topic: string, queueId: number, member?: string): void {
+    const start = this.#table.get(group)!.topics.get(topic)!;
+    if (member === undefined) start.restoredLimits![queueId] = -1;
+    else {
+      start.limitsEndMs ??= Math.floor(this.deps.clock.now()) + MEMBERS_RETURN_MS;
+      start.checked = Object.assign(start.checked ?? {}, { [`${queueId}@${member}`]: true });
+    }
     this.#changed(group);
   }
 
@@ -205,9 +220,11 @@ function readTopicStart(json: JsonObject): TopicStart {
   const sinceMs = readInteger(json, 'sinceMs') ?? 0;
   const topicDeletedMs = readInteger(json, 'topicDeletedMs');
   const restoredLimits = readList(json, 'restoredLimits')?.map((limit) => toInteger(limit, 'restoredLimits'));
-  if (topicDeletedMs === undefined) return { sinceMs, restoredLimits };
+  const checked = readObject(json, 'checked') as PrettyBean | undefined;
+  const start = { sinceMs, restoredLimits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked };
+  if (topicDeletedMs === undefined) return start;
   const staleQueues = (readList(json, 'staleQueues') ?? []).map((queueId) => toInteger(queueId, 'staleQueues'));
   const pop = readObject(json, 'firstPop');
   const firstPop = pop && { deletedBelow: readInteger(pop, 'deletedBelow') ?? 0, ms: readInteger(pop, 'ms') ?? 0 };
-  return { sinceMs, restoredLimits, topicDeletedMs, staleQueues, firstPop };
+  return { ...start, topicDeletedMs, staleQueues, firstPop };
 }

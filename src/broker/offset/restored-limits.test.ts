@@ -1,30 +1,102 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { restoreStore } from '../../bucket/index.ts';
-import { systemClock } from '../../common/index.ts';
+import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
-import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { RawClient } from '../../proxy/grpc-client.test.support.ts';
+import { clusterBrokers, GrpcProxy, localBrokers } from '../../proxy/index.ts';
+import { Code } from '../../proxy/protocol/codes.ts';
+import type { PullMessageResponse } from '../../proxy/protocol/responses.test.support.ts';
+import { RemotingClient, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import type { Broker } from '../broker.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, TOPIC } from '../replication/role/group.test.support.ts';
 
 const { PULL_OFFSET_MOVED, SUCCESS } = ResponseCode;
 
+const LIGHT_QUEUE = '%LMQ%room';
+const LIGHT = { enableLmq: true, enableMultiDispatch: true };
+const QUEUE = { consumerGroup: GROUP, topic: TOPIC, queueId: 0 };
+const PULL = { ...QUEUE, maxMsgNums: 32, sysFlag: 4, subscription: '*' };
+
 /** The backup has three messages. The restored broker has got five more, and has been restarted. */
-async function restored(t: TestContext, committed?: number) {
+async function restoredAfter(t: TestContext, read: (group: Group, first: Broker) => Promise<unknown>, store = {}) {
   const group = new Group(t);
-  const first = await group.start({ gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS });
-  await group.send(first);
+  const send = (to: Broker) => group.send(to, store === LIGHT ? { INNER_MULTI_DISPATCH: LIGHT_QUEUE } : {});
+  const first = await group.start({ gantryBucket: 'file:///unused', gantryBucketMaxLagMillis: HOUR_MS }, store);
+  await send(first);
   group.aheadMs = 1000;
-  // A group with an offset from before its first pull has no recorded start, like one from a Java broker.
-  if (committed !== undefined) first.internals.offsets.commit('client', GROUP, TOPIC, 0, committed);
-  await group.pull(first, 1);
-  for (let i = 0; i < 2; i++) await group.send(first);
+  await read(group, first);
+  for (let i = 0; i < 2; i++) await send(first);
   await first.stop();
   const fs = new MemoryFileSystem({ clock: systemClock, directories: ['/store'] });
   await restoreStore(group.bucket, '/store', {}, { fs, clock: systemClock, logger: group.logger });
-  const second = await group.start({}, {}, { internals: { fs } });
-  for (let i = 0; i < 5; i++) await group.send(second);
+  const second = await group.start({}, store, { internals: { fs } });
+  for (let i = 0; i < 5; i++) await send(second);
   await second.stop();
-  const broker = await group.start({}, {}, second);
+  return { group, broker: await group.start({ brokerIP1: '127.0.0.1' }, store, second) };
+}
+
+/** Lets a new slave copy `master`, and makes it the master. */
+async function failOver(group: Group, master: Broker): Promise<Broker> {
+  const slave = await group.startSlave();
+  await group.copied(master, slave);
+  const since = systemClock.monotonic();
+  await group.until(() => slave.internals.role.hasCopiedSince(since));
+  await master.stop();
+  await slave.stop();
+  return await group.start({}, {}, slave);
+}
+
+/** Connects a member of the group, and returns its way to pull. */
+async function member(
+  t: TestContext,
+  { address }: { address: string },
+  clientID: string,
+  messageModel = 'BROADCASTING',
+) {
+  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+  t.after(() => client.close());
+  const consumer = {
+    groupName: GROUP,
+    consumeType: 'CONSUME_PASSIVELY',
+    consumeFromWhere: 'CONSUME_FROM_LAST_OFFSET',
+    messageModel,
+    subscriptionDataSet: [{ topic: TOPIC, subString: '*', subVersion: 0, expressionType: 'TAG' }],
+  };
+  const heartbeat = toJsonBytes({ clientID, consumerDataSet: [consumer], producerDataSet: [] });
+  assert.equal((await client.invoke(address, RequestCode.HEART_BEAT, {}, heartbeat, HOUR_MS)).code, SUCCESS);
+  return async (queueOffset: number, bname?: string) => {
+    const fields = { ...PULL, queueOffset, bname };
+    const { code, ext } = await client.invoke(address, RequestCode.PULL_MESSAGE, fields, null, HOUR_MS);
+    return [code, Number(ext['nextBeginOffset'])];
+  };
+}
+
+async function proxyOf(t: TestContext, group: Group, broker: Broker, mode: string) {
+  const deps = { clock: systemClock, random: systemRandom, logger: silentLogger, config: {} };
+  const cluster = { namesrvAddr: await group.namesrvAddr(), clusterName: 'DefaultCluster' };
+  const brokers = () =>
+    mode === 'local'
+      ? localBrokers(broker, false)
+      : clusterBrokers({ ...cluster, ...deps, refreshMs: 20_000, heartbeatMs: 20_000 });
+  const proxy = await GrpcProxy.start({ ...deps, host: '127.0.0.1', port: 0, brokers });
+  t.after(() => proxy.close());
+  return { address: `127.0.0.1:${proxy.port}`, bname: broker.internals.config.brokerName };
+}
+
+function restoredBroadcast(t: TestContext) {
+  return restoredAfter(t, async (_, first) => {
+    await (await member(t, first, 'a'))(1);
+    first.internals.broadcasts.scan();
+  });
+}
+
+async function restored(t: TestContext, committed?: number) {
+  const { group, broker } = await restoredAfter(t, (group, first) => {
+    // A group with an offset from before its first pull has no recorded start, like one from a Java broker.
+    if (committed !== undefined) first.internals.offsets.commit('client', GROUP, TOPIC, 0, committed);
+    return group.pull(first, 1);
+  });
   const pull = (offset: number) =>
     group.pull(broker, offset).then(({ code, ext }) => [code, Number(ext['nextBeginOffset'])]);
   const commit = (commitOffset: number) =>
@@ -59,3 +131,107 @@ test('a group that has popped past the restored end is not moved back', async (t
   await group.until(() => offsetOf(broker) === 4);
   assert.deepEqual(await pull(5), [SUCCESS, 8]);
 });
+
+test('commits that are ignored after a restore are logged once, and answered with the reason', async (t) => {
+  const { group, commit } = await restored(t, 2);
+  for (const offset of [6, 7]) assert.match((await commit(offset)).remark!, /T@G queue 0 .* restore .* pulls from 2/);
+  assert.equal(JSON.stringify(group.logger.lines).match(/pulls from 2/g)?.length, 1);
+});
+
+test('a limit survives a failover right after the restore, and so does its end', async (t) => {
+  const { group, broker } = await restored(t, 2);
+  const heir = await failOver(group, broker);
+  await group.ask(heir, RequestCode.UPDATE_CONSUMER_OFFSET, { ...QUEUE, commitOffset: 6 });
+  const pull = await member(t, heir, 'a', 'CLUSTERING');
+  assert.deepEqual(await pull(6), [PULL_OFFSET_MOVED, 2]);
+  assert.deepEqual(await pull(2), [SUCCESS, 8]);
+  assert.equal((await group.pull(await failOver(group, heir), 6)).code, SUCCESS);
+});
+
+test('each broadcasting member that had read what a restore lost is moved back once, whoever leads', async (t) => {
+  const { group, broker } = await restoredBroadcast(t);
+  const first = await member(t, broker, 'a');
+  for (let i = 0; i < 2; i++) assert.deepEqual(await first(6), [PULL_OFFSET_MOVED, 3]);
+  for (const offset of [3, 6]) assert.deepEqual(await first(offset), [SUCCESS, 8]);
+  broker.internals.broadcasts.scan();
+  const heir = await failOver(group, broker);
+  assert.deepEqual(await (await member(t, heir, 'a'))(6), [SUCCESS, 8]);
+  assert.deepEqual(await (await member(t, heir, 'b'))(6), [PULL_OFFSET_MOVED, 3]);
+  assert.deepEqual(await (await member(t, heir, 'behind'))(1), [SUCCESS, 8]);
+});
+
+test('a broadcasting member counts as new once its group has been back for an hour', async (t) => {
+  const { group, broker } = await restoredBroadcast(t);
+  group.aheadMs += 2 * HOUR_MS;
+  const first = await member(t, broker, 'a');
+  assert.deepEqual(await first(6), [PULL_OFFSET_MOVED, 3]);
+  await first(3);
+  group.aheadMs += 2 * HOUR_MS;
+  assert.deepEqual(await (await member(t, broker, 'new'))(6), [SUCCESS, 8]);
+});
+
+for (const [consumerGroup, pulls] of [
+  [GROUP, true],
+  ['%LMQ%reader', true],
+  ['%LMQ%device', false],
+] as const) {
+  test(`a restore limits a group in a light queue unless it only commits: ${consumerGroup}`, async (t) => {
+    const fields = { ...PULL, consumerGroup, topic: LIGHT_QUEUE };
+    const { group, broker } = await restoredAfter(
+      t,
+      async (group, first) => {
+        // A backup lists only the pulls since the broker's start, and an ordinary group is limited without any.
+        if (pulls && consumerGroup !== GROUP)
+          await group.ask(first, RequestCode.PULL_MESSAGE, { ...fields, queueOffset: 0 });
+        await group.pull(first, 0);
+        await group.ask(first, RequestCode.UPDATE_CONSUMER_OFFSET, { ...fields, commitOffset: 1 });
+      },
+      LIGHT,
+    );
+    await group.ask(broker, RequestCode.UPDATE_CONSUMER_OFFSET, { ...fields, commitOffset: 6 });
+    assert.equal(broker.internals.offsets.query(consumerGroup, LIGHT_QUEUE, 0), pulls ? 1 : 6);
+    if (!pulls) return;
+    for (const [queueOffset, next] of [
+      [6, 1],
+      [3, 8],
+      [6, 8],
+    ]) {
+      const { ext } = await group.ask(broker, RequestCode.PULL_MESSAGE, { ...fields, queueOffset });
+      assert.equal(Number(ext['nextBeginOffset']), next);
+    }
+  });
+}
+
+for (const mode of ['local', 'cluster']) {
+  test(`a gRPC client is moved back after a restore: ${mode} proxy`, async (t) => {
+    const { group, broker } = await restored(t, 2);
+    const { address, bname } = await proxyOf(t, group, broker, mode);
+    const client = new RawClient(address);
+    t.after(() => client.session.destroy());
+    const queue = { group: { name: GROUP }, messageQueue: { topic: { name: TOPIC }, id: 0, broker: { name: bname } } };
+    for (const [offset, code, next, committed] of [
+      [6, Code.ILLEGAL_OFFSET, 2, 2],
+      [2, Code.OK, 8, 2],
+      [6, Code.OK, 8, 6],
+    ]) {
+      await client.call('UpdateOffset', { ...queue, offset });
+      const { messages } = await client.call<PullMessageResponse>('PullMessage', { ...queue, offset, batchSize: 32 });
+      assert.deepEqual(
+        [messages[0]!.status?.code, messages.at(-1)!.nextOffset, offsetOf(broker)],
+        [code, next, committed],
+      );
+    }
+  });
+
+  for (const model of ['CLUSTERING', 'BROADCASTING']) {
+    test(`a remoting client is moved back after a restore: ${mode} proxy, ${model}`, async (t) => {
+      const { group, broker } = await (model === 'CLUSTERING' ? restored(t, 3) : restoredBroadcast(t));
+      const proxy = await proxyOf(t, group, broker, mode);
+      for (const id of model === 'CLUSTERING' ? ['a'] : ['a', 'b']) {
+        const pull = await member(t, proxy, id, model);
+        assert.deepEqual(await pull(6, proxy.bname), [PULL_OFFSET_MOVED, 3]);
+        for (const offset of [3, 6]) assert.deepEqual(await pull(offset, proxy.bname), [SUCCESS, 8]);
+      }
+    });
+  }
+}

@@ -14,7 +14,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { restAfter } from '../filter/heavy-expressions.ts';
 import type { PullRequestHold } from '../longpolling/pull-request-hold.ts';
 import { InitialOffset } from '../offset/broadcast-offset-manager.ts';
-import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import { broadcastGroup, type GroupOffsets } from '../offset/consumer-offset-manager.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { forwardPull } from '../statictopic/forwarded-pull.ts';
 import { MappedPull } from '../statictopic/mapped-pull.ts';
@@ -92,8 +92,7 @@ export class PullMessageProcessor {
   }
 
   #handle(request: Request): void {
-    const { header } = request;
-    const detail = staticTopicOf(this.#context.mappings, header);
+    const detail = staticTopicOf(this.#context.mappings, request.header);
     if (detail === undefined) this.#pull(request, undefined);
     else this.#pullStatic(request, detail);
   }
@@ -285,6 +284,20 @@ export class PullMessageProcessor {
     return undefined;
   }
 
+  /** Returns where the client must go on if its offset stems from messages that a restore has lost, and otherwise -1. */
+  #rewindTarget({ broadcaster, group, offset, queueId, topic }: PullWants): number {
+    const { consumers, offsets } = this.#context;
+    const owner = broadcaster === undefined ? group : broadcastGroup(group);
+    const limit = offsets.starts.restoredLimit(owner, topic, queueId, broadcaster);
+    if (limit < 0) return -1;
+    // The group's offset says nothing about a broadcasting member.
+    if (broadcaster !== undefined && offset > limit) return limit;
+    const target = consumers.find(group)?.isBroadcasting ? -1 : offsets.rewindTarget(owner, topic, queueId, offset);
+    // A restore's limit stays until a pull respects it, because an answer may be lost.
+    if (target < 0) offsets.starts.liftLimit(owner, topic, queueId, broadcaster);
+    return target;
+  }
+
   /** Runs one step of a pull: answers it, holds it, or retries after a disk read. */
   step(pull: Pull, mayHold: boolean): void {
     try {
@@ -308,11 +321,7 @@ export class PullMessageProcessor {
     }
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
-    let rewind = offsets.rewindTarget(wants.group, wants.topic, wants.queueId, wants.offset);
-    // The group's offset says nothing about a broadcasting member.
-    if (rewind >= 0 && this.#context.consumers.find(wants.group)?.isBroadcasting) rewind = -1;
-    // A restore's limit stays until a pull respects it, because an answer may be lost.
-    if (rewind < 0) offsets.starts.liftLimit(wants.group, wants.topic, wants.queueId);
+    const rewind = this.#rewindTarget(wants);
     const reset = config.useServerSideResetOffset && taken >= 0 ? taken : rewind;
     pull.newLogMark = newLogMark(this.#context, wants);
     const moved = reset >= 0 ? reset : this.#initialOffset(pull);

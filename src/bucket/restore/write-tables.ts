@@ -5,10 +5,10 @@ import { dirname } from 'node:path';
 import { isRecord, toJsonBytes } from '../../common/index.ts';
 import { type DiskDependencies, type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
 import type { StoreDirectory } from '../../offline/index.ts';
-import { isSystemPullGroup } from '../../protocol/index.ts';
+import { isLightQueue, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import { openDatabase, WriteBatch } from '../../rocksdb/index.ts';
 import { type MessageStore, markAsCopy, type QueueBeginning, seedStore } from '../../store/index.ts';
-import { BROADCAST_SUFFIX, groupAt, storeFileOf } from '../../tables/index.ts';
+import { groupAt, storeFileOf } from '../../tables/index.ts';
 import { decodeRows, manifestKey, QUEUE_ENDS, ROWS, saveStoreNote } from '../format/index.ts';
 import type { RestorePlan } from './plan.ts';
 import { jsonOf } from './read-tables.ts';
@@ -80,7 +80,7 @@ const STARTS = 'config/gantryGroupStarts.json';
 /** A group that has not committed this long after a message keeps its offsets elsewhere, and must not reread it. */
 const FIRST_COMMIT_MS = 60_000;
 
-type Starts = Record<string, { topics: Record<string, { sinceMs: number; restoredLimits?: number[] }> }>;
+type Starts = Record<string, { topics: Record<string, { sinceMs: number }> }>;
 
 /**
  * A restored broker reuses the queue offsets of the messages that the bucket lacks, so a consumer that had read those
@@ -94,20 +94,27 @@ type Starts = Record<string, { topics: Record<string, { sinceMs: number; restore
 export async function writeLimits(directory: StoreDirectory, store: MessageStore, plan: RestorePlan): Promise<void> {
   const groupTable: Starts = Object.assign(Object.create(null), jsonOf(plan.tables.get(STARTS))['groupTable']);
   const offsets = directory.tables.entries('consumerOffsets');
-  for (const key of offsets.keys()) {
+  const pulled = Object(jsonOf(plan.tables.get('config/lmqConsumerOffset.json'))['pullOffsetTable']);
+  for (const key of [...offsets.keys(), ...Object.keys(pulled).filter(isLightQueue)]) {
     const [topic, group] = [key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1)];
-    if (!directory.topics.has(topic) || isSystemPullGroup(group) || group.endsWith(BROADCAST_SUFFIX)) continue;
-    groupTable[group] = { ...groupTable[group], topics: { [topic]: { sinceMs: 0 }, ...groupTable[group]?.topics } };
+    // Only a pull lifts a limit. Lite topics are popped, and an MQTT gateway commits under names that it never pulls with.
+    const mayPull = key in pulled || !(isLightQueue(group) || topic.startsWith(`${LIGHT_QUEUE_PREFIX}$`));
+    if (!(isLightQueue(topic) ? mayPull : directory.topics.has(topic)) || isSystemPullGroup(group)) continue;
+    groupTable[group] ??= { topics: {} };
+    // Without a prototype, a topic may have any name.
+    Object.setPrototypeOf(groupTable[group].topics, null)[topic] ??= { sinceMs: 0 };
   }
   for (const [group, { topics }] of Object.entries(groupTable)) {
     for (const [topic, start] of Object.entries(topics)) {
       const ms = Math.max(start.sinceMs, plan.tablesOf.timeMs - FIRST_COMMIT_MS);
-      start.restoredLimits = [];
-      for (let id = 0; id < Number(directory.topics.get(topic)?.['readQueueNums']); id++) {
-        const hasOffset = offsets.get(`${topic}@${group}`)?.[id] !== undefined;
-        const limit = hasOffset ? store.maxOffsetInQueue(topic, id) : store.offsetInQueueByTime(topic, id, ms, 'LOWER');
-        start.restoredLimits.push(await limit);
+      const restoredLimits: number[] = [];
+      for (let id = 0; id < (isLightQueue(topic) ? 1 : Number(directory.topics.get(topic)?.['readQueueNums'])); id++) {
+        const isAtEnd = isLightQueue(topic) || offsets.get(`${topic}@${group}`)?.[id] !== undefined;
+        const limit = isAtEnd ? store.maxOffsetInQueue(topic, id) : store.offsetInQueueByTime(topic, id, ms, 'LOWER');
+        restoredLimits.push(await limit);
       }
+      // What was checked after an earlier restore must be checked again.
+      Object.assign(start, { restoredLimits, limitsEndMs: undefined, checked: undefined });
     }
   }
   writeFile(directory.writableFs, `${directory.root}/${STARTS}`, toJsonBytes({ groupTable }), false);

@@ -3,12 +3,12 @@
 import { type Clock, type JsonObject, parseJson, toJson, toJsonBytes } from '../../../common/index.ts';
 import { TIMER_TOPIC } from '../../../protocol/index.ts';
 import type { MessageStore } from '../../../store/index.ts';
-import { encodeRow, groupAt, ROWS } from '../../../tables/index.ts';
+import { encodeRow, ROWS } from '../../../tables/index.ts';
 import type { Adoption } from '../../config-manager.ts';
 import type { DrainMark } from '../../drain/drain-mark.ts';
 import { forEachInTurns } from '../../in-turns.ts';
 import { readDataVersion, readInteger, readIntegerMap, readObject, readText } from '../../json-fields.ts';
-import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
+import { type ConsumerOffsetManager, namesOf } from '../../offset/consumer-offset-manager.ts';
 import type { PopRows } from '../../pop/kv/pop-rows.ts';
 import type { QueueLevelConsumerManager } from '../../pop/queue-level-consumer-manager.ts';
 import type { DelayOffsets } from '../../schedule/delay-offsets.ts';
@@ -74,10 +74,6 @@ function drainKind({ drain }: ProgressDependencies): StateKind {
 }
 
 function offsetKind({ offsets, peerClock: clock, store }: ProgressDependencies): StateKind {
-  const namesOf = (key: string): [group: string, topic: string] => [
-    key.slice(groupAt(key) + 1),
-    key.slice(0, groupAt(key)),
-  ];
   const table: KeyedTable = {
     *keys() {
       for (const { key } of offsets.entries()) yield key;
