@@ -18,6 +18,7 @@ import { Model } from './model/model.ts';
 import { SimulatedNetwork } from './network.ts';
 import { attempt, Operator } from './operator.ts';
 import { BUCKET_LAG_MS, drawSetUp, drawVariants, HOUR_MS, MODES, type Mode, SETTLE_MS, STORE } from './set-up.ts';
+import { Survivors } from './survivors.ts';
 import { Timeline } from './timeline.ts';
 
 const CHAPTERS = 3;
@@ -325,14 +326,19 @@ class History {
     }
   }
 
-  /** All machines of the group are lost. One store is restored, to the newest state or to an earlier time. */
+  /**
+   * All machines of the group are lost. One store is restored, to the newest state or to an earlier time. In the second
+   * case, consumers that have read the lost messages live on, and come back once their offsets are in use again.
+   */
   async #restoreGroup(): Promise<void> {
     const [cluster, model, time] = [this.#cluster, this.#model, this.#time];
     const quiet = (): Promise<void> => time.sleep(2 * BUCKET_LAG_MS);
+    const survivors = this.#random.int(2) === 0 ? new Survivors(model, cluster, this.#around) : undefined;
+    await survivors?.start();
     await model.disconnect();
     await quiet();
     let untilMs: number | undefined;
-    if (this.#random.int(2) === 0) {
+    if (survivors !== undefined) {
       const goBack = model.save();
       untilMs = time.now - 500;
       await time.sleep(500);
@@ -340,6 +346,7 @@ class History {
       model.startLoad(BUSY_MS);
       await time.sleep(500);
       await model.stopLoad();
+      await survivors.readTail();
       await model.disconnect();
       await quiet();
       goBack();
@@ -360,6 +367,10 @@ class History {
     for (const machine of cluster.members) machine.start();
     await this.#healthy();
     await model.connect();
+    if (survivors === undefined) return;
+    await survivors.reuseOffsets();
+    if (this.#random.int(2) === 0) await this.#crashMaster(0);
+    await survivors.comeBack();
   }
 
   /** The manual names the election as a step of the restore. A further step must be named by its refusal. */
