@@ -451,3 +451,39 @@ test('a late delivery into a deleted topic does not make a restarted slave resto
   await pair.current(master, slave);
   assert.equal((await pair.promote(master, slave)).internals.topics.has(TOPIC), false);
 });
+
+for (const [what, properties] of Object.entries<Record<string, string>>({
+  'delayed message': { DELAY: '1' },
+  'timed message': { TIMER_DELAY_SEC: '1800' },
+  commit: { TRAN_MSG: 'true', PGROUP: 'P', UNIQ_KEY: 'order' },
+})) {
+  test(`a ${what} just before a failover restores a deleted topic only if a send has created it again`, async (t) => {
+    const pair = new Pair(t);
+    const [master, slave] = await pair.start();
+    const names = ['Gone', 'SentPlain', 'SentWaiting'];
+    const ends: ExtFields[] = [];
+    // A delay level that is already waiting would not notice the step of the clock.
+    await master.internals.schedule.stop();
+    const sendWaiting = (topic: string): Promise<void> => {
+      ends.push({ tranStateTableOffset: ends.length, commitLogOffset: master.internals.store.watermarks.wrote });
+      return pair.send(master, topic, 1, properties);
+    };
+    for (const topic of names) await sendWaiting(topic);
+    for (const topic of names) await pair.must(master, 'DELETE_TOPIC_IN_BROKER', { topic });
+    pair.group.aheadMs += 6000;
+    await pair.current(master, slave);
+    await pair.group.holdState(master, slave);
+    await pair.send(master, 'SentPlain', 1);
+    await sendWaiting('SentWaiting');
+    const commit = { producerGroup: 'P', fromTransactionCheck: true, commitOrRollback: 8 };
+    if (what === 'commit') for (const end of ends) await pair.must(master, 'END_TRANSACTION', { ...end, ...commit });
+    else pair.group.aheadMs += HOUR_MS;
+    master.internals.schedule.start();
+    await pair.group.until(() => names.map((topic) => stored(slave, topic)).join() === '1,2,2');
+    const { topics } = (await pair.promote(master, slave)).internals;
+    assert.deepEqual(
+      names.filter((topic) => topics.has(topic)),
+      ['SentPlain', 'SentWaiting'],
+    );
+  });
+}

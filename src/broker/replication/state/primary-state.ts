@@ -134,7 +134,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
         logger.warn('this broker leads before it has copied all state of its master: it may lack topics and offsets');
       }
       this.#setLacksSnapshot(false);
-      recovery.restoreTopics(await this.journal.replay());
+      await recovery.restoreTopics(await this.journal.replay());
     });
   }
 

@@ -2,8 +2,11 @@
 // topics that a send has created just before a failover, and for deletions by a master that doesn't tell them.
 
 import { type Clock, errorText, type Logger } from '../../../common/index.ts';
+import { PropertyName, type StoredMessage, SysFlag } from '../../../message/index.ts';
+import { isRetryOrDeadLetterTopic, isWaitingTopic } from '../../../protocol/index.ts';
 import { isLightQueue, type MessageStore } from '../../../store/index.ts';
 import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
+import { messagesOf, selectLater } from '../../store-reads.ts';
 import { TopicConfig } from '../../topic/topic-config.ts';
 import type { TopicConfigManager } from '../../topic/topic-config-manager.ts';
 import type { PeerBroker } from '../role/peer-broker.ts';
@@ -22,6 +25,10 @@ interface Dependencies {
 
 /** While the table doesn't change, the position is saved at most this often. */
 const NOTE_MS = 5000;
+/** A new master reads at most this many messages to learn whether a deleted topic was created again. */
+const MAX_READS = 20_000;
+/** A waiting message has one of these properties once the broker has stored it again. */
+const RENEWED = ['TIMER_ROLL_TIMES', 'TIMER_ROLL_LABEL', 'TRANSACTION_CHECK_TIMES', 'TRAN_PREPARED_QUEUE_OFFSET'];
 
 export class TopicRecovery {
   readonly #deps: Dependencies;
@@ -57,7 +64,7 @@ export class TopicRecovery {
    * Creates, on a new master, the topics whose messages have arrived since the table was last copied, or since the
    * record of the journal at `replayedFrom`, which may have removed them from the table.
    */
-  restoreTopics(replayedFrom: number = Number.POSITIVE_INFINITY): void {
+  async restoreTopics(replayedFrom: number = Number.POSITIVE_INFINITY): Promise<void> {
     const { config, logger, note, store, topics } = this.#deps;
     const knownTo = Math.min(this.#knownTo ?? note.noted.topicsKnownTo ?? replayedFrom, replayedFrom);
     this.#knownTo = undefined;
@@ -65,7 +72,8 @@ export class TopicRecovery {
     note.persistIfChanged();
     if (knownTo === Number.POSITIVE_INFINITY) return;
     for (const { name, queueId, lastEnd } of this.#unlisted()) {
-      if (lastEnd <= knownTo) continue;
+      // In doubt the topic is restored, since acknowledged messages would otherwise be out of reach.
+      if (lastEnd <= knownTo || (await this.#staysDeleted(name, knownTo).catch(() => false))) continue;
       logger.warn(
         `topic ${name} has messages, but its settings were not copied in time: check them on ${config.brokerName}`,
       );
@@ -73,6 +81,27 @@ export class TopicRecovery {
       const attributes = new Map(store.replication.hasBatchQueues(name) ? [['+queue.type', 'BatchCQ']] : []);
       topics.update([{ topic, attributes }]).catch((error: unknown) => logger.error(errorText(error)));
     }
+  }
+
+  /**
+   * Tells whether a topic was deleted, and no producer has sent to it since then and since `knownTo`. Only a send
+   * creates a topic. The delivery of a message that has waited for its time or its commit does not.
+   */
+  async #staysDeleted(name: string, knownTo: number): Promise<boolean> {
+    const { store } = this.#deps;
+    // Retries and dead letters keep the properties of their originals, so they can look like deliveries.
+    if (store.deletedBelow(name) === 0 || isRetryOrDeadLetterTopic(name)) return false;
+    let reads = 0;
+    for (const { topic, queueId } of [...store.queues()].filter(
+      ({ topic }) => topic === name || isWaitingTopic(topic),
+    )) {
+      for (let at = store.maxOffsetInQueue(topic, queueId) - 1; at >= store.minOffsetInQueue(topic, queueId); at--) {
+        const [message] = await messagesOf(store, await selectLater(store, topic, queueId, at, 1, 1));
+        if (message !== undefined && message.physicalOffset < Math.max(knownTo, store.deletedBelow(name))) break;
+        if (message === undefined || isSendTo(name, message) || ++reads > MAX_READS) return false;
+      }
+    }
+    return true;
   }
 
   /**
@@ -103,4 +132,11 @@ export class TopicRecovery {
       if (ends.length > 0) yield { name, queueId: ends.at(-1)!.queueId, lastEnd };
     }
   }
+}
+
+/** Tells whether a record in the topic `name`, or in one where messages wait, was stored by a send to `name`. */
+function isSendTo(name: string, { properties, sysFlag, topic }: StoredMessage): boolean {
+  const isBoundFor = properties.get(PropertyName.REAL_TOPIC) === name;
+  if (topic !== name) return isBoundFor && !RENEWED.some((property) => properties.has(property));
+  return !isBoundFor && !properties.has(PropertyName.TIMER_OUT_MS) && (sysFlag & SysFlag.TRANSACTION_COMMIT) === 0;
 }
