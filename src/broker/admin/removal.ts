@@ -2,6 +2,9 @@
 //
 // A deletion that a failover has interrupted is repeated on a master that may have copied only half of it: the table no
 // longer has the topics, but their queues are still there. So the queues count as well as the table.
+//
+// It may also be repeated on a master that has removed everything, but whose journal lacks that after a crash or a
+// truncation. So a repetition removes again what the first attempt may have removed, which names it to the journal.
 
 import { errorText } from '../../common/index.ts';
 import {
@@ -59,10 +62,13 @@ export async function removeTopic(context: TopicRemovalContext, topic: string): 
   // The retry topics of pops are deleted with their topic. A retry topic that another group shares is kept. The deleted
   // topic's group then just skips the messages in it.
   const unwanted = [topic];
-  for (const group of config.clearRetryTopicWhenDeleteTopic ? offsets.groupsOf(topic) : []) {
+  const readers = new Set([...offsets.groupsOf(topic), ...(topics.has(topic) ? [] : offsets.starts.groupsOf(topic))]);
+  for (const group of config.clearRetryTopicWhenDeleteTopic ? readers : []) {
     for (const retry of [popRetryTopicV2(topic, group), popRetryTopicV1(topic, group)]) {
       const queues = topics.select(retry)?.readQueueNums ?? store.replication.queues.endsOf(retry).length;
-      if (queues === 0 && !topics.has(retry)) continue;
+      if (queues === 0 && !topics.has(retry) && store.deletedBelow(retry) === 0) continue;
+      // The removal of offsets names only the entries that exist.
+      offsets.of(group, retry);
       if (!isUsedByOthers(context, retry, group)) unwanted.push(retry);
       else {
         for (let queueId = 0; queueId < queues; queueId++)
@@ -92,7 +98,13 @@ export async function removeGroup(
   const forgetsOffsets = cleanOffset || bindTopicOf(groups.find(group)) !== undefined;
   const hasRead = offsets.topicsOf(group).length > 0;
   const names = [...Array.from(topics.all(), ({ topicName }) => topicName), ...store.replication.queues.topics()];
-  const retries = [...new Set(names)].filter((name) => isRetryOf(context, name, group));
+  const isRepeated = !groups.has(group) && offsets.starts.deletedMs(group) >= 0;
+  const gone = new Set(isRepeated ? store.replication.queues.deletedTopics() : []);
+  for (const name of names) gone.delete(name);
+  const retries = [...new Set([...names, ...gone])].filter((name) => isRetryOf(context, name, group, gone.has(name)));
+  // The removal of offsets names only the entries that exist.
+  for (const name of retries) offsets.of(group, name);
+  if (isRepeated && forgetsOffsets) for (const { topicName } of topics.all()) offsets.of(group, topicName);
   const unread = retries.reduce((sum, retry) => sum + countMessages(context, retry, group), 0);
   groups.delete(group);
   if (unread > 0) logger.warn(`up to ${unread} messages that group ${group} was to retry are dropped with it`);
@@ -144,13 +156,14 @@ async function removeTopics(context: TopicRemovalContext, unwanted: readonly str
 
 /**
  * Tells whether a retry topic is the group's. A name such as `%RETRY%pay_order` is ambiguous. It counts as a retry
- * topic of the group `pay` only if that group has offsets in it, or in the topic `order`.
+ * topic of the group `pay` only if that group has offsets in it, or in the topic `order`. One that `isGone` has
+ * nothing left to lose, so its name is enough.
  */
-function isRetryOf(context: TopicRemovalContext, topic: string, group: string): boolean {
+function isRetryOf(context: TopicRemovalContext, topic: string, group: string, isGone: boolean): boolean {
   if (topic === retryTopic(group) || topic.startsWith(popRetryTopicV2('', group))) return true;
   if (!mayBeRetryTopicOf(topic, group)) return false;
   const read = context.offsets.topicsOf(group);
-  return read.includes(topic) || read.some((origin) => popRetryTopicV1(origin, group) === topic);
+  return isGone || read.includes(topic) || read.some((origin) => popRetryTopicV1(origin, group) === topic);
 }
 
 /**

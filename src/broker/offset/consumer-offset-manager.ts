@@ -307,7 +307,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     const chosen = [...(this.#byGroup.get(group)?.values() ?? [])].filter(({ topic }) => shouldRemove(topic));
     if (chosen.length === 0) return;
     for (const offsets of chosen) this.#remove(offsets);
-    this.deps.logger.info(`offsets of group ${group} in ${chosen.length} topics are removed`);
+    this.deps.logger.info(`offsets of group ${group} are removed`);
     this.#changedTable();
   }
 

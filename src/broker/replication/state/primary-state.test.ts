@@ -101,6 +101,32 @@ test('a deletion that a deposed master repeats once it leads again survives a fa
   assert.equal(offsetOf(await pair.promote(master, slave)), -1);
 });
 
+for (const request of ['DELETE_SUBSCRIPTIONGROUP', 'DELETE_TOPIC_IN_BROKER'] as const) {
+  test(`a repeated ${request} journals the offsets and retries that a forgotten attempt has removed`, async (t) => {
+    const pair = new Pair(t);
+    const [master, slave] = await pair.start();
+    const retries = `%RETRY%${GROUP}_${TOPIC}`;
+    await pair.must(master, 'UPDATE_AND_CREATE_SUBSCRIPTIONGROUP', {}, { groupName: GROUP });
+    for (const topic of [TOPIC, retries]) {
+      await pair.createTopic(master, topic);
+      await pair.send(master, topic, 3);
+      master.internals.offsets.commit('test', GROUP, topic, 0, 2);
+    }
+    // A send to a retry topic creates the group that the rest of its name spells.
+    master.internals.groups.delete(`${GROUP}_${TOPIC}`);
+    await pair.current(master, slave);
+    await pair.group.holdState(master, slave);
+    const remove = () => pair.must(master, request, { groupName: GROUP, cleanOffset: true, topic: TOPIC });
+    // As after a crash or a truncation, neither the log nor the memory has the changes of the first attempt.
+    t.mock.method(master.internals.state.journal, 'write', () => Promise.reject(new Error('lost')), { times: 1 });
+    await assert.rejects(remove(), /lost/);
+    await remove();
+    const next = await pair.promote(master, slave);
+    const { offsets, topics } = next.internals;
+    assert.deepEqual([offsets.topicsOf(GROUP), topics.has(retries), stored(next, retries)], [[], false, 0]);
+  });
+}
+
 test("a deposed master forgets its failed requests once it has adopted another master's state", async (t) => {
   const pair = new Pair(t);
   const [master, slave] = await pair.start();
