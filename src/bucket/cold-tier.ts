@@ -28,7 +28,7 @@ import { intercept } from './target/index.ts';
 
 /** Retention waits at most this long for a newer catalog, so a bucket that hangs can't keep a disk full. */
 const PREPARE_MS = 1000;
-/** A failed read stays in `gantry doctor` for this long. */
+/** A failed read stays in `gantry doctor` for this long, unless it is repeated and succeeds. */
 const READ_FINDING_MS = 60_000;
 const CORRUPT_FINDING_MS = 3_600_000;
 
@@ -42,6 +42,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   readonly scrub: Scrub;
   readonly #repair: BackupRepair;
   readonly #record = new RecordView();
+  /** When the read of each place has last failed. A success elsewhere may have come from the cache. */
+  readonly #failedAtMs = new Map<string, number>();
   readonly #deps: ColdTierDependencies;
   readonly #cache: ByteCache;
   readonly #sections: SectionDependencies;
@@ -162,7 +164,8 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   read(request: Readonly<GetRequest>): Promise<OlderRun> {
-    return this.#reading<OlderRun>({ records: [], next: Infinity }, async (catalog) => {
+    const place = `${request.topic} ${request.queueId} ${request.offset}`;
+    return this.#reading<OlderRun>(place, { records: [], next: Infinity }, async (catalog) => {
       this.#refuseIfUndeleted(catalog, request.topic);
       const queue = this.#queue(catalog, request.topic, request.queueId);
       if (queue !== undefined && request.offset < queue.first) return { records: [], next: queue.first };
@@ -181,7 +184,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   firstSince(topic: string, queueId: number, time: number): Promise<number | undefined> {
-    return this.#reading(undefined, async (catalog) => {
+    return this.#reading(`${topic} ${queueId}`, undefined, async (catalog) => {
       this.#refuseIfUndeleted(catalog, topic);
       const queue = this.#queue(catalog, topic, queueId);
       const offset = queue && (await this.#reads.firstSince(catalog, queue, time));
@@ -204,7 +207,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   #recordAt(offset: number): Promise<Uint8Array | undefined> {
-    return this.#reading(undefined, async (catalog) => {
+    return this.#reading(`${offset}`, undefined, async (catalog) => {
       const log = await this.#logUpTo(this.#deps.store.watermarks.minimum);
       // The writer can read all that it has uploaded. Other brokers can trust the log only up to the catalog's end.
       if (offset >= (this.#deps.uploader.isWriter ? log.manifest.end : catalog.log.to)) this.#refuseIfBehind(catalog);
@@ -212,7 +215,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
         return await recordAt(this.#lookUps(log), catalog, offset);
       // The record's file has expired since this catalog was saved. A newer one has the record if it was repacked.
       await this.#view.refreshAnew();
-      return await this.#reading(undefined, (newer) => recordAt(this.#lookUps(log), newer, offset));
+      return await this.#reading(`${offset}`, undefined, (newer) => recordAt(this.#lookUps(log), newer, offset));
     });
   }
 
@@ -222,7 +225,7 @@ export class ColdTier implements OlderMessages, RetentionFloor {
     // Unlike a pull, a look-up is not repeated. So it must not fail only because a slave's catalog is a minute old.
     const known = this.#view.catalog;
     if (typeof known !== 'string' && mayMiss(known)) await this.#view.refreshIfDue().catch(() => {});
-    return await this.#reading([], async (catalog) => {
+    return await this.#reading(query.topic, [], async (catalog) => {
       if (mayMiss(catalog)) this.#refuseIfBehind(catalog);
       this.#refuseIfUndeleted(catalog, query.topic);
       const queues = catalog.queuesOf(query.topic).filter(({ queueId }) => this.#queue(catalog, query.topic, queueId));
@@ -271,15 +274,19 @@ export class ColdTier implements OlderMessages, RetentionFloor {
   }
 
   /** Runs a read with a valid catalog, and turns its failure into a finding. Without a catalog it returns `nothing`. */
-  async #reading<T>(nothing: T, read: (catalog: Catalog) => Promise<T>): Promise<T> {
-    const { bucket, logger } = this.#deps;
+  async #reading<T>(place: string, nothing: T, read: (catalog: Catalog) => Promise<T>): Promise<T> {
+    const { bucket, clock, logger } = this.#deps;
+    const failed = this.#failedAtMs;
+    for (const [other, atMs] of failed) if (clock.monotonic() - atMs >= READ_FINDING_MS) failed.delete(other);
     try {
       const catalog = await this.#view.forReading();
       if (catalog === undefined) return nothing;
       const result = await read(catalog);
       await this.#view.confirmRead(catalog);
+      if (failed.delete(place) && failed.size === 0) logger.findings?.clear('cold-read-failed');
       return result;
     } catch (error) {
+      failed.set(place, clock.monotonic());
       if (error instanceof BucketDamage) this.#noteDamage(error);
       // The catalog may name sections that have expired since. A newer one tells the next try where the queue begins.
       if (this.#view.ageMs >= MIN_REFRESH_MS && !this.#upkeep.isStopped) this.refresh().catch(() => {});

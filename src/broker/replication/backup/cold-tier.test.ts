@@ -382,3 +382,20 @@ test('with fixed roles, the readers of a new slave wait until its master has pub
   const lengths = (await world.drain('T', {}, slave)).map(({ body }) => body.length);
   assert.deepEqual(lengths, [...Array(200).fill(400), ...Array(10).fill(10)]);
 });
+
+test('the finding of failed reads ends as soon as all of them have succeeded', async (t) => {
+  const world = await ColdWorld.start(t);
+  for (const topic of ['T', 'U']) {
+    await world.setTopic(topic);
+    await world.fill(topic, 100);
+  }
+  await world.freeze();
+  world.bucket.outage = 'away';
+  for (const topic of ['T', 'U']) assert.equal((await world.pull(topic, 5)).code, ResponseCode.SYSTEM_ERROR);
+  world.bucket.outage = undefined;
+  for (const topic of ['T', 'U']) {
+    assert.ok(world.findings().includes('cold-read-failed'));
+    await world.group.until(async () => (await world.pull(topic, 5)).code === ResponseCode.SUCCESS);
+  }
+  assert.ok(!world.findings().includes('cold-read-failed'));
+});
