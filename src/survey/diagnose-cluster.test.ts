@@ -234,6 +234,15 @@ test('the diagnosis of two masters', async () => {
   assert.ok((await cluster.findings()).includes(`${GROUP}: two-masters`));
 });
 
+test('a member that waits for an election, as after a restore, is not expected in the routes', async () => {
+  const cluster = new Scripted(CONTROLLED);
+  delete cluster.routed[2];
+  assert.ok((await cluster.findings()).includes(`${GROUP}: wrong-route`));
+  cluster.masters = [];
+  cluster.routed = { 1: B };
+  assert.deepEqual(await cluster.findings(), [`${GROUP}: group-without-master`]);
+});
+
 test('an election by hand is advised only if an unlimited wait has a member without its snapshot', async () => {
   const advises = async (gantryElectionWaitMillis: string, hasSnapshot: boolean): Promise<boolean> => {
     const cluster = new Scripted({ ...CONTROLLED, gantryElectionWaitMillis });

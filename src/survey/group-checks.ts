@@ -103,6 +103,8 @@ function* routes({ nameServers }: Survey, present: readonly MemberState[]): Iter
       const address = advertised(member);
       const ids = routes!.brokers.filter((one) => one.address === address).map(({ brokerId }) => brokerId);
       if (ids.length > 0 && ids.includes(MASTER_ID) === member.isMaster) continue;
+      // A member registers only once an election has given it a role, and `group-without-master` tells how to get one.
+      if (ids.length === 0 && isElected(member) && !present.some(({ isMaster }) => isMaster)) continue;
       // Some brokers have a name server of their own, as with `gantry start`. It need not know the other brokers.
       if (ids.length === 0 && !isGiven && !nameServersOf(member).includes(nameServer)) continue;
       const role = member.isMaster ? 'master' : 'slave';
