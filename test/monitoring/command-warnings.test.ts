@@ -4,7 +4,9 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { after, test } from 'node:test';
 import { promisify } from 'node:util';
-import { Producer, PullConsumer } from '../../src/client/index.ts';
+import { Producer, PullConsumer, PushConsumer } from '../../src/client/index.ts';
+import { until } from '../../src/common/until.test.support.ts';
+import { MemoryFileSystem } from '../../src/io/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { pointInTime } from '../../src/tools/commands/store/options.ts';
 import { PROGRAM } from './gantry.ts';
@@ -113,4 +115,29 @@ test('a trace that finds nothing names what may be wrong with the question', asy
   assert.match((await gantry('trace 7f00000100002a9f0000000000000000')).stderr, /write it in upper case/);
   assert.match((await node([PROGRAM, 'trace', 'two words'])).stderr, /a space separates the keys/);
   assert.doesNotMatch((await gantry('trace unknown --topic orders')).stderr, /no topic|upper case|a space/);
+});
+
+test("the reset of a broadcasting group counts from its members' own offsets", async (t) => {
+  await gantry('topics set news --queues 1');
+  const members = ['one', 'two'].map((instanceName) => {
+    const own = { instanceName, fs: new MemoryFileSystem(), localOffsetStoreDir: '/own' };
+    return new PushConsumer({ ...own, namesrvAddr, group: 'screens', messageModel: 'BROADCASTING', handler() {} });
+  });
+  for (const member of members) {
+    t.after(() => member.close());
+    member.subscribe('news');
+    await member.start();
+  }
+  const areAt = (offset: number): boolean =>
+    members.every(({ client }) => [...client.consumer('screens')!.offsets('news')][0]?.[1] === offset);
+  await until(() => areAt(0));
+  for (let i = 0; i < 3; i++) await producer.send({ topic: 'news', body: 'x' });
+  await until(() => areAt(3));
+  const counts = async (words: string): Promise<number[]> => {
+    const { queues, repeated, skipped } = JSON.parse((await gantry(`reset screens news ${words} --json`)).stdout);
+    return [queues[0].from, skipped, repeated];
+  };
+  assert.deepEqual(await counts('--to end'), [3, 0, 0]);
+  assert.deepEqual(await counts('--to start'), [3, 0, 3]);
+  assert.deepEqual(await counts('--offset 1 --yes'), [3, 0, 2]);
 });

@@ -128,6 +128,12 @@ export class AdminRequests extends ServerRequests {
     return new Map(rows.map(([{ queueId }, { consumerOffset }]) => [queueId, consumerOffset]));
   }
 
+  /** Returns the offsets that a group's connected members report, with a row for each member and queue. */
+  async memberOffsets(address: string, group: string, topic: string): Promise<Array<[MessageQueue, number]>> {
+    const status = await this.json<JsonObject>(address, 'INVOKE_BROKER_TO_GET_CONSUMER_STATUS', { group, topic });
+    return Object.values(status?.['consumerTable'] ?? {}).flatMap(queueEntries) as Array<[MessageQueue, number]>;
+  }
+
   /** Returns the settings of all groups. Asking for a single unknown group would make a Java broker create it. */
   async groups(address: string): Promise<Map<string, Record<string, unknown>>> {
     const all = await this.json<{ subscriptionGroupTable: object }>(address, 'GET_ALL_SUBSCRIPTIONGROUP_CONFIG');

@@ -49,14 +49,16 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   const wish = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
   const [home] = await cluster.mastersOf(group);
-  const plans = await plan(cluster, wish);
+  let plans = await plan(cluster, wish);
   const members = await cluster.json<{ messageModel: string }>(plans[0]![0]!.address, 'GET_CONSUMER_CONNECTION_LIST', {
     consumerGroup: group,
   });
   if (members?.messageModel === 'BROADCASTING') {
-    warn(
-      `${group} broadcasts: only its connected members are moved, and since each keeps its own offsets, FROM and the counts don't apply`,
-    );
+    const offsets = await cluster.memberOffsets(plans[0]![0]!.address, group, topic).catch(() => []);
+    plans = plans.map((moves) => moves.map((move) => fromSlowest(move, offsets)));
+    const basis =
+      offsets.length > 0 ? 'are those of the slowest in each queue' : "don't apply, as none tells its offsets";
+    warn(`${group} broadcasts: only its connected members are moved, and FROM and the counts ${basis}`);
   }
   const moves = options.yes ? await apply(cluster, plans, wish, home!) : plans.flat();
   const skipped = sumBy(moves, ({ from, to }) => Math.max(0, to - from));
@@ -74,6 +76,14 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
   print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
   print(options.yes ? 'Done.' : 'Nothing was changed. Add --yes to do it.');
+}
+
+/** Each member of a broadcasting group keeps its own offsets, and the broker has none for the group. */
+function fromSlowest(move: Move, offsets: Awaited<ReturnType<Cluster['memberOffsets']>>): Move {
+  const rows = offsets.filter(
+    ([{ brokerName, queueId }]) => brokerName === move.brokerName && queueId === move.queueId,
+  );
+  return rows.length === 0 ? move : { ...move, from: Math.max(move.minOffset, Math.min(...rows.map(([, at]) => at))) };
 }
 
 /** Plans the moves on each master that has the topic. */
