@@ -107,6 +107,8 @@ test('a heartbeat of the second version says whether the subscriptions have chan
   assert.equal((await beat(5, true)).ext['IS_SUB_CHANGE'], 'false');
   assert.ok(broker.context.consumers.subscription('G', 'T'), 'a heartbeat without subscriptions keeps them');
   assert.equal((await beat(6, true)).ext['IS_SUB_CHANGE'], 'true');
+  await broker.ask(RequestCode.UNREGISTER_CLIENT, { clientID: 'c', consumerGroup: 'G' }, '', channel);
+  assert.equal((await beat(7, false)).ext['IS_SUB_CHANGE'], 'false', 'the fingerprint leaves with the last member');
 });
 
 test('the check of a subscription takes tags and refuses SQL92 with the reason', async () => {

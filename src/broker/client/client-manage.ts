@@ -12,7 +12,7 @@ import { readObject, readText } from '../json-fields.ts';
 import { noPropertyFilter } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
-import type { ClientChannelInfo } from './consumer-group-info.ts';
+import type { ClientChannelInfo, ConsumerGroupInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
 import { takeHeartbeatFindings } from './heartbeat-findings.ts';
 
@@ -32,9 +32,10 @@ class ClientManageProcessor {
   readonly #context: Context;
   /**
    * The fingerprint of each group's last heartbeat. In version 2 of the heartbeat, a client sends this hash of its
-   * subscriptions, and leaves the subscriptions out until an answer has IS_SUB_CHANGE.
+   * subscriptions, and leaves the subscriptions out until an answer has IS_SUB_CHANGE. An entry goes with the group's
+   * last member.
    */
-  readonly #fingerprints = new Map<string, number>();
+  readonly #fingerprints = new WeakMap<ConsumerGroupInfo, number>();
 
   constructor(context: Context) {
     this.#context = context;
@@ -78,14 +79,14 @@ class ClientManageProcessor {
       if (this.#context.config.rejectPullConsumerEnable && consumer.behaviour.consumeType === 'CONSUME_ACTIVELY') {
         continue;
       }
-      const before = this.#fingerprints.get(consumer.groupName);
-      if (before !== undefined && before !== fingerprint) changed = true;
-      const isGroup = this.#registerConsumer(consumer, { ...client }, fingerprint !== 0 && heartbeat.withoutSub);
+      // Store nothing for groups that don't exist.
+      if (!this.#registerConsumer(consumer, { ...client }, fingerprint !== 0 && heartbeat.withoutSub)) continue;
+      const group = this.#context.consumers.find(consumer.groupName)!;
+      if ((this.#fingerprints.get(group) ?? fingerprint) !== fingerprint) changed = true;
       // After a restart of the broker, a client may still leave out its subscriptions, so the answer asks for them.
       // Unlike Gantry, RocketMQ doesn't ask, and the client then reads nothing.
-      if (isGroup && !this.#context.consumers.find(consumer.groupName)!.hasNamedTopics(client.channel)) changed = true;
-      // Store nothing for groups that don't exist.
-      if (isGroup) this.#fingerprints.set(consumer.groupName, fingerprint);
+      if (!group.hasNamedTopics(client.channel)) changed = true;
+      this.#fingerprints.set(group, fingerprint);
     }
     this.#registerProducers(heartbeat.producerGroups, client);
     request.respond(ResponseCode.SUCCESS, null, {
