@@ -60,7 +60,7 @@ export { toJson, toJsonBytes } from './json/write.ts';
 export { loadKoffi } from './koffi.ts';
 export { type Lag, NOT_READ_MS, totalLag } from './lag.ts';
 export { everyLive } from './live-interval.ts';
-export { CollectingLogger, guardedLogger, type Logger, silentLogger } from './logger.ts';
+export { CollectingLogger, guardedLogger, type Logger, loggerOf, silentLogger } from './logger.ts';
 export { loopShare, spareTime } from './loop-share.ts';
 export { addressServerUrl, lookupOf, type NameServerLookup, splitEntries } from './name-server-entry.ts';
 export { nearestName } from './nearest.ts';

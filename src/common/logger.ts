@@ -61,7 +61,8 @@ export function guardedLogger(logger: Logger): Logger {
 
 type Write = (level: 'debug' | 'info' | 'warn' | 'error', text: string, fields?: object) => void;
 
-function loggerOf(write: Write, { findings, failStop }: Logger): Logger {
+/** Returns a logger whose lines go to `write`. It shares the findings and FailStop of a second argument. */
+export function loggerOf(write: Write, { findings, failStop }: Logger = silentLogger): Logger {
   const at = (level: Parameters<Write>[0]): Logger['warn'] => write.bind(null, level);
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error'), findings, failStop };
 }

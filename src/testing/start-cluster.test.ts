@@ -173,3 +173,9 @@ test('wrong arguments are refused by name, and settings that the cluster chooses
   await assert.rejects(cluster.kill('broker-a', 'gently' as never), /kind is "gently"/);
   assert.equal(cluster.master().state, 'running');
 });
+
+test("a broker's log lines have its name and keep their fields", async (t) => {
+  const logger = new CollectingLogger();
+  await started(t, { logger, topics: ['T'] });
+  assert.ok(logger.lines.some(({ text, fields }) => /^broker-a\S*: topic T is/.test(text) && fields !== undefined));
+});

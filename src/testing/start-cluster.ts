@@ -13,6 +13,7 @@ import {
 import {
   guardedLogger,
   type Logger,
+  loggerOf,
   type Random,
   SeededRandom,
   silentLogger,
@@ -121,7 +122,8 @@ async function open(
       deps: {
         ...own,
         random,
-        logger: named(logger, member.name),
+        // All brokers write to the test's one logger, so each line starts with the name of its broker.
+        logger: loggerOf((level, text, ...fields) => logger[level](`${member.name}: ${text}`, ...fields)),
         network: { ...systemNetwork, dial: board.dialFor(member) },
       },
     });
@@ -211,14 +213,4 @@ function settingsOf(
 
 function overridesOf(texts: SettingTexts): Override[] {
   return Object.entries(texts).map(([key, value]) => ({ key, value, from: 'startCluster' }));
-}
-
-/** All brokers write to the test's one logger, so each line starts with the name of its broker. */
-function named(logger: Logger, name: string): Logger {
-  return {
-    debug: (text) => logger.debug(`${name}: ${text}`),
-    info: (text) => logger.info(`${name}: ${text}`),
-    warn: (text) => logger.warn(`${name}: ${text}`),
-    error: (text) => logger.error(`${name}: ${text}`),
-  };
 }
