@@ -1,6 +1,6 @@
 // These helpers serve the commands that act as clients of a broker.
 
-import { GantryError, type Logger, lookupOf, splitEntries } from '../common/index.ts';
+import { GantryError, type Logger, lookupOf, silentLogger, splitEntries } from '../common/index.ts';
 import { CommandFailure } from './exit.ts';
 import { safeText } from './output/index.ts';
 
@@ -11,8 +11,7 @@ export function clientAddress(option: string | undefined): string {
 
 /** A command prints its failures itself. This logger writes only warnings and errors, as plain lines on stderr. */
 export const quietLogger: Logger = {
-  debug() {},
-  info() {},
+  ...silentLogger,
   warn: (text) => void process.stderr.write(`gantry: ${text}\n`),
   error: (text) => void process.stderr.write(`gantry: ${text}\n`),
 };

@@ -2,7 +2,7 @@
 // stderr, so that what a command prints on stdout can be piped.
 
 import pino from 'pino';
-import type { Logger } from '../common/index.ts';
+import { type Logger, loggerOf } from '../common/index.ts';
 import { LogSink } from './log-sink.ts';
 
 export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
@@ -74,10 +74,7 @@ export async function openLogger(options: LogOptions): Promise<ProcessLogger> {
   const timer = setTimeout(release, HOLD_MS);
   timer.unref();
   return {
-    debug: (text, fields) => log.debug(fields ?? {}, oneLine(text)),
-    info: (text, fields) => log.info(fields ?? {}, oneLine(text)),
-    warn: (text, fields) => log.warn(fields ?? {}, oneLine(text)),
-    error: (text, fields) => log.error(fields ?? {}, oneLine(text)),
+    ...loggerOf((level, text, fields) => log[level](fields ?? {}, oneLine(text))),
     release: () => {
       clearTimeout(timer);
       release();

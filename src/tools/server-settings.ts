@@ -13,7 +13,7 @@ import {
   type Settings,
   type SettingsFile,
 } from '../common/config/index.ts';
-import { GantryError } from '../common/index.ts';
+import { GantryError, splitEntries } from '../common/index.ts';
 import { expandHome } from './home-path.ts';
 import type { LogLevel } from './pino-logger.ts';
 
@@ -182,6 +182,12 @@ export function hostBrokerName(): string {
 export function configuredAddress(settings: Settings): { host: string; from: string } | undefined {
   const host = settings.text('brokerIP1');
   return host === undefined ? undefined : { host, from: settings.origin('brokerIP1') };
+}
+
+export function warnOfNoNameServer(settings: Settings): void {
+  const hasAddress = splitEntries(settings.text('namesrvAddr') ?? '').length > 0;
+  if (hasAddress || settings.value('fetchNamesrvAddrByAddressServer') === true) return;
+  settings.warnings.push('no name server is configured, so clients cannot find this broker: set namesrvAddr or use -n');
 }
 
 export function printWarnings(settings: Settings): void {

@@ -4,7 +4,7 @@
 import { homedir } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Settings } from '../common/config/index.ts';
-import { splitEntries, systemClock } from '../common/index.ts';
+import { systemClock } from '../common/index.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
 import { CommandFailure, ExitCode } from './exit.ts';
 import { checkListening, listenHost, openBroker, planBroker, takeStore } from './open-broker.ts';
@@ -20,6 +20,7 @@ import {
   proxySettings,
   type ServerOptions,
   storeDirectory,
+  warnOfNoNameServer,
 } from './server-settings.ts';
 import { type ControllerCommandOptions, controllerSettings, openController } from './start-controller.ts';
 import { openDashboard } from './start-dashboard.ts';
@@ -78,14 +79,7 @@ async function runBroker(given: BrokerOptions, environment: EnvironmentVariables
   const plan = await planBroker(settings, listenHost(settings), options, hostBrokerName());
   if (proxy !== undefined) await checkListening(proxy, plan.host, 'grpcServerPort', 'grpcServerPort');
   settings.warnings.push(...warningsOfLoneBroker(plan.store));
-  if (
-    splitEntries(settings.text('namesrvAddr') ?? '').length === 0 &&
-    settings.value('fetchNamesrvAddrByAddressServer') !== true
-  ) {
-    settings.warnings.push(
-      'no name server is configured, so clients cannot find this broker: set namesrvAddr or use -n',
-    );
-  }
+  warnOfNoNameServer(settings);
   return run(options, proxy === undefined ? [settings] : [settings, proxy], async (running, logger) => {
     const undoStore = takeStore(plan, running);
     const { broker, facts } = await openBroker(plan, undefined, environment, running, logger);

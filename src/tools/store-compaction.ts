@@ -1,8 +1,9 @@
 // `gantry store compaction` shows what the compaction logs of a store hold, and whether they are intact.
 
 import { nodeFileSystem } from '../io/index.ts';
-import { type CompactionFault, type CompactionReport, verifyCompaction } from '../store/index.ts';
+import { type CompactionReport, verifyCompaction } from '../store/index.ts';
 import { CommandFailure } from './exit.ts';
+import { faultText } from './store/output.ts';
 
 /**
  * Prints a report for each log.
@@ -29,8 +30,4 @@ function textOf({ topic, queueId, files, compactedTo, faults }: CompactionReport
       : `  ${name}  ${count} records, ${bytes} bytes, messages ${firstOffset} to ${lastOffset}`,
   );
   return [head, ...rows, ...faults.map((fault) => `  corrupt: ${faultText(fault)}`), ''].join('\n');
-}
-
-function faultText({ file, byte, reason }: CompactionFault): string {
-  return `${file}: byte ${byte}: ${reason}`;
 }

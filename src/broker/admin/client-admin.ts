@@ -5,6 +5,7 @@ import { decodeOffsetMessageId } from '../../message/index.ts';
 import {
   type ExtFields,
   PeerVersion,
+  type RemotingResponse,
   type Request,
   RequestCode,
   type Responder,
@@ -89,14 +90,6 @@ function getAllProducers(context: Context, request: Request): void {
   answerJson(request, { data });
 }
 
-/** A question for one client of a group. */
-interface Question {
-  readonly code: number;
-  readonly ext: ExtFields;
-  readonly body: Uint8Array | null;
-  readonly group: string;
-}
-
 /** Returns the client that a request names. If it can't be asked, responds with the reason and returns undefined. */
 function clientOf(context: Context, request: Request, group: string): ClientChannelInfo {
   const clientId = request.header.get('clientId') ?? 'null';
@@ -111,18 +104,17 @@ function clientOf(context: Context, request: Request, group: string): ClientChan
   return client;
 }
 
-/** Forwards a request to a client, and relays its response without parsing it. */
-async function passOn(client: ClientChannelInfo, question: Question, responder: Responder): Promise<void> {
-  const { code, ext, body, group } = question;
+/** Relays a client's response to a request that was forwarded to it, without parsing it. */
+async function relay(group: string, clientId: string, reply: Promise<RemotingResponse>, to: Responder): Promise<void> {
   try {
-    const answer = await client.channel.invoke(code, ext, body, CLIENT_ANSWER_MS);
-    responder.respond(answer.code, answer.remark, answer.ext, answer.body);
+    const answer = await reply;
+    to.respond(answer.code, answer.remark, answer.ext, answer.body);
   } catch (error) {
-    const who = `consumer <${group}> <${client.clientId}>`;
+    const who = `consumer <${group}> <${clientId}>`;
     if (error instanceof GantryError && error.code === 'REMOTING_TIMEOUT') {
-      responder.respond(ResponseCode.CONSUME_MSG_TIMEOUT, `${who} Timeout: ${errorText(error)}`);
+      to.respond(ResponseCode.CONSUME_MSG_TIMEOUT, `${who} Timeout: ${errorText(error)}`);
     } else {
-      responder.respond(ResponseCode.SYSTEM_ERROR, `invoke ${who} Exception: ${errorText(error)}`);
+      to.respond(ResponseCode.SYSTEM_ERROR, `invoke ${who} Exception: ${errorText(error)}`);
     }
   }
 }
@@ -130,8 +122,8 @@ async function passOn(client: ClientChannelInfo, question: Question, responder: 
 function getRunningInfo(context: Context, request: Request): void {
   const group = request.header.required('consumerGroup');
   const client = clientOf(context, request, group);
-  const question: Question = { code: request.code, ext: request.header.toObject(), body: null, group };
-  answerLater(request, (responder) => passOn(client, question, responder));
+  const reply = client.channel.invoke(request.code, request.header.toObject(), null, CLIENT_ANSWER_MS);
+  answerLater(request, (responder) => relay(group, client.clientId, reply, responder));
 }
 
 /**
@@ -161,6 +153,7 @@ function consumeDirectly(context: Context, request: Request): void {
   answerLater(request, async (responder) => {
     const record = await messageWithId(context, topic, msgId);
     if (record === undefined) refuse(ResponseCode.SYSTEM_ERROR, `can not find message by the id, ${msgId}`);
-    await passOn(client, { code: RequestCode.CONSUME_MESSAGE_DIRECTLY, ext, body: record, group }, responder);
+    const reply = client.channel.invoke(RequestCode.CONSUME_MESSAGE_DIRECTLY, ext, record, CLIENT_ANSWER_MS);
+    await relay(group, client.clientId, reply, responder);
   });
 }

@@ -50,38 +50,18 @@ function isDryRun(request: Request): boolean {
   return request.header.bool('gantryDryRun', false);
 }
 
-/** What a reset asks for. */
-interface ResetWish {
-  readonly topic: string;
-  /** A negative id means all queues. */
-  readonly queueId: number;
-  /** The time is in ms since 1970. A negative one means the end of the queue. */
-  readonly timestamp: number;
-  /** This is -1 if the reset goes by time. */
-  readonly offset: number;
-  /** The topic has this many read queues. */
-  readonly queues: number;
-}
-
-/** Returns each queue's target offset. */
-async function resetTargets(context: Context, wish: ResetWish): Promise<Map<number, number>> {
-  const { store } = context;
-  const { topic, queueId, offset } = wish;
-  if (queueId < 0 || offset === -1) {
-    const targets = new Map<number, number>();
-    const queueIds = queueId < 0 ? Array.from({ length: wish.queues }, (_, id) => id) : [queueId];
-    for (const id of queueIds) targets.set(id, await offsetByTime(context, topic, id, wish.timestamp));
-    return targets;
-  }
+/** Returns the target of a reset to a given offset, and refuses one outside the queue. */
+function offsetInRange({ store }: Context, topic: string, queueId: number, offset: number): number {
   const min = store.minOffsetInQueue(topic, queueId);
   const max = store.maxOffsetInQueue(topic, queueId);
   if (offset < min || offset > max + 1) {
     refuse(ResponseCode.SYSTEM_ERROR, `Target offset ${offset} not in consume queue range [${min}-${max}]`);
   }
   // Unlike Gantry, RocketMQ stores max + 1 unchanged, and the next pull finds that offset outside the queue.
-  return new Map([[queueId, Math.min(offset, max)]]);
+  return Math.min(offset, max);
 }
 
+/** The time is in ms since 1970. A negative one means the end of the queue. */
 function offsetByTime({ store }: Context, topic: string, queueId: number, timestamp: number): Promise<number> {
   if (timestamp < 0) return Promise.resolve(store.maxOffsetInQueue(topic, queueId));
   return Promise.resolve(store.offsetInQueueByTime(topic, queueId, timestamp, 'LOWER'));
@@ -100,15 +80,15 @@ function resetHere(context: Context, request: Request): void {
   const config = context.topics.select(topic);
   if (config === undefined) refuse(ResponseCode.TOPIC_NOT_EXIST, `Topic ${topic} does not exist`);
   if (!context.groups.has(group)) refuse(ResponseCode.SUBSCRIPTION_GROUP_NOT_EXIST, `Group ${group} does not exist`);
-  const wish: ResetWish = {
-    topic,
-    queueId: header.intOr('queueId', -1),
-    timestamp: header.longOr('timestamp', -1),
-    offset: header.longOr('offset', -1),
-    queues: config.readQueueNums,
-  };
+  // A negative id means all queues, and the offset is -1 if the reset goes by time.
+  const onlyId = header.intOr('queueId', -1);
+  const timestamp = header.longOr('timestamp', -1);
+  const wanted = header.longOr('offset', -1);
+  const queueIds = onlyId < 0 ? Array.from({ length: config.readQueueNums }, (_, id) => id) : [onlyId];
   answerLater(request, async (responder) => {
-    const targets = await resetTargets(context, wish);
+    const targets = new Map<number, number>();
+    if (onlyId >= 0 && wanted !== -1) targets.set(onlyId, offsetInRange(context, topic, onlyId, wanted));
+    else for (const id of queueIds) targets.set(id, await offsetByTime(context, topic, id, timestamp));
     if (targets.size === 0) refuse(ResponseCode.SYSTEM_ERROR, 'No queues to reset.');
     const online = context.consumers.find(group);
     const members = [...(online?.channels.values() ?? [])];
@@ -131,7 +111,7 @@ function resetHere(context: Context, request: Request): void {
     }
     if (!dryRun) {
       context.logger.info(`offsets of group ${group} on topic ${topic} are reset`, { queues: moves.join(', ') });
-      if (isBroadcast) tellMembers(members, { topic, group, timestamp: wish.timestamp }, offsetTable);
+      if (isBroadcast) tellMembers(members, { topic, group, timestamp }, offsetTable);
       // Unlike in RocketMQ, waiting pops see the reset immediately instead of when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }

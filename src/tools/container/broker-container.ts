@@ -7,7 +7,7 @@ import type { Override, Settings } from '../../common/config/index.ts';
 import { errorText, GantryError, type Logger } from '../../common/index.ts';
 import { type RemotingServer, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { expandHome } from '../home-path.ts';
-import type { EnvironmentVariables } from '../server-settings.ts';
+import { type EnvironmentVariables, warnOfNoNameServer } from '../server-settings.ts';
 import { brokerIdOf } from '../start-replication.ts';
 import { type Claims, checkBroker, checkMemory, memberSettings } from './member-settings.ts';
 import type { MemberSpec } from './messages.ts';
@@ -167,11 +167,7 @@ export class BrokerContainer {
     if (!settings.isGiven('brokerName')) {
       throw new GantryError('CONFIG_VALUE', `${path} has no brokerName, which each broker of a container needs`);
     }
-    if (settings.text('namesrvAddr') === undefined && settings.value('fetchNamesrvAddrByAddressServer') !== true) {
-      settings.warnings.push(
-        'no name server is configured, so clients cannot find this broker: set namesrvAddr or use -n',
-      );
-    }
+    warnOfNoNameServer(settings);
     return settings;
   }
 }

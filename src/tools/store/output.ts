@@ -8,7 +8,7 @@ const CHUNK_BYTES = 64 * 1024;
 
 export const DRY_RUN = 'Nothing was changed. Add --yes to do this.';
 
-export function faultText({ file, byte, row, reason }: Fault): string {
+export function faultText({ file, byte, row, reason }: Omit<Fault, 'of'>): string {
   return `${file}: ${row ?? `byte ${byte}`}: ${reason}`;
 }
 
