@@ -1,5 +1,5 @@
 // A network between named hosts. A connection keeps its bytes in order, but splits and delays them, and may end or
-// fall silent at any byte. Single messages, as those to the controller, are also lost and overtake each other.
+// fall silent at any byte.
 
 import type { HANetwork, HAReceiver, HASocket } from '../../../src/replication/ha/index.ts';
 import type { Life, Timeline } from './timeline.ts';
@@ -60,8 +60,6 @@ class End implements HASocket {
 export class Network {
   readonly time: Timeline;
   readonly ends: Set<End> = new Set();
-  /** Whether messages are lost, and long delays happen. */
-  isLossy = false;
   readonly #cutUntil = new Map<string, number>();
   readonly #listeners = new Map<string, { life: Life; accept: (socket: HASocket) => HAReceiver | undefined }>();
 
@@ -70,8 +68,7 @@ export class Network {
   }
 
   delay(): number {
-    const { random } = this.time;
-    return random.fraction() * (this.isLossy && random.int(20) === 0 ? 150 : 2);
+    return this.time.random.fraction() * 2;
   }
 
   /** Nothing gets from one host to the other for so long. The way back stays open. */
@@ -86,11 +83,6 @@ export class Network {
   /** Closes the connections of a host. */
   reset(host: string): void {
     for (const end of this.ends) if (end.host === host) end.close();
-  }
-
-  message(from: string, to: string, arrive: () => void): void {
-    if (this.isCut(from, to) || (this.isLossy && this.time.random.int(10) === 0)) return;
-    this.time.at(this.time.now + this.delay(), arrive);
   }
 
   /** The network as one process sees it. The address of a host is its name. */
