@@ -121,3 +121,18 @@ for (const [gantryElectionWaitMillis, waits] of [
     await group.until(() => master.internals.role.isActive);
   });
 }
+
+test('with an unlimited wait, a master on a snapshot of its stopped store waits for its slave', async (t) => {
+  const group = new Group(t);
+  const config = { ...SYNC, gantryElectionWaitMillis: -1 };
+  const first = await group.start({}, config);
+  const slave = await group.start({ brokerId: 1 }, SLAVE);
+  await group.until(() => slave.internals.role.hasMaster);
+  assert.equal(await group.send(first), ResponseCode.SUCCESS);
+  await Promise.all([first.stop(), slave.stop()]);
+  // Nothing in the store tells such a snapshot from this graceful restart.
+  const master = await group.start({}, config, first);
+  assert.equal(master.internals.role.isOnline, false);
+  await group.start({ brokerId: 1 }, SLAVE, slave);
+  await group.until(() => master.internals.role.isActive);
+});

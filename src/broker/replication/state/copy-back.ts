@@ -162,7 +162,8 @@ export class CopyBack {
    *
    * After a crash, a slave may have records that this log had not synced, and may have shown them to consumers. These
    * would skip the next messages at the same offsets. So a master that can acknowledge nothing without slaves waits for
-   * them, until gantryElectionWaitMillis have passed.
+   * them, until gantryElectionWaitMillis have passed. An unlimited wait also covers a disk that was rolled back to a
+   * snapshot, which can look like a graceful stop.
    */
   #absent(slaves: readonly Slave[]): number {
     const { config, state, store } = this.#deps;
@@ -175,7 +176,8 @@ export class CopyBack {
     const needsSlaves = this.#brokerRole === 'SYNC_MASTER' && !enableAutoInSyncReplicas;
     const missing = needsSlaves ? Math.max(0, inSyncReplicas - 1 - slaves.length) : 0;
     if (standing.origin === undefined) return this.#silent ?? missing;
-    return !store.recovery.clean || state.awaitsSlaves ? missing : 0;
+    const mayBeRolledBack = standing.origin.isMaster && store.config.gantryElectionWaitMillis < 0;
+    return !store.recovery.clean || state.awaitsSlaves || mayBeRolledBack ? missing : 0;
   }
 
   /**
