@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseJson, RequestCode } from '../../remoting/index.ts';
+import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { type Answer, BrokerFixture } from '../broker-fixture.test.support.ts';
 import { registerProcessors } from '../simple-processors.ts';
 
@@ -61,4 +61,12 @@ test('a body that is none, or without group or client, is refused and locks noth
     }
   }
   assert.equal(broker.context.locks.hasLiveLock('G'), false);
+});
+
+test('a slave grants no lock to a client, but votes on those of its master', async () => {
+  const broker = await open();
+  broker.context.store.config.brokerRole = 'SLAVE';
+  const lock = (text: string): Promise<Answer> => broker.ask(RequestCode.LOCK_BATCH_MQ, {}, text);
+  assert.equal((await lock(body('a', [Q0]))).code, ResponseCode.SERVICE_NOT_AVAILABLE);
+  assert.deepEqual(held(await lock(body('b', [Q0], { onlyThisBroker: true }))), { lockOKMQSet: [Q0] });
 });

@@ -22,11 +22,14 @@ interface LockWish {
 const PEER_TIMEOUT_MS = 1000;
 
 export function registerLock(registry: HandlerRegistry, context: Dependencies): void {
-  const { config, locks } = context;
+  const { config, locks, role } = context;
   const isShared = (wish: LockWish): boolean =>
     config.lockInStrictMode && config.totalReplicas > 1 && !wish.onlyThisBroker;
   registry.register(RequestCode.LOCK_BATCH_MQ, (request) => {
     const wish = readLockBody(request);
+    // An old route can lead a client to a broker that does not know the owners. An empty grant would end its own locks.
+    if (!role.isActive && !wish.onlyThisBroker)
+      return request.respond(ResponseCode.SERVICE_NOT_AVAILABLE, 'only the master locks queues');
     const held = locks.tryLockBatch(wish.group, wish.queues, wish.clientId);
     if (!isShared(wish)) return request.respond(ResponseCode.SUCCESS, null, null, toJsonBytes({ lockOKMQSet: held }));
     answerLater(request, async (responder) => {

@@ -40,7 +40,7 @@ export class RebalanceLockManager {
   /** Acquires or renews locks. Returns the queues that the client now holds. */
   tryLockBatch(group: string, queues: readonly MessageQueue[], clientId: string): MessageQueue[] {
     if (queues.length === 0) return [];
-    if (this.#count > this.#sweepAt) this.#sweep();
+    if (this.#count > this.#sweepAt) this.sweep();
     const locks = innerMap(this.#groups, group);
     const held: MessageQueue[] = [];
     const now = this.#clock.monotonic();
@@ -123,12 +123,12 @@ export class RebalanceLockManager {
     return now - lock.renewedMs > this.#config.gantryRebalanceLockMaxLiveTime;
   }
 
-  /** Removes expired locks. Unlike Gantry, RocketMQ keeps them for ever. */
-  #sweep(): void {
+  /** Removes expired locks, which RocketMQ keeps for ever, and those that were not renewed after `staleMs`. */
+  sweep(staleMs: number = Number.NEGATIVE_INFINITY): void {
     const now = this.#clock.monotonic();
     for (const [group, locks] of this.#groups) {
       for (const [key, lock] of locks) {
-        if (this.#hasRunOut(lock, now) && locks.delete(key)) this.#count--;
+        if ((lock.renewedMs <= staleMs || this.#hasRunOut(lock, now)) && locks.delete(key)) this.#count--;
       }
       if (locks.size === 0) this.#groups.delete(group);
     }

@@ -60,3 +60,15 @@ test("a slave that becomes master honours the locks in its copy of the master's 
   slave.context.savedClients.start();
   assert.deepEqual([lockAll(slave, 'B'), lockAll(slave, 'A')], [[1], [0]]);
 });
+
+test('a master that leads again forgets the locks that were released at its successor', async () => {
+  const w = await withTwoLocks();
+  const { savedClients } = w.context;
+  savedClients.stop();
+  savedClients.start();
+  assert.deepEqual(lockAll(w, 'C'), []);
+  savedClients.stop();
+  savedClients.locks.adoptEntry('G', { locks: [] });
+  savedClients.start();
+  assert.deepEqual(lockAll(w, 'C'), [0, 1]);
+});

@@ -44,6 +44,8 @@ export class SavedClients {
   readonly #changedGroups = new Set<string>();
   /** It runs only on a master. The tables of a slave are copies. */
   #timer: Timer | undefined;
+  /** When this broker last ceased to lead, by the monotonic clock. */
+  #stoppedMs: number | undefined;
 
   constructor(configDeps: ConfigDependencies, deps: Dependencies) {
     this.#deps = deps;
@@ -68,6 +70,8 @@ export class SavedClients {
     const { consumers, locks, peerClock } = this.#deps;
     const ageOf = (json: JsonObject, field: string): number =>
       Math.max(0, peerClock.now() - (readInteger(json, field) ?? 0));
+    // Locks of an earlier term count only if the table still has them, since another master may have released them.
+    locks.sweep(this.#stoppedMs);
     this.#restore(this.locks, (entry, group) => {
       for (const lock of objects(entry, 'locks')) {
         const [queue, clientId] = [textOf(lock, 'queue'), textOf(lock, 'clientId')];
@@ -89,7 +93,10 @@ export class SavedClients {
   }
 
   stop(): void {
-    if (this.#timer !== undefined) this.#saveAllLocks();
+    if (this.#timer !== undefined) {
+      this.#saveAllLocks();
+      this.#stoppedMs = this.#deps.peerClock.monotonic();
+    }
     this.#timer?.cancel();
     this.#timer = undefined;
     this.#deps.consumers.differences.renew();
