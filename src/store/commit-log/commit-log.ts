@@ -14,7 +14,7 @@
 // dispatched chunks stay in memory for readers, within a budget.
 
 import { assert, type Clock, type GantryError, guarded } from '../../common/index.ts';
-import type { SyncLane } from '../../io/index.ts';
+import { removeDurably, type SyncLane, withFile } from '../../io/index.ts';
 import { BLANK_BYTES, writeFiller } from '../../message/index.ts';
 import {
   BufferedMemory,
@@ -29,7 +29,7 @@ import {
 } from '../segment/index.ts';
 import { LogReads } from './log-reads.ts';
 import { LogSync } from './log-sync.ts';
-import { NewFiles, type NewFilesDependencies } from './new-files.ts';
+import { NewFiles, type NewFilesDependencies, succeeds } from './new-files.ts';
 import { PageRecycler } from './page-recycler.ts';
 import { Tail } from './tail.ts';
 
@@ -392,18 +392,25 @@ export class CommitLog {
   /** Moves the start of an empty log to `base`. Its file is renamed, so that no crash leaves the store without one. */
   moveTo(base: number): void {
     this.#assert(this.wrote === this.minimum && !this.makesFiles, 'a log is moved that is in use');
-    const { folders, cache } = this.#deps;
+    const { fs, folders, cache } = this.#deps;
     this.#newFiles.drop();
     folders.forget(0);
     cutSegments(this.#deps.fs, this.files, this.wrote, true);
     const old = this.#last();
-    // The file stays in its folder, since it cannot be renamed onto another disk.
-    const file = new SegmentFile(this.#deps.fs, old.folder, base, this.fileSize, true);
+    // The file stays in its folder, since it cannot be renamed onto another disk. But it must leave that of a plain
+    // log, where a start would take DLedger's entries for plain records. Only then may it have to be made anew.
+    const folder = folders.list.older.includes(old.folder) ? folders.folderFor(base) : old.folder;
+    const file = new SegmentFile(fs, folder, base, this.fileSize, true);
     this.#tail.cutTo(0);
     this.#memory.forget(old);
     cache.forget(old);
     old.close();
-    this.#deps.fs.rename(old.path, file.path);
+    if (folder === old.folder) fs.rename(old.path, file.path);
+    else if (succeeds(() => fs.rename(old.path, file.path))) fs.syncDirectory(old.folder);
+    else {
+      removeDurably(fs, old.path);
+      withFile(fs, file.path, 'create', (handle) => handle.truncateSync(file.size));
+    }
     this.files[0] = file;
     this.cuts++;
     this.wrote = base;

@@ -195,7 +195,7 @@ export class NewFiles {
   }
 }
 
-function succeeds(work: () => void): boolean {
+export function succeeds(work: () => void): boolean {
   try {
     work();
     return true;

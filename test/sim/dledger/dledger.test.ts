@@ -177,6 +177,25 @@ test('a preferred member without the plain log neither gets the lead nor keeps i
   }
 });
 
+for (const where of ['the same disk', 'another disk']) {
+  test(`a member that starts from scratch keeps its entries out of the folder of its plain log on ${where}`, async () => {
+    const group = await new Group(1, 1, { enableDLegerCommitLog: false }).start();
+    const [node] = group.nodes as [Node];
+    await send(group, node, 15);
+    await node.stop();
+    node.config.enableDLegerCommitLog = true;
+    await node.start();
+    await send(group, await group.master(), 15);
+    if (where === 'another disk') node.fs.fail({ operation: 'rename', path: /(commitlog|data)\/\d+$/ });
+    const pos = 100 * node.store.config.mappedFileSizeCommitLog;
+    await group.finish(node.ledger.restartAt({ index: 1000, pos } as Parameters<Node['ledger']['restartAt']>[0]));
+    node.crash('powerCut');
+    assert.deepEqual(node.fs.list('/store/commitlog'), []);
+    await node.start();
+    assert.equal(node.store.watermarks.minimum, pos);
+  });
+}
+
 test('a member with another file size says so, and the others carry on', async () => {
   const group = new Group(1, 3);
   const odd = group.nodes[2]!;
