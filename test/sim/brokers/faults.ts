@@ -67,7 +67,7 @@ export class Faults {
   }
 
   /**
-   * One disk is emptied or put back from a copy, while other machines may be off. They start again in any order.
+   * One disk is emptied, put back from a copy or rolled back, while other machines may be off. They start in any order.
    * `onLoneMaster` is called before that, if the disk was that of a master without a slave in its sync state set.
    * A `last` victim outlives all other members.
    */
@@ -75,12 +75,11 @@ export class Faults {
     const [time, random, { members, setUp }] = [this.#around.time, this.#random, this.#cluster];
     const victim = last ?? pick(random, members);
     const backup = random.int(2) === 0 ? undefined : backupOf(victim.disk, STORE);
-    const isPair = setUp.mode === 'pair';
-    if (!isPair && random.int(2) === 0) pick(random, members).process.pause(3500);
+    if (random.int(2) === 0) pick(random, members).process.pause(3500);
     await time.sleep(300 + random.int(3000));
     const struck = last
       ? [...members.filter((machine) => machine !== last), last]
-      : members.filter((machine) => machine === victim || (!isPair && random.int(2) === 0));
+      : members.filter((machine) => machine === victim || random.int(2) === 0);
     let wasAlone = false;
     for (const machine of struck) {
       if (machine === last) await time.sleep(random.int(3000));
@@ -88,7 +87,9 @@ export class Faults {
       this.crash(machine);
       await time.sleep(random.int(2) * random.int(700));
     }
-    const how = backup === undefined ? 'empty' : setUp.waitsForEver && !isPair ? 'snapshot' : 'copy';
+    // The master of a pair takes a snapshot for a crash, and its slave is back before the wait for it ends.
+    const isSnapshot = setUp.mode === 'pair' ? random.int(2) === 0 : setUp.waitsForEver;
+    const how = backup === undefined ? 'empty' : isSnapshot ? 'snapshot' : 'copy';
     this.#around.trace?.(
       `--- the disk of ${victim.name} is lost (${how}), and ${struck.map(({ name }) => name)} are off`,
     );
