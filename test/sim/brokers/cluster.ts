@@ -18,6 +18,7 @@ import { readWhole, saveDurably } from '../../../src/io/index.ts';
 import { NameServer } from '../../../src/namesrv/index.ts';
 import { defaultStoreConfig, type MessageStore, type MessageStoreConfig } from '../../../src/store/index.ts';
 import { brokerIdOf, haPortOption } from '../../../src/tools/start-replication.ts';
+import { backupOf, restore } from '../cluster/backup.ts';
 import { forkRandom, Machine, type ProcessDependencies, type Surroundings } from './machine.ts';
 import { leaveJavaStore, mountTier } from './model/java-tier.ts';
 import { BROKER_NAME, INNER_LOGIN, type SetUp, STORE } from './set-up.ts';
@@ -136,6 +137,20 @@ export class Cluster {
     saveDurably(broker.disk, CONFIG_FILE, text);
   }
 
+  /** Makes a group of the single broker, which has been stopped. The members of a DLedger group begin on its store. */
+  grow(): void {
+    const [first, ...others] = this.brokers as [Machine, ...Machine[]];
+    this.isSingle = false;
+    this.edit(first, this.groupSettings(first));
+    if (this.setUp.mode !== 'dledger') return;
+    for (const member of others) {
+      restore(member.disk, backupOf(first.disk, STORE), 'copy', STORE);
+      // The file has the live settings. A single broker's store can't tell that it was copied, so it does not restore them.
+      saveDurably(member.disk, CONFIG_FILE, configTextOf(first));
+      this.edit(member, { brokerIP1: member.ip, ...this.groupSettings(member) });
+    }
+  }
+
   groupSettings(broker: Machine): SettingTexts {
     const { brokers, setUp } = this;
     if (this.isSingle) return {};
@@ -166,11 +181,24 @@ export class Cluster {
     return Controller.start({ settings: readNamesrvSettings({ overrides }), storePath: '/data/raft', network, deps });
   }
 
+  /** DLedger does not replicate the log from before an upgrade in place, so the operator copies it to a new store. */
+  #copyPlainLog(to: Machine): void {
+    const folder = `${STORE}/commitlog`;
+    const filesAt = ({ disk }: Machine): number => disk.list(folder).length;
+    // A follower may still have files that have expired on the leader, whose entries then don't continue them.
+    const leader = this.brokers.find((one) => (this.storeOf(one)?.config.brokerRole ?? 'SLAVE') !== 'SLAVE');
+    const source = leader ?? this.brokers.filter(({ isDown }) => !isDown).sort((a, b) => filesAt(b) - filesAt(a))[0];
+    if (source === undefined || filesAt(source) === 0) return;
+    this.#around.trace?.(`--- ${to.name} gets the folder commitlog of ${source.name}`);
+    restore(to.disk, backupOf(source.disk, folder), 'copy', STORE);
+  }
+
   async #startBroker(at: number, deps: ProcessDependencies, process: Process): Promise<Broker> {
     const machine = this.brokers[at]!;
     const settings = this.settingsOf(machine);
     if (this.setUp.hasTier) mountTier(deps);
     if (this.setUp.hasTier && this.isSingle && deps.fs.stat(STORE) === undefined) leaveJavaStore(deps);
+    if (this.setUp.mode === 'dledger' && deps.fs.stat(STORE) === undefined) this.#copyPlainLog(machine);
     return await Broker.start({
       config: { ...settings.fill(defaultBrokerConfig()), brokerId: brokerIdOf(settings) },
       storeConfig: settings.fill<MessageStoreConfig>(defaultStoreConfig(STORE)),

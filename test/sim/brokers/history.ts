@@ -221,15 +221,14 @@ class History {
     absent.start();
   }
 
-  /** The single broker gets the settings of a group, and empty members join it. */
+  /** The single broker gets the settings of a group, and the other members join it. */
   async #grow(): Promise<void> {
     const cluster = this.#cluster;
     const [first] = cluster.brokers as [Machine];
     await first.stop();
-    cluster.isSingle = false;
-    cluster.edit(first, cluster.groupSettings(first));
+    cluster.grow();
     first.start();
-    await this.#operator.master();
+    if (cluster.setUp.mode !== 'dledger') await this.#operator.master();
     for (const broker of cluster.brokers) broker.start();
     await this.#faults.strike(this.#random.int(3));
   }

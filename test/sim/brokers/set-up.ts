@@ -33,9 +33,11 @@ export interface SetUp {
   /** Whether the log expires in the bucket during a history. A topic that is kept longer is then repacked. */
   readonly bucketExpires: boolean;
   readonly hasUsers: boolean;
+  readonly hasBatchTopic: boolean;
+  readonly hasQueueLocks: boolean;
   /** Without SYNC_FLUSH a power cut may lose messages, so processes are only killed. */
   readonly syncs: boolean;
-  /** Only members that wait for each other without limit survive the rollback of a disk to a snapshot. */
+  /** Elections survive the rollback of a disk to a snapshot only if the members wait for each other without limit. */
   readonly waitsForEver: boolean;
   /** A message must be readable for this long. */
   readonly keepMs: number;
@@ -50,6 +52,7 @@ const SMALL_AND_QUICK = {
   mappedFileSizeCommitLog: LOG_FILE_BYTES,
   maxMessageSize: 8192,
   mappedFileSizeConsumeQueue: 20 * 50,
+  mapperFileSizeBatchConsumeQueue: 46 * 10,
   mappedFileSizeTimerLog: 52 * 100,
   compactionMappedFileSize: 16_384,
   compactionCqMappedFileSize: 46 * 50,
@@ -106,8 +109,7 @@ const USERS = {
 
 export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}): SetUp {
   const oneIn = (n: number): boolean => random.int(n) === 0;
-  // DLedger does not copy the messages of a plain store to its members.
-  const { grows = mode !== 'dledger' && oneIn(3), hasBucket = oneIn(2), hasUsers = oneIn(3) } = fixed;
+  const { grows = oneIn(3), hasBucket = oneIn(2), hasUsers = oneIn(3) } = fixed;
   const hasTier = grows && oneIn(2);
   const [syncs, waitsForEver] = [!oneIn(5), oneIn(4)];
   const bucketExpires = hasBucket && oneIn(2);
@@ -143,6 +145,8 @@ export function drawSetUp(mode: Mode, random: Random, fixed: Partial<SetUp> = {}
     hasBucket,
     bucketExpires,
     hasUsers,
+    hasBatchTopic: oneIn(3),
+    hasQueueLocks: oneIn(2),
     syncs,
     waitsForEver,
     keepMs: keepHours * HOUR_MS,

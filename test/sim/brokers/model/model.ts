@@ -8,12 +8,14 @@ import { forkRandom, Machine, type Surroundings, type Trace } from '../machine.t
 import { clientOptionsOf, type Operator, REQUEST_MS } from '../operator.ts';
 import { LOG_FILE_BYTES, type SetUp } from '../set-up.ts';
 import type { Timeline } from '../timeline.ts';
+import { Batches } from './batches.ts';
 import { Compacted } from './compacted.ts';
 import { Deliveries } from './deliveries.ts';
 import type { Application, Feature, World } from './feature.ts';
 import { JavaTier } from './java-tier.ts';
 import { OrderedPops, Pops } from './pops.ts';
 import { Progress } from './progress.ts';
+import { QueueLocks } from './queue-locks.ts';
 import { Queues } from './queues.ts';
 import { Tables } from './tables.ts';
 
@@ -46,7 +48,14 @@ export class Model implements World {
     this.#queues = new Queues(this);
     this.#deliveries = new Deliveries(this, this.#queues);
     const others = [Compacted, Pops, OrderedPops, Progress, Tables, Fates].map((Kind) => new Kind(this));
-    this.#features = [this.#queues, this.#deliveries, ...others, ...(this.setUp.hasTier ? [new JavaTier(this)] : [])];
+    this.#features = [
+      this.#queues,
+      this.#deliveries,
+      ...others,
+      ...(this.setUp.hasTier ? [new JavaTier(this)] : []),
+      ...(this.setUp.hasBatchTopic ? [new Batches(this)] : []),
+      ...(this.setUp.hasQueueLocks ? [new QueueLocks(this)] : []),
+    ];
   }
 
   get application(): Application {
