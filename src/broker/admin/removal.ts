@@ -141,12 +141,15 @@ export async function removeGroup(
 async function removeTopics(context: TopicRemovalContext, unwanted: readonly string[]): Promise<void> {
   const { consumers, offsets, topics } = context;
   await context.store.deleteTopics(unwanted);
+  const online = Array.from(consumers.groups(), ({ groupName }) => groupName);
   for (const name of unwanted) {
     topics.delete(name);
     context.mappings.delete(name);
     context.timer.metrics.remove(name);
     context.orders.removeTopic(name);
-    offsets.topicDeleted(name, consumers.groupsOfTopic(name));
+    // A client that assigns its queues itself names no subscription in its heartbeats.
+    const assigning = online.filter((group) => offsets.find(group, name)?.pullers && !consumers.hasLeft(group, name));
+    offsets.topicDeleted(name, [...consumers.groupsOfTopic(name), ...assigning]);
   }
   offsets.starts.forgetDeleted((topic) => topics.has(topic));
   // The deletion must be on disk. Otherwise, after a crash, a group could get its old offsets back or be treated as

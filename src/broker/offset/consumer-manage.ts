@@ -111,6 +111,7 @@ function queryConsumerOffset(context: Context, rememberedEnds: RememberedEnds, r
   const sinceMs = header.get(BEGAN_MS_AGO) === undefined ? undefined : beginnings.sinceMs(group, topic);
   const began = sinceMs === undefined ? {} : { [BEGAN_MS_AGO]: Math.max(0, clock.now() - sinceMs) };
   const offset = offsets.query(group, topic, queueId);
+  if (header.get(BEGAN_MS_AGO) === undefined) offsets.starts.gotOffset(group, topic, queueId);
   if (offset >= 0) {
     request.respond(ResponseCode.SUCCESS, null, { offset, ...began });
     return;

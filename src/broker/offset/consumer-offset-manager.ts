@@ -19,7 +19,7 @@ import {
   PrettyTable,
   toJson,
 } from '../../common/index.ts';
-import { isLightQueue, isRetryTopic } from '../../protocol/index.ts';
+import { isLightQueue, isRetryTopic, isSystemPullGroup } from '../../protocol/index.ts';
 import type { MessageStore } from '../../store/index.ts';
 import { BROADCAST_SUFFIX, groupAt, tableFileName } from '../../tables/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
@@ -230,6 +230,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     if (queueId < 0 || offset < 0) return;
     const offsets = this.of(group, topic);
     this.#setReset(offsets, queueId, offset);
+    this.starts.gotOffset(group, topic, queueId);
     offsets.committed.set(queueId, offset);
     this.#changedEntry(offsets);
     this.#changedTable();
@@ -335,7 +336,8 @@ export class ConsumerOffsetManager extends ConfigManager {
       const staleQueues = readers.includes(group) ? [...queues] : [];
       // A group reads a retry topic from its start anyway.
       const isNeeded = staleQueues.length > 0 || !isRetryTopic(topic);
-      if (isNeeded) this.starts.topicDeleted(group, topic, staleQueues);
+      if (isNeeded)
+        this.starts.topicDeleted(group, topic, staleQueues, isSystemPullGroup(group) ? [] : committed.keys());
     }
     this.removeTopic(topic);
     this.resetStaleClients(topic);

@@ -30,6 +30,8 @@ interface TopicStart {
   topicDeletedMs?: number;
   /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
+  /** The queues in which the group had offsets then. A client that the broker did not know of may still have those. */
+  uncheckedQueues?: number[] | undefined;
   /** The earliest time of the group's pops since the topic was deleted at the position `deletedBelow` of the log. */
   firstPop?: { deletedBelow: number; ms: number } | undefined;
 }
@@ -109,16 +111,33 @@ export class GroupStarts extends KeyedManager {
   }
 
   /** Notes that a topic which the group has read is deleted. If it is created again, the group gets all of it. */
-  topicDeleted(group: string, topic: string, staleQueues: number[]): void {
-    this.#of(group).topics.set(topic, { sinceMs: 0, topicDeletedMs: this.deps.clock.now(), staleQueues });
+  topicDeleted(group: string, topic: string, staleQueues: number[], withOffsets: Iterable<number>): void {
+    const { topics } = this.#of(group);
+    const uncheckedQueues = [...new Set([...withOffsets, ...(topics.get(topic)?.uncheckedQueues ?? [])])];
+    topics.set(topic, { sinceMs: 0, topicDeletedMs: this.deps.clock.now(), staleQueues, uncheckedQueues });
     this.#changed(group);
+  }
+
+  /** Returns whether the group has got no offset in a queue since its topic was deleted, so that only 0 is valid. */
+  isUnchecked(group: string, topic: string, queueId: number): boolean {
+    return this.#table.get(group)?.topics.get(topic)?.uncheckedQueues?.includes(queueId) ?? false;
+  }
+
+  /** Notes that the group has got an offset of the present topic: by a query, a reset or a pull from the start. */
+  gotOffset(group: string, topic: string, queueId: number): void {
+    this.#dropQueue('uncheckedQueues', group, topic, queueId);
   }
 
   /** Notes that a client has pulled a queue from its start, so it has dropped the offset of the deleted topic. */
   startedOver(group: string, topic: string, queueId: number): void {
+    this.#dropQueue('staleQueues', group, topic, queueId);
+    this.gotOffset(group, topic, queueId);
+  }
+
+  #dropQueue(list: 'staleQueues' | 'uncheckedQueues', group: string, topic: string, queueId: number): void {
     const start = this.#table.get(group)?.topics.get(topic);
-    if (!start?.staleQueues?.includes(queueId)) return;
-    start.staleQueues = start.staleQueues.filter((stale) => stale !== queueId);
+    if (!start?.[list]?.includes(queueId)) return;
+    start[list] = start[list].filter((other) => other !== queueId);
     this.#changed(group);
   }
 
@@ -219,12 +238,13 @@ function readGroupStart(json: JsonObject): GroupStart {
 function readTopicStart(json: JsonObject): TopicStart {
   const sinceMs = readInteger(json, 'sinceMs') ?? 0;
   const topicDeletedMs = readInteger(json, 'topicDeletedMs');
-  const restoredLimits = readList(json, 'restoredLimits')?.map((limit) => toInteger(limit, 'restoredLimits'));
+  const integers = (field: string) => readList(json, field)?.map((value) => toInteger(value, field));
+  const restoredLimits = integers('restoredLimits');
   const checked = readObject(json, 'checked') as PrettyBean | undefined;
   const start = { sinceMs, restoredLimits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked };
   if (topicDeletedMs === undefined) return start;
-  const staleQueues = (readList(json, 'staleQueues') ?? []).map((queueId) => toInteger(queueId, 'staleQueues'));
+  const staleQueues = integers('staleQueues') ?? [];
   const pop = readObject(json, 'firstPop');
   const firstPop = pop && { deletedBelow: readInteger(pop, 'deletedBelow') ?? 0, ms: readInteger(pop, 'ms') ?? 0 };
-  return { ...start, topicDeletedMs, staleQueues, firstPop };
+  return { ...start, topicDeletedMs, staleQueues, uncheckedQueues: integers('uncheckedQueues'), firstPop };
 }

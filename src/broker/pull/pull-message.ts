@@ -284,9 +284,11 @@ export class PullMessageProcessor {
     return undefined;
   }
 
-  /** Returns where the client must go on if its offset stems from messages that a restore has lost, and otherwise -1. */
+  /** Returns where the client must go on if its offset stems from a deleted topic or a restore's lost tail, or else -1. */
   #rewindTarget({ broadcaster, group, offset, queueId, topic }: PullWants): number {
-    const { consumers, offsets } = this.#context;
+    const { consumers, offsets, role } = this.#context;
+    // A slave may not know yet that the master has checked the client.
+    if (offset > 0 && !role.isSlave && offsets.starts.isUnchecked(group, topic, queueId)) return 0;
     const owner = broadcaster === undefined ? group : broadcastGroup(group);
     const limit = offsets.starts.restoredLimit(owner, topic, queueId, broadcaster);
     if (limit < 0) return -1;

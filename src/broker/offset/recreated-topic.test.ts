@@ -1,0 +1,65 @@
+// Clients that keep the offset of a deleted topic, although no heartbeat has told the broker that they read it.
+
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import type { Broker } from '../broker.ts';
+import { GROUP, Group, TOPIC } from '../replication/role/group.test.support.ts';
+
+const QUEUE = { consumerGroup: GROUP, topic: TOPIC, queueId: 0 };
+
+/** The group has pulled two messages. */
+async function start(t: TestContext) {
+  const group = new Group(t);
+  const broker = await group.start({});
+  for (let i = 0; i < 2; i++) await group.send(broker);
+  await group.pull(broker, 0);
+  const commit = () => group.ask(broker, RequestCode.UPDATE_CONSUMER_OFFSET, { ...QUEUE, commitOffset: 2 });
+  const recreate = async (): Promise<void> => {
+    await group.ask(broker, RequestCode.DELETE_TOPIC_IN_BROKER, { topic: TOPIC });
+    for (let i = 0; i < 5; i++) assert.equal(await group.send(broker), ResponseCode.SUCCESS);
+  };
+  const nextAfter = async (offset: number, at: Broker = broker): Promise<number> =>
+    Number((await group.pull(at, offset)).ext['nextBeginOffset']);
+  return { group, broker, commit, recreate, nextAfter };
+}
+
+test('a client without a heartbeat is moved to the start of a recreated topic, until it pulls from there', async (t) => {
+  const { group, broker, commit, recreate, nextAfter } = await start(t);
+  await commit();
+  await recreate();
+  await recreate();
+  await commit();
+  assert.equal(await nextAfter(2), 0);
+  await broker.stop();
+  const again = await group.start({}, {}, broker);
+  assert.equal(await nextAfter(2, again), 0);
+  assert.equal(await nextAfter(0, again), 5);
+  assert.equal(await nextAfter(2, again), 5);
+});
+
+test('a client whose heartbeat names no subscription is moved, also before its first commit', async (t) => {
+  const { group, broker, recreate, nextAfter } = await start(t);
+  const member = { groupName: GROUP, consumeType: 'CONSUME_ACTIVELY', messageModel: 'CLUSTERING' };
+  await group.ask(broker, RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID: 'a', consumerDataSet: [member] }));
+  await recreate();
+  assert.equal(await nextAfter(2), 0);
+});
+
+test('a client that has asked for its offset in the recreated topic is not moved', async (t) => {
+  const { group, broker, commit, recreate, nextAfter } = await start(t);
+  await commit();
+  await recreate();
+  await group.ask(broker, RequestCode.QUERY_CONSUMER_OFFSET, QUEUE);
+  assert.equal(await nextAfter(2), 5);
+});
+
+test('a reset in the recreated topic stands', async (t) => {
+  const { group, broker, commit, recreate, nextAfter } = await start(t);
+  await commit();
+  await recreate();
+  const reset = { ...QUEUE, group: GROUP, offset: 3, timestamp: 0, isForce: true };
+  await group.ask(broker, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset);
+  assert.equal(await nextAfter(2), 3);
+  assert.equal(await nextAfter(3), 5);
+});
