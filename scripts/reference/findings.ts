@@ -50,7 +50,8 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
     "the members' files differ in a setting that turns access control or a kind of message on, such as `timerWheelEnable`, or in `messageDelayLevel`, `timerPrecisionMs`, `timerRollWindowSlot` or `reviveQueueNum`",
   'disk-cannot-lead': "a replica's disk is full or has failed",
   'failover-may-lose': 'under a controller, `allAckInSyncStateSet` is off (a note)',
-  'wrong-route': 'a name server does not list a broker, or lists it in another role',
+  'wrong-route':
+    'a name server does not list a broker, or lists it in another role; a member that waits for an election need not be listed',
   'master-not-routed': 'a master finds that a name server does not list it as master',
   'not-registered': 'a broker cannot reach a name server',
   'name-servers-not-found': 'an address server or a DNS name gives no name servers',
@@ -82,7 +83,7 @@ export const REPORTED_WHEN: Readonly<Record<string, string>> = {
   'cold-reads':
     'consumers read 1 MiB a minute that is too old for the page cache. Reads from the bucket or a Java tier do not count',
   'cold-read-failed':
-    'old messages could not be read from the bucket in the last minute, and their consumers wait; or a slave waits for them',
+    'old messages could not be read from the bucket in the last minute and have not been read since, so their consumers wait; or a slave waits for them',
   'backup-damaged':
     'objects in the bucket are lost or corrupt and not repaired yet, or a message there was corrupt before its upload',
   'retention-shortened': 'a shorter retention waits for the end of its grace period (a note)',

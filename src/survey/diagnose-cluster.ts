@@ -108,7 +108,7 @@ function incompleteMember(member: MemberState, { bytes, holder }: { bytes: numbe
     figures: { address, bytes, holder },
     text: `This ${isMaster ? 'master' : 'slave'} lacks the oldest ${bytesText(bytes)} of the log that ${holder} has. While it is the master, consumers skip those messages, and timed ones are not delivered.`,
     advice: isMaster
-      ? `Keep the store of ${holder}, and make it the master: run "gantry cluster handover -b ${brokerName} --to ${holder} --yes", or promote it if roles are fixed. Then move groups that have skipped messages back with "gantry reset". Old timed messages that were due meanwhile must be sent again.`
+      ? `Keep the store of ${holder}, and make it the master: run "gantry cluster handover -b ${brokerName} --to ${holder} --yes", or promote it if roles are fixed. Then move groups that have skipped messages back with "gantry reset". Old timed messages that were due meanwhile must be sent again, except those from before an upgrade to DLedger.`
       : `While ${holder} is the master, ${refill} Or wait until the old files expire.`,
   };
 }
