@@ -2,7 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ACL, FILES, findings, Pair, passwordOf } from './pair.test.support.ts';
+import type { MemoryFileSystem } from '../../../io/index.ts';
+import { ACL, FILES, findings, MASTER, Pair, passwordOf, SLAVE } from './pair.test.support.ts';
 
 test('users that differ when members first meet are reported, and kept until the master changes them', async (t) => {
   const pair = new Pair(t, ACL);
@@ -73,4 +74,55 @@ test('a later master passes the deletion of users on, and other users stay dispu
     assert.deepEqual([passwordOf(other, 'deleted'), passwordOf(other, 'both')], [undefined, 'of-the-slave']);
     await other.stop();
   }
+});
+
+for (const messages of [0, 1]) {
+  test(`a change that is confirmed before the first meeting reaches copies of a log of ${messages} messages`, async (t) => {
+    const pair = new Pair(t, ACL);
+    const lone = await pair.group.start({}, FILES);
+    await pair.createUser(lone, 'changed', 'first');
+    await pair.send(lone, 'A', messages);
+    await lone.stop();
+    const copy = () => ({ internals: { fs: (lone.internals.fs as MemoryFileSystem).clone() } });
+    const [second, third] = [copy(), copy()];
+    const master = await pair.group.start({}, MASTER, lone);
+    const witness = await pair.slaveOf(master);
+    for (const password of ['second', 'third'])
+      await pair.must(master, 'AUTH_UPDATE_USER', { username: 'changed' }, { password });
+    await pair.createUser(master, 'created', 'new');
+    await witness.stop();
+    const slave = await pair.group.start({ brokerId: 1 }, SLAVE, second);
+    await pair.current(master, slave);
+    const next = await pair.promote(master, slave);
+    const late = await pair.group.start({ brokerId: 2 }, SLAVE, third);
+    await pair.current(next, late);
+    for (const member of [next, late])
+      assert.deepEqual([passwordOf(member, 'changed'), passwordOf(member, 'created')], ['third', 'new']);
+    assert.ok(!findings(late).includes('users-differ'));
+  });
+}
+
+test('a confirmed change decides only its own user for an older member that has not compared users yet', async (t) => {
+  const pair = new Pair(t, ACL);
+  const names = ['decided', 'undecided'];
+  const lone = await pair.group.start({}, FILES);
+  await pair.send(lone, 'A', 1);
+  await lone.stop();
+  const copy = { internals: { fs: (lone.internals.fs as MemoryFileSystem).clone() } };
+  const other = await pair.group.start({}, FILES, copy);
+  for (const name of names) await pair.createUser(other, name, 'of-the-slave');
+  await other.stop();
+  const alone = await pair.group.start({}, FILES, lone);
+  for (const name of names) await pair.createUser(alone, name, 'of-the-master');
+  await alone.stop();
+  const master = await pair.group.start({}, MASTER, alone);
+  const witness = await pair.slaveOf(master);
+  await pair.must(master, 'AUTH_UPDATE_USER', { username: 'decided' }, { password: 'confirmed' });
+  await witness.stop();
+  const slave = await pair.slaveOf(master, other);
+  assert.deepEqual(
+    names.map((name) => passwordOf(slave, name)),
+    ['confirmed', 'of-the-slave'],
+  );
+  assert.ok(findings(slave).includes('users-differ'));
 });

@@ -4,6 +4,8 @@
 //
 // A change on the master is such a decision. Its version is copied with the user, and stays as a tombstone when the user
 // is deleted (config/gantryUserVersions.json). So a member that was down can tell which decisions it has missed.
+// Once a master that waits for replicas has changed a user, the entry also has `base`, the version before the first
+// such change. That tells a decision for the group from a change that a broker has made on its own.
 
 import type { AccountStore } from '../../../auth/index.ts';
 import {
@@ -18,6 +20,7 @@ import {
 } from '../../../common/index.ts';
 import { type FileSystem, readWhole } from '../../../io/index.ts';
 import type { TableSource } from '../../../replication/backup/index.ts';
+import { isConfirmedByOthers, type MessageStore } from '../../../store/index.ts';
 import type { EntryTable } from '../../entry-table.ts';
 import { readInteger, readList, readObject, readText } from '../../json-fields.ts';
 import type { CopyNote } from './copy-note.ts';
@@ -29,6 +32,7 @@ export interface AccountDependencies {
   readonly peerClock: Clock;
   readonly random: Random;
   readonly logger: Logger;
+  readonly store: MessageStore;
   readonly note: CopyNote;
   readonly accounts: AccountStore;
   readonly versions: EntryTable;
@@ -81,18 +85,18 @@ export class AccountKind implements StateKind {
     const disputed = new Set(note.noted.disputedUsers);
     const disputedThere = new Set((fields && readList(fields, 'disputedUsers')) ?? []);
     const taken = new Map<string, JsonObject | undefined>();
-    const newVersions = new Map<string, number>();
+    const newVersions = new Map<string, JsonObject | undefined>();
     if (isWhole) this.#theirs.clear();
     for (const name of keysOf(part, this.entries)) {
       const sent = readObject(entries, name) ?? {};
-      const { version: _, ...account } = sent;
+      const { version: _version, base: _base, ...account } = sent;
       const entry = 'user' in account ? account : undefined;
       const isNewer = versionOf(sent) > versionOf(versions.entry(name));
-      if (isNewer || isFirstMeeting) newVersions.set(name, versionOf(sent));
+      if (isNewer || isFirstMeeting) newVersions.set(name, versionEntry(versionOf(sent), readInteger(sent, 'base')));
       if (entry === undefined) this.#theirs.delete(name);
       else this.#theirs.set(name, toJson(entry));
-      // Members that have never compared their users may each have made their own, so only a deletion counts then.
-      const isMissed = isNewer && !disputedThere.has(name) && (!isFirstMeeting || entry === undefined);
+      const isMissed =
+        isNewer && !disputedThere.has(name) && (!isFirstMeeting || this.#countsAtFirstMeeting(name, sent));
       if (!isWhole || isMissed) disputed.delete(name);
       else if (this.#differs(name) && (isFirstMeeting || disputedThere.has(name))) {
         const isBlank = accounts.get(name) === undefined || accounts.fromSettings.has(name);
@@ -109,11 +113,21 @@ export class AccountKind implements StateKind {
     }
     // A version is saved after its user, or a crash would lose the decision. It is saved before the id, or the next
     // meeting would take it for a missed one.
-    for (const [name, version] of newVersions) versions.adoptEntry(name, version === 0 ? undefined : { version });
+    for (const [name, version] of newVersions) versions.adoptEntry(name, version);
     if (versions.changed) versions.persist();
     note.change({ usersId, disputedUsers: [...disputed] });
     if (note.changed) note.persist();
     this.#report(fields === undefined ? [] : [...disputed]);
+  }
+
+  /**
+   * Members that have never compared their users may each have made their own, so only a deletion or a decision for the
+   * group counts. The latter does not cover a new member that brings an unrelated user of the same name.
+   */
+  #countsAtFirstMeeting(username: string, sent: JsonObject): boolean {
+    const { note, versions } = this.#deps;
+    const isUnrelated = note.noted.lacksSnapshot && baseOf(sent) !== baseOf(versions.entry(username));
+    return !('user' in sent) || ('base' in sent && !isUnrelated);
   }
 
   #differs(username: string): boolean {
@@ -122,10 +136,13 @@ export class AccountKind implements StateKind {
   }
 
   #changedByRequest(username: string): void {
-    const { accounts, clock, note, peerClock, versions } = this.#deps;
+    const { accounts, clock, note, peerClock, store, versions } = this.#deps;
+    const before = versions.entry(username) ?? {};
+    const isForGroup = 'base' in before || isConfirmedByOthers(store.config) || store.replication.needed > 0;
     // Unlike a counter, the time also exceeds a version that a deposed master has given to only some members.
-    const version = Math.max(clock.now(), versionOf(versions.entry(username)) + 1);
-    if (!accounts.isCopy()) versions.adoptEntry(username, { version });
+    const version = Math.max(clock.now(), versionOf(before) + 1);
+    if (!accounts.isCopy())
+      versions.adoptEntry(username, versionEntry(version, isForGroup ? baseOf(before) : undefined));
     versions.persistIfChanged();
     const others = note.noted.disputedUsers.filter((name) => name !== username);
     const isDisputed = accounts.isCopy() && this.#differs(username);
@@ -151,6 +168,16 @@ export class AccountKind implements StateKind {
 /** Returns 0 for a user that no request has changed on a master. */
 function versionOf(entry: JsonObject = {}): number {
   return readInteger(entry, 'version') ?? 0;
+}
+
+/** Returns the version that a user had before any decision for the group. */
+function baseOf(entry: JsonObject = {}): number {
+  return readInteger(entry, 'base') ?? versionOf(entry);
+}
+
+function versionEntry(version: number, base: number | undefined): JsonObject | undefined {
+  if (version === 0) return undefined;
+  return base === undefined ? { version } : { version, base };
 }
 
 /**
