@@ -4,6 +4,7 @@
 // live clients is committed for the group `GROUP@broadcast`. RocketMQ calls this BroadcastOffsetManager.
 
 import { type Clock, getOrCreate, type Timer } from '../../common/index.ts';
+import { MASTER_ID } from '../../remoting/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import { broadcastGroup, type ConsumerOffsetManager } from './consumer-offset-manager.ts';
@@ -39,6 +40,8 @@ export class BroadcastOffsetManager {
   readonly #consumers: ConsumerManager;
   readonly #offsets: ConsumerOffsetManager;
   readonly #groups = new Map<string, BroadcastGroup>();
+  /** The broker's id at the last scan. It changes with the role. */
+  #brokerId: number;
   #timer: Timer | undefined;
 
   constructor(config: BrokerConfig, clock: Clock, consumers: ConsumerManager, offsets: ConsumerOffsetManager) {
@@ -46,6 +49,7 @@ export class BroadcastOffsetManager {
     this.#clock = clock;
     this.#consumers = consumers;
     this.#offsets = offsets;
+    this.#brokerId = config.brokerId;
   }
 
   start(): void {
@@ -92,6 +96,9 @@ export class BroadcastOffsetManager {
 
   /** Commits the lowest offset of each queue, and removes clients that are gone. */
   scan(): void {
+    // Clients stay connected to every replica but pull from one, so offsets from another role are stale.
+    if (this.#brokerId !== this.#config.brokerId) this.forget();
+    this.#brokerId = this.#config.brokerId;
     const now = this.#clock.now();
     const expireMs = this.#config.broadcastOffsetExpireSecond * 1000;
     const expireMaxMs = this.#config.broadcastOffsetExpireMaxSecond * 1000;
@@ -109,6 +116,8 @@ export class BroadcastOffsetManager {
       }
       if (clients.size === 0) this.#groups.delete(key);
       for (const [queueId, offset] of lowest) {
+        // A slave sees only some of the pulls, so it must not undo the progress that it has copied from the master.
+        if (this.#brokerId !== MASTER_ID && offset < this.#committed(topic, group, queueId)) continue;
         this.#offsets.commit('BroadcastOffset', broadcastGroup(group), topic, queueId, offset);
       }
     }

@@ -412,3 +412,24 @@ test('broadcast: the offsets of clients do not outlast the deletion of their top
   broadcasts.scan();
   assert.equal(offsets.query('G@broadcast', 'T', 0), 2);
 });
+
+test('broadcast: a former master does not commit what it knew over the offsets of the new one', async () => {
+  const setup = await open(10, {}, 'BROADCASTING');
+  const { broadcasts, config, offsets } = setup.broker.context;
+  const scanned = (): number => {
+    broadcasts.scan();
+    return offsets.query('G@broadcast', 'T', 0);
+  };
+  await pull(setup, { queueOffset: 3 });
+  assert.equal(scanned(), 3);
+  config.brokerId = 1;
+  offsets.commit('master', 'G@broadcast', 'T', 0, 5);
+  assert.equal(scanned(), 5);
+  await pull(setup, { queueOffset: 4 });
+  assert.equal(scanned(), 5, 'a late pull at the slave');
+  await pull(setup, { queueOffset: 6 });
+  assert.equal(scanned(), 6, 'a slave that stands in for its master records progress');
+  offsets.commit('master', 'G@broadcast', 'T', 0, 9);
+  config.brokerId = 0;
+  assert.equal(scanned(), 9, 'the broker is master again');
+});
