@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import { Producer, PullConsumer, PushConsumer } from '../../src/client/index.ts';
 import { until } from '../../src/common/until.test.support.ts';
 import { MemoryFileSystem } from '../../src/io/index.ts';
+import { RequestCode, toJsonBytes } from '../../src/remoting/index.ts';
 import { startBroker } from '../../src/testing/index.ts';
 import { pointInTime } from '../../src/tools/commands/store/options.ts';
 import { PROGRAM } from './gantry.ts';
@@ -140,4 +141,26 @@ test("the reset of a broadcasting group counts from its members' own offsets", a
   assert.deepEqual(await counts('--to end'), [3, 0, 0]);
   assert.deepEqual(await counts('--to start'), [3, 0, 3]);
   assert.deepEqual(await counts('--offset 1 --yes'), [3, 0, 2]);
+});
+
+test('a reset says that it does not move the Java pull consumers of a broadcasting group', async () => {
+  // Gantry's pull consumer cannot broadcast, so this is the heartbeat of Java's.
+  const consumer = { groupName: 'pullers', consumeType: 'CONSUME_ACTIVELY', messageModel: 'BROADCASTING' };
+  const body = toJsonBytes({ clientID: 'java', consumerDataSet: [{ ...consumer, subscriptionDataSet: [] }] });
+  await producer.client.invokeBroker(broker.broker.internals.brokerAddress, RequestCode.HEART_BEAT, {}, body, 20_000);
+  const { stdout, stderr } = await gantry('reset pullers orders --to start --yes');
+  assert.match(stderr, /Java pull consumers are not moved at all: call seek/);
+  assert.match(stdout, /Done, except/);
+});
+
+test('a reset warns if a group may broadcast and the broker knows none of its members', async () => {
+  await gantry('groups create absent');
+  const reset = () => gantry('reset absent orders --to start --yes');
+  assert.match((await reset()).stderr, /only the first member/, 'the group has no offsets');
+  assert.equal((await reset()).stderr, '', 'it has only offsets of its own');
+  broker.broker.internals.offsets.commit('', 'absent@broadcast', 'orders', 0, 0);
+  const { stdout, stderr } = await reset();
+  assert.match(stderr, /only the first member/);
+  assert.match(stdout, /Done, except/);
+  await gantry(/"gantry (.*)"/.exec(stderr)![1]!);
 });

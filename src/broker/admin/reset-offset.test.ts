@@ -204,3 +204,17 @@ test('the clients of a group say where they are, one by one or all', async () =>
   const only = await ask('c2');
   assert.equal(Buffer.from(only.body).toString(), '{"consumerTable":{},"messageQueueTable":{}}');
 });
+
+test('the answer says which members of a broadcasting group a reset may not move', async () => {
+  const broker = await open();
+  const client = new Client('a', 50_001);
+  const consumer = { groupName: 'G', consumeType: 'CONSUME_ACTIVELY', messageModel: 'BROADCASTING' };
+  const body = JSON.stringify({ clientID: 'a', consumerDataSet: [{ ...consumer, subscriptionDataSet: [] }] });
+  await broker.ask(RequestCode.HEART_BEAT, {}, body, client);
+  assert.match((await reset(broker)).remark ?? '', /Java pull consumers are not moved: call seek/);
+  assert.match((await reset(broker, { gantryDryRun: true })).remark ?? '', /^dry run, queues .*call seek/);
+  client.close('gone');
+  broker.context.offsets.commit('', 'G@broadcast', 'T', 0, 0);
+  for (const time of ['first', 'second'])
+    assert.match((await reset(broker)).remark ?? '', /only the first .* reset again/, `the ${time} reset`);
+});

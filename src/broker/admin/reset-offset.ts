@@ -95,10 +95,7 @@ function resetHere(context: Context, request: Request): void {
     // Each member of a broadcasting group has offsets of its own. RocketMQ stores one reset, which only the first to
     // pull gets, and an offset that nobody ever advances.
     const isBroadcast = members.length > 0 && online!.isBroadcasting;
-    const warning =
-      members.length === 0 && hasOnlyBroadcast(context, group, topic)
-        ? `group ${group} broadcasts and no member is connected, so only the first one to pull gets this reset`
-        : undefined;
+    const warning = broadcastWarning(context, group, topic);
     if (warning !== undefined && !dryRun) context.logger.warn(warning);
     const offsetTable = new Map<MessageQueue, number>();
     const moves: string[] = [];
@@ -115,16 +112,21 @@ function resetHere(context: Context, request: Request): void {
       // Unlike in RocketMQ, waiting pops see the reset immediately instead of when they time out.
       for (const queueId of targets.keys()) context.pop.wakeIfAny(topic, group, queueId);
     }
-    const remark = wantsRemark ? `${dryRun ? 'dry run, ' : ''}queues ${listText(moves, NAMED_QUEUES)}` : warning;
+    const queues = wantsRemark && `${dryRun ? 'dry run, ' : ''}queues ${listText(moves, NAMED_QUEUES)}`;
+    const remark = [queues, warning].filter(Boolean).join('; ') || undefined;
     responder.respond(ResponseCode.SUCCESS, remark, null, toJsonBytes({ offsetTable }));
   });
 }
 
-/** Returns whether a group has read the topic by broadcasting, and never in another way. */
-function hasOnlyBroadcast({ offsets }: Context, group: string, topic: string): boolean {
-  return Boolean(
-    offsets.find(broadcastGroup(group), topic)?.committed.size && !offsets.find(group, topic)?.committed.size,
-  );
+/** Says which members of a broadcasting group a reset leaves where they are, and how to move them. */
+function broadcastWarning({ consumers, offsets }: Context, group: string, topic: string): string | undefined {
+  const online = consumers.find(group);
+  // An offset under the group's own name does not show that it has stopped broadcasting, because a reset stores one.
+  if (!online?.channels.size && offsets.find(broadcastGroup(group), topic)?.committed.size)
+    return `group ${group} has broadcast and no member is connected: if it still broadcasts, only the first member to pull is moved, so reset again when all are connected`;
+  // Java's pull consumers ignore RESET_CONSUMER_CLIENT_OFFSET, and a stored reset would reach only one of them.
+  if (!online?.isBroadcasting || online.behaviour.consumeType !== 'CONSUME_ACTIVELY') return undefined;
+  return `group ${group} broadcasts, so its Java pull consumers are not moved: call seek() in each`;
 }
 
 function tellMembers(

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { countOf, countText, sumBy, timeText } from '../../common/index.ts';
+import { countOf, countText, type JsonObject, sumBy, timeText } from '../../common/index.ts';
 import type { Move, ResetWish } from '../../survey/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
 import { CommandFailure, ExitCode, failureLine } from '../exit.ts';
@@ -49,17 +49,11 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   const wish = { group, topic, to: options.to, queue: options.queue, offset: options.offset };
   const [home] = await cluster.mastersOf(group);
-  let plans = await plan(cluster, wish);
-  const members = await cluster.json<{ messageModel: string }>(plans[0]![0]!.address, 'GET_CONSUMER_CONNECTION_LIST', {
-    consumerGroup: group,
-  });
-  if (members?.messageModel === 'BROADCASTING') {
-    const offsets = await cluster.memberOffsets(plans[0]![0]!.address, group, topic).catch(() => []);
-    plans = plans.map((moves) => moves.map((move) => fromSlowest(move, offsets)));
-    const basis =
-      offsets.length > 0 ? 'are those of the slowest in each queue' : "don't apply, as none tells its offsets";
-    warn(`${group} broadcasts: only its connected members are moved, and FROM and the counts ${basis}`);
-  }
+  const planned = await plan(cluster, wish);
+  const checked = await Promise.all(planned.map((moves) => review(cluster, moves, group, options.yes)));
+  const plans = checked.map(([moves]) => moves);
+  const warnings = checked.flatMap(([, ...texts]) => texts);
+  for (const text of new Set(warnings)) warn(text);
   const moves = options.yes ? await apply(cluster, plans, wish, home!) : plans.flat();
   const skipped = sumBy(moves, ({ from, to }) => Math.max(0, to - from));
   const repeated = sumBy(moves, ({ from, to }) => Math.max(0, from - to));
@@ -75,7 +69,34 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
   print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
-  print(options.yes ? 'Done.' : 'Nothing was changed. Add --yes to do it.');
+  const done = warnings.length > 0 ? 'Done, except as the warning says.' : 'Done.';
+  print(options.yes ? done : 'Nothing was changed. Add --yes to do it.');
+}
+
+/**
+ * Returns one broker's moves as a broadcasting group sees them, followed by warnings of members that are not moved.
+ * Each broker is asked, because a new master may not know the members until their next heartbeat.
+ */
+async function review(cluster: Cluster, moves: Move[], group: string, yes = false): Promise<[Move[], ...string[]]> {
+  const { address, brokerName, topic, queueId } = moves[0]!;
+  const again = `To move them all, reset when "gantry groups show ${group} -b ${brokerName}" lists all members, which can take 30 s after a change of master`;
+  const members = await cluster.json<JsonObject>(address, 'GET_CONSUMER_CONNECTION_LIST', { consumerGroup: group });
+  if (members === undefined) {
+    const { BROADCAST_SUFFIX } = await import('../../tables/index.ts');
+    const queue = { topic, queueId, setZeroIfNotFound: false, lo: false };
+    const ask = (consumerGroup: string) => cluster.find(address, 'QUERY_CONSUMER_OFFSET', { ...queue, consumerGroup });
+    const text = `no member of ${group} is connected to ${brokerName}. If the group broadcasts, only the first member to pull is moved, and FROM and the counts don't apply. ${again}`;
+    // Broadcasting pull consumers leave no offsets under either name, so their group looks like a new one.
+    // Most such groups are new, so a preview does not warn of them.
+    return (await ask(group + BROADCAST_SUFFIX)) || (yes && !(await ask(group))) ? [moves, text] : [moves];
+  }
+  if (members['messageModel'] !== 'BROADCASTING') return [moves];
+  const offsets = await cluster.memberOffsets(address, group, topic).catch(() => []);
+  const basis =
+    offsets.length > 0 ? 'are those of the slowest in each queue' : "don't apply, as none tells its offsets";
+  const seek = 'Java pull consumers are not moved at all: call seek() in each, with the offsets under TO';
+  const text = `${group} broadcasts: only its connected members are moved, and FROM and the counts ${basis}. ${members['consumeType'] === 'CONSUME_ACTIVELY' ? seek : again}`;
+  return [moves.map((move) => fromSlowest(move, offsets)), text];
 }
 
 /** Each member of a broadcasting group keeps its own offsets, and the broker has none for the group. */
