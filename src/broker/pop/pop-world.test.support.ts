@@ -5,7 +5,6 @@ import { FakeClock } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import {
   decodeMessages,
-  parseMessageOffsets,
   parseNumberInfo,
   receiptHandleText,
   retryFlagOf,
@@ -203,12 +202,24 @@ export class PopWorld extends ClockWorld {
   }
 }
 
+/** Parses msgOffsetInfo, keyed by `retryFlag@queueId`. It throws if the text is invalid. */
+function parseMessageOffsets(info: string | undefined): Map<string, number[]> {
+  const offsets = new Map<string, number[]>();
+  for (const item of info ? info.split(';') : []) {
+    const [, flag, queueId, list] = /^(\d) (\d+) (\d{1,15}(?:,\d{1,15})*)$/.exec(item) ?? [];
+    const key = `${flag}@${queueId}`;
+    if (list === undefined || offsets.has(key)) throw new Error(`msgOffsetInfo is invalid: ${info}`);
+    offsets.set(key, list.split(',').map(Number));
+  }
+  return offsets;
+}
+
 /** Returns the messages of a response, with handles built as clients do. */
 export function poppedOf(answer: Answer, topic: string, group: string, brokerName: string): Popped[] {
   if (answer.code !== 0) return [];
   const { popTime, invisibleTime, reviveQid, startOffsetInfo, msgOffsetInfo } = answer.ext;
   const starts = parseNumberInfo(startOffsetInfo)!;
-  const offsets = parseMessageOffsets(msgOffsetInfo)!;
+  const offsets = parseMessageOffsets(msgOffsetInfo);
   return decodeMessages(answer.body).map((message) => {
     const ck = message.properties.get('POP_CK');
     const flag = ck === undefined ? retryFlagOf(message.topic) : ck.split(' ')[4]!;

@@ -9,7 +9,6 @@ export {
   addItem,
   messageOffsetsItem,
   offsetOrderCountItem,
-  parseMessageOffsets,
   parseNumberInfo,
   queueOrderCountItem,
   startOffsetItem,

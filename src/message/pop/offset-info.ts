@@ -32,40 +32,18 @@ export function offsetOrderCountItem(topic: string, queueId: number, offset: num
   return `${retryFlagOf(topic)} qo${queueId}%${offset} ${count}`;
 }
 
-/** Parses the items, keyed by `retryFlag@queueId` (or `retryFlag@qo...`); undefined if the text is invalid. */
-function parseInfo(info: string | undefined): Map<string, string> | undefined {
-  const items = new Map<string, string>();
-  if (info === undefined || info === '') return items;
+/**
+ * Parses startOffsetInfo or orderCountInfo. The items are keyed by `retryFlag@queueId` (or `retryFlag@qo...`). Returns
+ * undefined if the text is invalid.
+ */
+export function parseNumberInfo(info: string | undefined): Map<string, number> | undefined {
+  const numbers = new Map<string, number>();
+  if (info === undefined || info === '') return numbers;
   for (const item of info.split(';')) {
     const parts = item.split(' ');
     const key = `${parts[0]}@${parts[1]}`;
-    if (parts.length !== 3 || items.has(key)) return undefined;
-    items.set(key, parts[2]!);
-  }
-  return items;
-}
-
-/** Parses startOffsetInfo or orderCountInfo; undefined if the text is invalid. */
-export function parseNumberInfo(info: string | undefined): Map<string, number> | undefined {
-  const numbers = new Map<string, number>();
-  const items = parseInfo(info);
-  if (items === undefined) return undefined;
-  for (const [key, text] of items) {
-    if (!isSafeLong(text)) return undefined;
-    numbers.set(key, Number(text));
+    if (parts.length !== 3 || numbers.has(key) || !isSafeLong(parts[2]!)) return undefined;
+    numbers.set(key, Number(parts[2]));
   }
   return numbers;
-}
-
-/** Parses msgOffsetInfo; undefined if the text is invalid. */
-export function parseMessageOffsets(info: string | undefined): Map<string, number[]> | undefined {
-  const offsets = new Map<string, number[]>();
-  const items = parseInfo(info);
-  if (items === undefined) return undefined;
-  for (const [key, text] of items) {
-    const list = text.split(',');
-    if (!list.every(isSafeLong)) return undefined;
-    offsets.set(key, list.map(Number));
-  }
-  return offsets;
 }

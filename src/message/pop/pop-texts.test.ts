@@ -129,13 +129,6 @@ test('the texts of an answer to a pop', () => {
     pop.messageOffsetsItem('%RETRY%G+T', 0, [3], 1),
   );
   assert.equal(offsets, '0 1 7,9;2 0 3');
-  assert.deepEqual(
-    pop.parseMessageOffsets(offsets),
-    new Map([
-      ['0@1', [7, 9]],
-      ['2@0', [3]],
-    ]),
-  );
   const counts = pop.addItem(pop.queueOrderCountItem('T', 0, 0), pop.offsetOrderCountItem('T', 0, 5, 2));
   assert.equal(counts, '0 0 0;0 qo0%5 2');
   assert.deepEqual(
@@ -146,8 +139,7 @@ test('the texts of an answer to a pop', () => {
     ]),
   );
   for (const text of ['0 1', '0 1 x', '0 1 2;0 1 3', '0 1 2 3']) assert.equal(pop.parseNumberInfo(text), undefined);
-  assert.equal(pop.parseMessageOffsets('0 1 2,'), undefined);
-  assert.deepEqual(pop.parseMessageOffsets(''), new Map());
+  assert.deepEqual(pop.parseNumberInfo(''), new Map());
 });
 
 test('retry topics of both kinds', () => {
