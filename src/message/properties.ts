@@ -121,6 +121,12 @@ export class PropertyTable {
     else this.#append(pair, name.hash, 0, nameLength, nameLength + 1, end);
   }
 
+  /** Removes a property if it is there. @internal */
+  removeNamed(name: NameBytes): void {
+    const index = this.find(name);
+    if (index >= 0) this.remove(index);
+  }
+
   /** Removes entry `index`; the entries after it move up. */
   remove(index: number): void {
     const range = this.#range;

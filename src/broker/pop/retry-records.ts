@@ -38,8 +38,7 @@ export class RetryRecords {
     for (let at = start; at < end; at += record.totalSize) {
       if (readRecord(bytes, view, at, end, Verify.STRUCTURE, record) !== RecordOutcome.RECORD) break;
       table.read(bytes, record.propertiesStart, record.propertiesEnd);
-      const crc = table.find(this.#crc);
-      if (crc >= 0) table.remove(crc);
+      table.removeNamed(this.#crc);
       if (table.find(this.#handle) < 0) {
         const handle = `${handlePrefix} ${record.queueId} ${record.queueOffset}`;
         table.put(this.#handle, Buffer.from(handle, 'utf8'));

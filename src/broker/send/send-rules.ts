@@ -151,8 +151,8 @@ export class SendRules {
         refuse(this.#context, request, refusal.code, refusal.remark);
         return false;
       }
-      remove(table, POP_CK);
-      if (this.#context.store.config.enabledAppendPropCRC) remove(table, CRC32);
+      table.removeNamed(POP_CK);
+      if (this.#context.store.config.enabledAppendPropCRC) table.removeNamed(CRC32);
     }
     this.#setOrigin(table);
     if (topic.isRetry && !this.#buryIfDead(request, header, topic.name, put, table)) return false;
@@ -183,7 +183,7 @@ export class SendRules {
     put.batch = false;
     put.plain = false;
     put.sysFlag |= SysFlag.NEED_UNWRAP | SysFlag.INNER_BATCH;
-    remove(table, POP_CK);
+    table.removeNamed(POP_CK);
     this.#setOrigin(table);
     table.putPair(CLUSTER, this.#clusterPair);
     table.put(INNER_NUM, Buffer.from(String(count)));
@@ -266,7 +266,7 @@ export class SendRules {
     const priority = parsePriority(table.get(PRIORITY));
     if (priority < 0) return;
     if (messageTypeIn(table) !== 'PRIORITY') {
-      remove(table, PRIORITY);
+      table.removeNamed(PRIORITY);
       return;
     }
     put.queueId = Math.max(0, Math.min(priority, topic.config!.writeQueueNums - 1));
@@ -307,11 +307,6 @@ function redirect(put: PutRequest, topic: string, queueId: number): void {
   put.topicBytes = Buffer.from(topic, 'utf8');
   put.queues = undefined;
   put.queueId = queueId;
-}
-
-function remove(table: PropertyTable, name: NameBytes): void {
-  const index = table.find(name);
-  if (index >= 0) table.remove(index);
 }
 
 function tracePairs({ config }: SendRulesContext): [region: Uint8Array, traceOn: Uint8Array] {

@@ -122,10 +122,10 @@ export class TimerDelivery {
     const request = this.#request;
     const { properties } = message;
     // The checksum is valid only for the original record.
-    drop(message, CRC32);
+    properties.removeNamed(CRC32);
     if (enqueueMs !== undefined) this.#stampTimes(message, enqueueMs, roll);
     else if (roll) properties.put(TIMER_ROLL_LABEL, ROLLED);
-    else for (const name of [REAL_TOPIC, REAL_QID, TIMER_ROLL_LABEL]) drop(message, name);
+    else for (const name of [REAL_TOPIC, REAL_QID, TIMER_ROLL_LABEL]) properties.removeNamed(name);
     const bytes = properties.bytes();
     if (bytes > this.#text.length) this.#text = new Uint8Array(2 * bytes);
     request.properties = this.#text;
@@ -163,11 +163,6 @@ export class TimerDelivery {
     const { committed } = sink.watermarks;
     return ends.findIndex((one) => one > committed);
   }
-}
-
-function drop({ properties }: TimerRecord, name: NameBytes): void {
-  const index = properties.find(name);
-  if (index >= 0) properties.remove(index);
 }
 
 /** Returns whether REAL_QID is a valid queue id: one to nine digits, without a sign. */
