@@ -168,9 +168,7 @@ export class HeaderView {
 
   /** Reads a field as an i32. @throws GantryError HEADER if absent or not a number. */
   int(name: string): number {
-    const value = this.#number(name);
-    if (value === undefined) throw missing(name);
-    return checkedInt(name, value);
+    return checkedInt(name, this.long(name));
   }
 
   /** Reads a field as an i32, or returns `fallback` if it is absent. @throws GantryError HEADER if not a number. */

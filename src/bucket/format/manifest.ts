@@ -7,7 +7,7 @@ import { crc32, errorText, GantryError, isRecord, viewOf } from '../../common/in
 import type { Epoch } from '../../replication/history/index.ts';
 import type { Bucket } from '../target/index.ts';
 import { BucketDamage, getNeeded } from './damage.ts';
-import { type ManifestName, manifestKey, parseManifestKey, WRITER } from './names.ts';
+import { type ManifestName, manifestKey, parseManifestKey, type Range, WRITER } from './names.ts';
 
 export const FORMAT_VERSION = 1;
 /** These are the letters GBKT. */
@@ -17,11 +17,7 @@ const HEAD_BYTES = 16;
 const FIRST_READ_BYTES = 64 * 1024;
 const MAX_JSON_BYTES = 64 * 1024 * 1024;
 
-interface Stretch {
-  /** These are physical offsets. */
-  readonly start: number;
-  readonly end: number;
-  readonly writer: string;
+interface Stretch extends Range {
   /** No record in the stretch was stored later. */
   readonly newestMs: number;
 }

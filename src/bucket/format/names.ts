@@ -64,7 +64,8 @@ function writerBackwards(writer: string): string {
   return writer.replace(/\d/g, (digit) => String(9 - Number(digit)));
 }
 
-interface Range {
+export interface Range {
+  /** These are physical offsets. */
   readonly start: number;
   readonly end: number;
   readonly writer: string;

@@ -9,7 +9,7 @@
 // `base` is the queue offset of the record's first message. Bases, store times and physical offsets only grow from unit
 // to unit, so a binary search finds the unit of a queue offset: the last one whose base is not higher.
 
-import { innerList, type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
+import { firstReached, innerList, type Logger, peekI64, viewOf, writeI64 } from '../../common/index.ts';
 import type { Ready } from '../segment/index.ts';
 import { existing, walkable } from './by-queue-id.ts';
 import { UnitPut } from './consume-queue.ts';
@@ -368,18 +368,13 @@ export class BatchQueueStore {
  * the one after it.
  */
 export function vote(first: number, end: number, isBefore: (index: number) => boolean | undefined): number {
-  let low = first;
-  let high = end;
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
+  return firstReached(first, end, (middle) => {
     const own = isBefore(middle);
     let votes = own === true ? 1.5 : own === false ? -1.5 : 0;
     for (const index of [middle - 1, middle + 1]) {
       const before = index < first || index >= end ? undefined : isBefore(index);
       if (before !== undefined) votes += before ? 1 : -1;
     }
-    if (votes > 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+    return votes <= 0;
+  });
 }

@@ -8,7 +8,7 @@
 // the caller save a position (I5).
 
 import { assert, Fifo, type GantryError, promised, sumBy } from '../../common/index.ts';
-import type { DiskDependencies, FileSystem } from '../../io/index.ts';
+import type { DiskDependencies } from '../../io/index.ts';
 import { cutSegments, type ReadCache, type Ready, SegmentFile, segmentAt } from '../segment/index.ts';
 import type { ConsumeQueue, UnitPut } from './consume-queue.ts';
 import type { ConsumeQueueExt } from './consume-queue-ext.ts';
@@ -58,7 +58,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
   /** The ext units, which are truncated and removed together with the queues' own units. `QueueKinds` sets this. */
   ext: ConsumeQueueExt | undefined;
   readonly #options: ConsumeQueueStoreOptions;
-  readonly #fs: FileSystem;
   readonly unitsPerFile: number;
   readonly fileSize: number;
   /** The number of syncs at the same time. It is low while the store runs, because others need the thread pool too. */
@@ -90,7 +89,6 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const unitsPerFile = Math.ceil(options.fileSize / CQ_UNIT_BYTES);
     super(options.root, unitsPerFile, true);
     this.#options = options;
-    this.#fs = options.fs;
     this.fileSize = unitsPerFile * CQ_UNIT_BYTES;
     this.unitsPerFile = unitsPerFile;
     const setting = 'mappedFileSizeConsumeQueue';
@@ -277,7 +275,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     const file = queue.files.shift()!;
     this.#forget(file);
     return new Promise((resolve, reject) => {
-      this.#fs.removeLater(file.path, (error) => {
+      this.#options.fs.removeLater(file.path, (error) => {
         if (error === undefined) return resolve(1);
         if (queue.files[0]?.base === file.end) queue.files.unshift(file);
         reject(error);
@@ -290,7 +288,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     for (const { topic, queueId, files } of this.#folders.load()) {
       if (!isWanted(topic)) continue;
       const queue = this.findOrCreate(topic, queueId);
-      queue.files = files.map(({ base, size }) => new SegmentFile(this.#fs, queue, base, size, true));
+      queue.files = files.map(({ base, size }) => new SegmentFile(this.#options.fs, queue, base, size, true));
     }
   }
 
@@ -324,7 +322,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     if (oldEnd > queueOffset) this.#oldEnds.set(queue, queueOffset);
     const onDisk = Math.max(queue.written, oldEnd);
     if (force || onDisk > queueOffset || (queue.files.at(-1)?.base ?? 0) > byte) {
-      cutSegments(this.#fs, queue.files, byte);
+      cutSegments(this.#options.fs, queue.files, byte);
       const last = queue.files.at(-1);
       if (last !== undefined) this.#folders.opened(last);
     }
@@ -370,7 +368,7 @@ export class ConsumeQueueStore extends QueueTable implements QueueStore {
     this.ext?.cleared(queue);
     for (const file of queue.files) {
       this.#forget(file);
-      this.#fs.remove(file.path);
+      this.#options.fs.remove(file.path);
     }
     if (queue.files.length > 0) this.#folders.dirty.add(queue.folder);
     queue.files = [];

@@ -14,7 +14,6 @@
 // Invariants: written <= end; tailStart <= written; the files have no gaps and hold [start, written).
 
 import { type Clock, GantryError, innerList } from '../../common/index.ts';
-import type { FileSystem } from '../../io/index.ts';
 import { cutSegments, type Ready, type SegmentFile, segmentAt } from '../segment/index.ts';
 import { existing } from './by-queue-id.ts';
 import { QueueFolders, type QueueFoldersOptions } from './queue-folders.ts';
@@ -100,7 +99,6 @@ export class Stream {
 
 export class StreamStore {
   readonly #options: StreamStoreOptions;
-  readonly #fs: FileSystem;
   readonly fileSize: number;
   readonly #topics = new Map<string, Stream[]>();
   /** The streams with anything to write, oldest first. */
@@ -111,7 +109,6 @@ export class StreamStore {
 
   constructor(options: StreamStoreOptions) {
     this.#options = options;
-    this.#fs = options.fs;
     this.fileSize = options.fileSize;
     this.#folders = new QueueFolders({ ...options, maxOpen: MAX_OPEN });
     this.#unsynced = new UnsyncedFiles({ ...options, folders: this.#folders });
@@ -220,7 +217,7 @@ export class StreamStore {
       if (file.base >= position) this.#forget(file);
     }
     if (stream.files.length > 0 && stream.files.at(-1)!.end > position) {
-      cutSegments(this.#fs, stream.files, position);
+      cutSegments(this.#options.fs, stream.files, position);
       const last = stream.files.at(-1);
       if (last !== undefined) this.#folders.opened(last);
     }
@@ -243,7 +240,7 @@ export class StreamStore {
     while (stream.files.length > 1 && stream.files[0]!.end <= position) {
       const file = stream.files.shift()!;
       this.#forget(file);
-      this.#fs.remove(file.path);
+      this.#options.fs.remove(file.path);
       removed = true;
     }
     if (removed) this.#folders.dirty.add(stream.folder);
@@ -253,7 +250,7 @@ export class StreamStore {
   clear(stream: Stream): void {
     for (const file of stream.files) {
       this.#forget(file);
-      this.#fs.remove(file.path);
+      this.#options.fs.remove(file.path);
     }
     if (stream.files.length > 0) this.#folders.dirty.add(stream.folder);
     stream.files = [];

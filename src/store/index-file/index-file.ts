@@ -2,7 +2,7 @@
 // the newest from its writer's memory. A chain must lead to ever smaller unit numbers; otherwise the walk stops and
 // reports damage.
 
-import { type GantryError, peekI64, viewOf } from '../../common/index.ts';
+import { peekI64, promised, viewOf } from '../../common/index.ts';
 import type { FileHandle, FileSystem } from '../../io/index.ts';
 import { type IndexHeader, type IndexLayout, SLOT_BYTES, UNIT_BYTES } from './index-format.ts';
 import type { IndexWriter } from './index-writer.ts';
@@ -148,15 +148,10 @@ class ChainReader {
     this.#handle?.close();
   }
 
-  #read(position: number, length: number): Promise<void> {
+  async #read(position: number, length: number): Promise<void> {
     this.#handle ??= this.#fs.open(this.#file.path, 'read');
     const handle = this.#handle;
-    return new Promise((resolve, reject) => {
-      handle.read(this.#bytes, 0, length, position, (error: GantryError | undefined, got) => {
-        if (error !== undefined) return reject(error);
-        this.#bytes.fill(0, got, length);
-        resolve();
-      });
-    });
+    const got = await promised<number>((done) => handle.read(this.#bytes, 0, length, position, done));
+    this.#bytes.fill(0, got, length);
   }
 }

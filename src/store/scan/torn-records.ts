@@ -1,7 +1,7 @@
 // Recognizes records that have lost bytes of their topic or properties in a crash. Unless enabledAppendPropCRC is on,
 // no CRC covers these bytes, so all that shows the loss is zeros in their place.
 
-import { viewOf } from '../../common/index.ts';
+import { indexOfByte, viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
 
 /** A disk writes a sector completely or not at all. */
@@ -60,8 +60,7 @@ function endsWithZeros(bytes: Uint8Array, start: number, end: number): boolean {
 }
 
 function hasTornTopic(bytes: Uint8Array, { topicStart, topicEnd }: RecordView): boolean {
-  for (let i = topicStart; i < topicEnd; i++) if (bytes[i] === 0) return true;
-  return false;
+  return indexOfByte(bytes, 0, topicStart, topicEnd) < topicEnd;
 }
 
 /** Returns whether the record at `at` ends with a correct property CRC. */

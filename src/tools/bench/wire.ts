@@ -6,6 +6,7 @@
 //   frame      length i32 | header length i32 (top byte: 0 = JSON) | header | body
 //   opaque     1,000,000,000 + slot, so that it has ten digits; a slot is one place in a connection's window
 
+import { sameBytes } from '../../common/index.ts';
 import { type Credentials, MQ_VERSION, signedFields } from '../../remoting/index.ts';
 
 /** The lowest opaque. Adding a slot below a billion keeps ten digits. */
@@ -129,9 +130,7 @@ export class NumberField {
 
 function endsWith(bytes: Buffer, at: number, key: Buffer): boolean {
   const from = at - key.length;
-  if (from < 0) return false;
-  for (let i = 0; i < key.length; i++) if (bytes[from + i] !== key[i]) return false;
-  return true;
+  return from >= 0 && sameBytes(bytes, from, key, 0, key.length);
 }
 
 /** Reads the decimal digits at a position. */
