@@ -69,7 +69,7 @@ async function reset(cluster: Cluster, group: string, topic: string, options: Re
   );
   const time = (options.to ?? 0) > 0 ? ` to ${timeText(options.to)}` : '';
   print(`\nThe reset${time} skips ${countOf(skipped, 'message')} and delivers ${countText(repeated)} again.`);
-  const done = warnings.length > 0 ? 'Done, except as the warning says.' : 'Done.';
+  const done = warnings.length > 0 ? 'Done. The warning names the exceptions.' : 'Done.';
   print(options.yes ? done : 'Nothing was changed. Add --yes to do it.');
 }
 
