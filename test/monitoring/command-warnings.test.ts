@@ -150,7 +150,7 @@ test('a reset says that it does not move the Java pull consumers of a broadcasti
   await producer.client.invokeBroker(broker.broker.internals.brokerAddress, RequestCode.HEART_BEAT, {}, body, 20_000);
   const { stdout, stderr } = await gantry('reset pullers orders --to start --yes');
   assert.match(stderr, /Java pull consumers are not moved at all: call seek/);
-  assert.match(stdout, /Done, except/);
+  assert.match(stdout, /Done\. The warning names the exceptions/);
 });
 
 test('a reset warns if a group may broadcast and the broker knows none of its members', async () => {
@@ -161,6 +161,6 @@ test('a reset warns if a group may broadcast and the broker knows none of its me
   broker.broker.internals.offsets.commit('', 'absent@broadcast', 'orders', 0, 0);
   const { stdout, stderr } = await reset();
   assert.match(stderr, /only the first member/);
-  assert.match(stdout, /Done, except/);
+  assert.match(stdout, /Done\. The warning names the exceptions/);
   await gantry(/"gantry (.*)"/.exec(stderr)![1]!);
 });
