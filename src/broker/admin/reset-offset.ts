@@ -104,6 +104,7 @@ function resetHere(context: Context, request: Request): void {
       const before = context.offsets.query(group, topic, queueId);
       moves.push(`${queueId}: ${before < 0 ? 'none' : before} -> ${offset}`);
       if (!dryRun && !isBroadcast) context.offsets.assignReset(group, topic, queueId, offset);
+      else if (!dryRun) context.offsets.starts.gotOffset(group, topic, queueId);
       offsetTable.set(messageQueue(topic, context.config.brokerName, queueId), offset);
     }
     if (!dryRun) {

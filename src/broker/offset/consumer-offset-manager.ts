@@ -464,6 +464,8 @@ export class ConsumerOffsetManager extends ConfigManager {
       const offset = Math.min(wanted, store.maxOffsetInQueue(entry.topic, queueId, false));
       const own = entry.committed.get(queueId) ?? -1;
       if (offset === own || (what === 'further' && offset < own)) continue;
+      // The group has read the queue on a slave while this master was away.
+      if (what === 'further') this.starts.gotOffset(entry.group, entry.topic, queueId);
       entry.committed.set(queueId, offset);
       this.#changedEntry(entry);
     }

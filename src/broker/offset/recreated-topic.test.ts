@@ -63,3 +63,21 @@ test('a reset in the recreated topic stands', async (t) => {
   assert.equal(await nextAfter(2), 3);
   assert.equal(await nextAfter(3), 5);
 });
+
+test('progress that a master takes from its slave stands', async (t) => {
+  const { broker, commit, recreate, nextAfter } = await start(t);
+  await commit();
+  await recreate();
+  const { offsets, store } = broker.internals;
+  offsets.adopt({ offsetTable: { [`${TOPIC}@${GROUP}`]: { 0: 3 } } }, store, 'further');
+  assert.equal(await nextAfter(3), 5);
+});
+
+test('a pull from the oldest message counts as one from the start', async (t) => {
+  const { broker, commit, recreate, nextAfter } = await start(t);
+  await commit();
+  await recreate();
+  t.mock.method(broker.internals.store, 'minOffsetInQueue', () => 1);
+  assert.equal(await nextAfter(1), 5);
+  assert.equal(await nextAfter(3), 5);
+});

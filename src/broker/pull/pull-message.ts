@@ -285,10 +285,13 @@ export class PullMessageProcessor {
   }
 
   /** Returns where the client must go on if its offset stems from a deleted topic or a restore's lost tail, or else -1. */
-  #rewindTarget({ broadcaster, group, offset, queueId, topic }: PullWants): number {
-    const { consumers, offsets, role } = this.#context;
-    // A slave may not know yet that the master has checked the client.
-    if (offset > 0 && !role.isSlave && offsets.starts.isUnchecked(group, topic, queueId)) return 0;
+  #rewindTarget({ broadcaster, group, mapped, offset, queueId, topic }: PullWants): number {
+    const { consumers, offsets, role, store } = this.#context;
+    // A slave may not know yet that the master has checked the client. A static queue need not begin at offset 0.
+    if (offsets.starts.isUnchecked(group, topic, queueId) && !role.isSlave && mapped === undefined) {
+      if (offset > store.minOffsetInQueue(topic, queueId)) return 0;
+      offsets.starts.gotOffset(group, topic, queueId);
+    }
     const owner = broadcaster === undefined ? group : broadcastGroup(group);
     const limit = offsets.starts.restoredLimit(owner, topic, queueId, broadcaster);
     if (limit < 0) return -1;
