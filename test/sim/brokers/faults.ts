@@ -104,6 +104,8 @@ export class Faults {
   }
 
   #isLoneMaster(machine: Machine): boolean {
+    // A pair has no sync state set, so its master shows a message to consumers before the slave has it.
+    if (this.#cluster.setUp.mode === 'pair') return machine === this.#cluster.fixedMaster;
     const store = this.#cluster.storeOf(machine);
     if (store?.config.enableControllerMode !== true) return false;
     return store.config.brokerRole !== 'SLAVE' && store.replication.shortage !== undefined;

@@ -247,7 +247,7 @@ class History {
       wasAlone = true;
       model.doubtUnacknowledged();
     }, last);
-    if (!wasAlone) return;
+    if (!wasAlone || this.#cluster.setUp.mode !== 'controller') return;
     await this.#recover();
     const toMs = await operator.askedReset();
     if (toMs === undefined) return;
