@@ -5,7 +5,7 @@ import { SeededRandom } from '../../common/index.ts';
 import { readWhole, writeWhole } from '../../io/index.ts';
 import { SCHEDULE_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { parseJson } from '../../remoting/index.ts';
-import { type MessageStoreConfig, parseDelayLevels } from '../../store/index.ts';
+import { type MessageStoreConfig, PutMessageStatus, parseDelayLevels } from '../../store/index.ts';
 import type { BrokerConfig } from '../broker-config.ts';
 import { messageWith } from '../broker-fixture.test.support.ts';
 import { ClockWorld, numbered } from '../clock-world.test.support.ts';
@@ -517,4 +517,20 @@ test('a level that cannot be read warns once a minute, and delivers when it can 
   select.mock.restore();
   await w.pass(200);
   assert.deepEqual(await w.bodies(), ['late']);
+});
+
+test('a delivery that a DLedger majority confirms late is stored once, and counts only when confirmed', async (t) => {
+  const w = await new World({ flushDiskType: 'SYNC_FLUSH' }).start();
+  const { log, offsets } = w.broker.context.schedule;
+  const unconfirmed = t.mock.getter(log, 'keptEnd', () => 0);
+  log.whenDurable = (offset, wait, done) =>
+    log.sink.whenDurable(offset, wait, () => done(PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH, 'no majority in time'));
+  await w.settle(w.send(1, 'x'));
+  await w.pass(3000);
+  assert.deepEqual(await w.bodies(), ['x']);
+  assert.equal(offsets.of(1), 0);
+  unconfirmed.mock.restore();
+  await w.pass(1000);
+  assert.equal(offsets.of(1), 1);
+  await w.stop();
 });

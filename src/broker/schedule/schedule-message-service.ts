@@ -410,7 +410,8 @@ export class ScheduleMessageService implements RetentionFloor {
       if (!level.runs.includes(run)) return;
       if (status === PutMessageStatus.PUT_OK) {
         this.#written(level, run);
-      } else if (isStored(status)) {
+      } else if (isStored(status) || status === PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH) {
+        // A DLedger leader ends a wait with the latter status if the majority is late. The entries stay in its log.
         this.#configDeps.logger.warn(`delay level ${level.level} waits for its deliveries to be durable: ${reason}`);
         this.#waitForFlush(level, run);
       } else {
@@ -423,8 +424,8 @@ export class ScheduleMessageService implements RetentionFloor {
   }
 
   /**
-   * Waits for deliveries whose flush has timed out. They are already in the log, so storing them again would deliver
-   * them twice.
+   * Waits for deliveries whose flush or replication has timed out. They are already in the log, so storing them again
+   * would deliver them twice. The delivered offset passes them only once they are confirmed.
    */
   #waitForFlush(level: DelayLevel, run: PendingRun): void {
     this.#configDeps.clock.after(RETRY_MS, () => {
