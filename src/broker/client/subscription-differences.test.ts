@@ -287,12 +287,15 @@ test('a former master does not apply its expired grace period to a difference th
   }
 });
 
-test('a reset answers a pull that waits', async () => {
+test('a reset ends the wait of a former owner, and is reported to the member that pulls next', async () => {
   const w = await open();
   const member = await Member.join(w, '*');
   await send(w, 'a0 a1');
   const waiting = member.pull(2, HELD);
   w.context.offsets.assignReset('G', 'T', 0, 1);
-  const { code, ext } = await waiting;
+  const woken = await waiting;
+  assert.deepEqual([woken.code, woken.ext['nextBeginOffset']], [ResponseCode.PULL_RETRY_IMMEDIATELY, '2']);
+  const owner = await Member.join(w, '*');
+  const { code, ext } = await owner.pull(2);
   assert.deepEqual([code, ext['nextBeginOffset']], [ResponseCode.PULL_OFFSET_MOVED, '1']);
 });

@@ -324,6 +324,12 @@ export class PullMessageProcessor {
       pull.forget();
       return;
     }
+    // A reset is reported once, and the client of a pull that has waited may have given up the queue. Only the queue's
+    // owner pulls again. Unlike Gantry, RocketMQ reports the reset to the pull that has waited.
+    if (!mayHold && offsets.hasReset(wants.group, wants.askedTopic, wants.queueId)) {
+      this.#moveTo(pull, result, wants.offset);
+      return this.#answers.answerEmpty(pull, ResponseCode.PULL_RETRY_IMMEDIATELY, result);
+    }
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
     const rewind = this.#rewindTarget(wants);
