@@ -24,7 +24,7 @@ import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
 import {
   GetMessageStatus,
   getStatusName,
-  isStored,
+  isLost,
   PutMessageStatus,
   parseDelayLevels,
   QueueUnits,
@@ -410,8 +410,7 @@ export class ScheduleMessageService implements RetentionFloor {
       if (!level.runs.includes(run)) return;
       if (status === PutMessageStatus.PUT_OK) {
         this.#written(level, run);
-      } else if (isStored(status) || status === PutMessageStatus.IN_SYNC_REPLICAS_NOT_ENOUGH) {
-        // A DLedger leader ends a wait with the latter status if the majority is late. The entries stay in its log.
+      } else if (!isLost(status)) {
         this.#configDeps.logger.warn(`delay level ${level.level} waits for its deliveries to be durable: ${reason}`);
         this.#waitForFlush(level, run);
       } else {

@@ -17,7 +17,7 @@ import {
 } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
-import { isStored, PutMessageStatus } from '../../store/index.ts';
+import { isLost, PutMessageStatus } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { type InternalMessage, putInternal } from '../internal-put.ts';
 import { answerLater, type HandlerRegistry, NO_REMARK_SET } from '../requests/handler-registry.ts';
@@ -81,8 +81,8 @@ function recall(context: Context, request: Request): void {
       return responder.respond(ResponseCode.ILLEGAL_OPERATION, `recall failed, timestamp invalid (${why})`, common);
     }
     const order = orderOf(context, handle, key, slotMs, producerGroup, bornHost);
-    putInternal(context.store, order, context.storeHost, (status, _result, reason) => {
-      if (!isStored(status)) context.timer.uncancel(slotMs, key);
+    putInternal(context.store, order, context.storeHost, (status, result, reason) => {
+      if (isLost(status, result)) context.timer.uncancel(slotMs, key);
       answer(status, reason);
     });
     context.timer.noted();

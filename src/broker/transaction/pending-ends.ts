@@ -5,7 +5,7 @@
 // RocketMQ has no such state, since its appends go directly into the mapped file.
 
 import type { BaseDependencies } from '../../common/index.ts';
-import { type AckTarget, isStored, type MessageStore, PutMessageStatus, putStatusName } from '../../store/index.ts';
+import { type AckTarget, isLost, type MessageStore, PutMessageStatus, putStatusName } from '../../store/index.ts';
 
 /** At most this many Group objects are kept for reuse. */
 const KEPT_GROUPS = 16;
@@ -91,10 +91,8 @@ export class PendingEnds {
   }
 
   #settled(group: Group, status: PutMessageStatus, reason: string): void {
-    if (!isStored(status)) {
-      this.#reopen(group, status, reason);
-      return;
-    }
+    // An unconfirmed message counts too: the record of its end follows it in the log, so no leader has only that.
+    if (isLost(status)) return this.#reopen(group, status, reason);
     // Recording may store a message, which isn't possible now: the store is still finishing its turn.
     if (this.#stored.push(group) === 1) this.#deps.clock.soon(() => this.note());
   }

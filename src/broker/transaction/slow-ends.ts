@@ -4,7 +4,7 @@
 import { decodeMessages, PropertyName, type StoredMessage, SysFlag } from '../../message/index.ts';
 import { ROCKSDB_TRANS_HALF_TOPIC, TRANS_HALF_TOPIC } from '../../protocol/index.ts';
 import { type Request, type Responder, ResponseCode } from '../../remoting/index.ts';
-import { isStored, PutMessageStatus, putStatusName } from '../../store/index.ts';
+import { isLost, isStored, PutMessageStatus, putStatusName } from '../../store/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { putInternal } from '../internal-put.ts';
 import { answerLater, NO_REMARK_SET } from '../requests/handler-registry.ts';
@@ -117,7 +117,7 @@ export class SlowEnds {
   }
 
   async #settle(responder: Responder, half: StoredMessage, end: End, isInIndex: boolean): Promise<void> {
-    const { transactions } = this.#context;
+    const { store, transactions } = this.#context;
     const { outcomes } = transactions;
     const rows = this.#rowsOf(half);
     const hasEnded = rows?.hasEnded(half.physicalOffset) ?? transactions.queue(half.queueId).hasEnded(half.queueOffset);
@@ -139,7 +139,10 @@ export class SlowEnds {
       if (refusal !== undefined) return responder.respond(ResponseCode.ILLEGAL_OPERATION, refusal);
       // The first end may be in memory alone, and what an operator is told must outlast a failover.
       if (end.fromOperator) outcomes.set(half, outcome);
-      return this.#succeed(responder, half, end);
+      if (!end.commit || store.ledger === undefined) return this.#succeed(responder, half, end);
+      // The message of the first commit may still lack its majority.
+      const { wrote } = store.watermarks;
+      return store.whenDurable(wrote, false, (...settled) => this.#answerCommit(responder, half, end, ...settled));
     }
     const origin = originOf(half);
     if (origin === undefined) {
@@ -192,16 +195,12 @@ export class SlowEnds {
     const message = committed(half, origin, schedule.maxDelayLevel);
     // A producer's commit that is lost is asked for again. An operator's is not, so it waits for the disk as a send does.
     message.waitStoreMsgOK = end.fromOperator && !this.#context.state.hasReplicas();
-    const result = putInternal(store, message, storeHost, (status, _result, reason) => {
-      if (isStored(status)) {
-        if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, half, end);
-        else responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is stored, but not durable: ${reason}`);
-        return;
+    const result = putInternal(store, message, storeHost, (status, put, reason) => {
+      if (isLost(status, put)) {
+        transactions.outcomes.set(half, first);
+        logger.warn(`${nameOf(half)} is not committed: ${putStatusName(status)} ${reason}`);
       }
-      transactions.outcomes.set(half, first);
-      logger.warn(`${nameOf(half)} is not committed: ${putStatusName(status)} ${reason}`);
-      const { code, remark } = refusalOf(status, store.config.maxMessageSize);
-      responder.respond(code, remark);
+      this.#answerCommit(responder, half, end, status, reason);
     });
     if (result.status !== PutMessageStatus.PUT_OK) return;
     stats.stored(traffic.puts.of(origin.topic), result);
@@ -209,6 +208,14 @@ export class SlowEnds {
     const logEnd = result.wroteOffset + result.wroteBytes;
     if (!hasEnded && !this.#endInRows(half, origin))
       transactions.pending.addAlone(half.queueId, half.queueOffset, origin.topic, logEnd);
+  }
+
+  #answerCommit(responder: Responder, half: StoredMessage, end: End, status: PutMessageStatus, reason: string): void {
+    if (!isStored(status)) {
+      const { code, remark } = refusalOf(status, this.#context.store.config.maxMessageSize);
+      responder.respond(code, remark);
+    } else if (status === PutMessageStatus.PUT_OK || !end.fromOperator) this.#succeed(responder, half, end);
+    else responder.respond(ResponseCode.SYSTEM_ERROR, `the commit is stored, but not durable: ${reason}`);
   }
 
   /** Returns false if the transaction is not kept in RocksDB. */

@@ -23,7 +23,7 @@ import { assert, errorText, nextTurn } from '../../common/index.ts';
 import { createOffsetMessageId, PropertyName, type StoredMessage } from '../../message/index.ts';
 import { TRANS_CHECK_MAX_TIME_TOPIC, TRANS_HALF_TOPIC, TRANS_OP_HALF_TOPIC } from '../../protocol/index.ts';
 import { RequestCode } from '../../remoting/index.ts';
-import { GetMessageStatus, isStored, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
+import { GetMessageStatus, isLost, PutMessageStatus, PutResult, putStatusName } from '../../store/index.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
 import { type InternalMessage, toPutRequest } from '../internal-put.ts';
 import { messagesOf, selectLater } from '../store-reads.ts';
@@ -239,7 +239,7 @@ export class TransactionCheck {
   #reopenIfLost(queue: HalfQueue, offset: number, copy: PutResult): void {
     const { ops, reopen, store } = this.#deps;
     store.whenDurable(copy.wroteOffset + copy.wroteBytes, false, (status) => {
-      if (isStored(status)) return;
+      if (!isLost(status)) return;
       ops.remove(queue.queueId, offset);
       queue.undoRenewal(offset);
       reopen(queue.queueId, offset);

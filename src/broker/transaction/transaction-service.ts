@@ -15,7 +15,7 @@ import {
   TRANS_HALF_TOPIC,
   TRANS_OP_HALF_TOPIC,
 } from '../../protocol/index.ts';
-import { PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
+import { isLost, PutMessageStatus, type Removal, type RetentionFloor } from '../../store/index.ts';
 import type { ProducerManager } from '../client/producer-manager.ts';
 import type { ConfigDependencies } from '../config-manager.ts';
 import type { PutDependencies } from '../dependencies.ts';
@@ -420,7 +420,7 @@ export class TransactionService implements RetentionFloor, EndedTransactions {
     copy.topic = TRANS_HALF_TOPIC;
     copy.queueId = queue.queueId;
     putInternal(this.#deps.store, copy, this.#deps.storeHost, (status, result, reason) => {
-      if (status === PutMessageStatus.PUT_OK) {
+      if (!isLost(status, result)) {
         const newest = queue.newest(half.queueOffset);
         if (isHalf && queue.isOpen(newest)) {
           queue.renew(newest, result.queueOffset);

@@ -24,7 +24,11 @@ export const PutMessageStatus = {
 } as const;
 export type PutMessageStatus = (typeof PutMessageStatus)[keyof typeof PutMessageStatus];
 
-/** Tells whether the message is in the log, even if it is not as safe as the sender asked. */
+/**
+ * Tells whether the message is in the log, even if it is not as safe as the sender asked. False does not prove the
+ * opposite: as in RocketMQ, a DLedger leader whose majority is late ends the wait with IN_SYNC_REPLICAS_NOT_ENOUGH. The
+ * sender must get an error then, but the message stays in the log and may still be committed.
+ */
 export function isStored(status: PutMessageStatus): boolean {
   return (
     status === PutMessageStatus.PUT_OK ||
@@ -32,6 +36,16 @@ export function isStored(status: PutMessageStatus): boolean {
     status === PutMessageStatus.FLUSH_SLAVE_TIMEOUT ||
     status === PutMessageStatus.SLAVE_NOT_AVAILABLE
   );
+}
+
+/**
+ * Tells whether a record is missing from the log, so that its writer must undo or repeat its work. `isStored` only
+ * decides what a client is told. `outcome` ends the wait for the record, in which only a failed write loses it. Pass
+ * `put` if the outcome can also be a refusal, because the status alone does not tell that from a late majority.
+ */
+export function isLost(outcome: PutMessageStatus, put?: PutResult): boolean {
+  if (put !== undefined && put.status !== PutMessageStatus.PUT_OK) return true;
+  return outcome === PutMessageStatus.SERVICE_NOT_AVAILABLE;
 }
 
 export function putStatusName(status: PutMessageStatus): string {

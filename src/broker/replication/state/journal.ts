@@ -13,7 +13,7 @@ import {
 } from '../../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../../message/index.ts';
 import { JOURNAL_TOPIC } from '../../../protocol/index.ts';
-import { isStored, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
+import { isLost, type MessageStore, PutMessageStatus } from '../../../store/index.ts';
 import { putInternal } from '../../internal-put.ts';
 import { readObject, readText } from '../../json-fields.ts';
 import { messagesOf, selectLater } from '../../store-reads.ts';
@@ -152,8 +152,8 @@ export class Journal {
       // The record is stored even if replicas are missing, since the change is in force here.
       waitStoreMsgOK: false,
     };
-    const { status, reason } = putInternal(store, message, storeHost, (outcome) => {
-      if (!isStored(outcome)) this.postpone(changes);
+    const { status, reason } = putInternal(store, message, storeHost, (outcome, result) => {
+      if (isLost(outcome, result)) this.postpone(changes);
     });
     return status === PutMessageStatus.PUT_OK ? undefined : reason;
   }
