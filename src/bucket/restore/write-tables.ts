@@ -2,7 +2,7 @@
 
 import { fchmodSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { isRecord, toJsonBytes } from '../../common/index.ts';
+import { isRecord, type JsonObject, toJsonBytes } from '../../common/index.ts';
 import { type DiskDependencies, type FileSystem, makeDirectoryDurably, withFile, writeWhole } from '../../io/index.ts';
 import type { StoreDirectory } from '../../offline/index.ts';
 import { isLightQueue, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
@@ -82,33 +82,46 @@ const FIRST_COMMIT_MS = 60_000;
 
 type Starts = Record<string, { topics: Record<string, { sinceMs: number }> }>;
 
+/** `starts` has the entries of gantryGroupStarts.json. The keys of `offsets` and `pulled` are `topic@group`. */
+type Progress = { starts: unknown; offsets: ReadonlyMap<string, JsonObject>; pulled?: object; asOfMs: number };
+type Topics = (name: string) => { readonly readQueueNums?: unknown } | undefined;
+
 /**
- * A restored broker reuses the queue offsets of the messages that the bucket lacks, so a consumer that had read those
- * would skip as many new ones. This notes, for each group and queue, the highest offset that a client can rightly have.
- * The broker moves back a client that asks for more (ConsumerOffsetManager.rewindTarget). A pending reset would do too
- * much: it also moves clients forward, and releases the messages that an ordered pop holds.
- *
  * Unlike the other tables, this one needs the built queues. It is made from the bucket's copy, so a resumed restore may
  * write it again.
  */
 export async function writeLimits(directory: StoreDirectory, store: MessageStore, plan: RestorePlan): Promise<void> {
-  const groupTable: Starts = Object.assign(Object.create(null), jsonOf(plan.tables.get(STARTS))['groupTable']);
+  const starts = jsonOf(plan.tables.get(STARTS))['groupTable'];
   const offsets = directory.tables.entries('consumerOffsets');
   const pulled = Object(jsonOf(plan.tables.get('config/lmqConsumerOffset.json'))['pullOffsetTable']);
+  const progress = { starts, offsets, pulled, asOfMs: plan.tablesOf.timeMs };
+  const groupTable = await startsWithLimits(store, (name) => directory.topics.get(name), progress);
+  writeFile(directory.writableFs, `${directory.root}/${STARTS}`, toJsonBytes({ groupTable }), false);
+}
+
+/**
+ * A broker that is restored from a bucket or a slave reuses the queue offsets of the messages that this source lacks, so
+ * a consumer that had read those would skip as many new ones. This notes, for each group and queue, the highest offset
+ * that a client can rightly have. The broker moves back a client that asks for more (ConsumerOffsetManager.rewindTarget).
+ * A pending reset would do too much: it also moves clients forward, and releases the messages that an ordered pop holds.
+ */
+export async function startsWithLimits(store: MessageStore, topicOf: Topics, progress: Progress): Promise<Starts> {
+  const { asOfMs, offsets, pulled = {}, starts } = progress;
+  const groupTable: Starts = Object.assign(Object.create(null), starts);
   for (const key of [...offsets.keys(), ...Object.keys(pulled).filter(isLightQueue)]) {
     const [topic, group] = [key.slice(0, groupAt(key)), key.slice(groupAt(key) + 1)];
     // Only a pull lifts a limit. Lite topics are popped, and an MQTT gateway commits under names that it never pulls with.
     const mayPull = key in pulled || !(isLightQueue(group) || topic.startsWith(`${LIGHT_QUEUE_PREFIX}$`));
-    if (!(isLightQueue(topic) ? mayPull : directory.topics.has(topic)) || isSystemPullGroup(group)) continue;
+    if (!(isLightQueue(topic) ? mayPull : topicOf(topic)) || isSystemPullGroup(group)) continue;
     groupTable[group] ??= { topics: {} };
     // Without a prototype, a topic may have any name.
     Object.setPrototypeOf(groupTable[group].topics, null)[topic] ??= { sinceMs: 0 };
   }
   for (const [group, { topics }] of Object.entries(groupTable)) {
     for (const [topic, start] of Object.entries(topics)) {
-      const ms = Math.max(start.sinceMs, plan.tablesOf.timeMs - FIRST_COMMIT_MS);
+      const ms = Math.max(start.sinceMs, asOfMs - FIRST_COMMIT_MS);
       const restoredLimits: number[] = [];
-      for (let id = 0; id < (isLightQueue(topic) ? 1 : Number(directory.topics.get(topic)?.['readQueueNums'])); id++) {
+      for (let id = 0; id < (isLightQueue(topic) ? 1 : Number(topicOf(topic)?.readQueueNums)); id++) {
         const isAtEnd = isLightQueue(topic) || offsets.get(`${topic}@${group}`)?.[id] !== undefined;
         const limit = isAtEnd ? store.maxOffsetInQueue(topic, id) : store.offsetInQueueByTime(topic, id, ms, 'LOWER');
         restoredLimits.push(await limit);
@@ -117,5 +130,5 @@ export async function writeLimits(directory: StoreDirectory, store: MessageStore
       Object.assign(start, { restoredLimits, limitsEndMs: undefined, checked: undefined });
     }
   }
-  writeFile(directory.writableFs, `${directory.root}/${STARTS}`, toJsonBytes({ groupTable }), false);
+  return groupTable;
 }

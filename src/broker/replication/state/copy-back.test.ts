@@ -4,8 +4,9 @@ import { GantryError, systemClock } from '../../../common/index.ts';
 import { MemoryFileSystem, writeWhole } from '../../../io/index.ts';
 import { RequestCode, ResponseCode } from '../../../remoting/index.ts';
 import type { Broker } from '../../broker.ts';
-import { GROUP, Group, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
+import { GROUP, Group, HOUR_MS, offsetOf, stored, TOPIC } from '../role/group.test.support.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
+import { Role } from '../role/role.ts';
 import { PrimaryState } from './primary-state.ts';
 
 const SYNC = { brokerRole: 'SYNC_MASTER', inSyncReplicas: 2, mappedFileSizeCommitLog: 4096 } as const;
@@ -135,4 +136,102 @@ test('with an unlimited wait, a master on a snapshot of its stopped store waits 
   assert.equal(master.internals.role.isOnline, false);
   await group.start({ brokerId: 1 }, SLAVE, slave);
   await group.until(() => master.internals.role.isActive);
+});
+
+const commit = (group: Group, broker: Broker, commitOffset: number) =>
+  group.ask(broker, RequestCode.UPDATE_CONSUMER_OFFSET, {
+    consumerGroup: GROUP,
+    topic: TOPIC,
+    queueId: 0,
+    commitOffset,
+  });
+
+async function pulled(group: Group, broker: Broker, offset: number): Promise<number[]> {
+  const { code, ext } = await group.pull(broker, offset);
+  return [code, Number(ext['nextBeginOffset'])];
+}
+
+/** The slave has 3 messages, and the backup 1. A group has read 5 from the master, which is stopped. */
+async function afterLostTail(group: Group, committed?: number) {
+  const master = await group.start({}, { ...SYNC, brokerRole: 'ASYNC_MASTER' });
+  const first = await group.start({ brokerId: 1 }, SLAVE);
+  await group.send(master);
+  const backup = (master.internals.fs as MemoryFileSystem).clone();
+  for (const name of backup.list('/store')) backup.stat(`/store/${name}`);
+  group.aheadMs = 1000;
+  await group.pull(master, 1);
+  for (let n = 0; n < 2; n++) await group.send(master);
+  if (committed !== undefined) await commit(group, master, committed);
+  const since = systemClock.monotonic();
+  await group.until(() => first.internals.role.hasCopiedSince(since));
+  await first.stop();
+  for (let n = 0; n < 2; n++) await group.send(master);
+  assert.deepEqual(await pulled(group, master, 1), [ResponseCode.SUCCESS, 5]);
+  await master.stop();
+  group.aheadMs += HOUR_MS;
+  return { backup, slave: await group.start({ brokerId: 1 }, SLAVE, first) };
+}
+
+async function expectMovedBack(group: Group, master: Broker, slave: Broker, target: number): Promise<void> {
+  await group.until(() => master.internals.role.isActive && slave.internals.role.hasMaster);
+  for (let n = 0; n < 4; n++) assert.equal(await group.send(master), ResponseCode.SUCCESS);
+  await commit(group, master, 5);
+  assert.deepEqual(await pulled(group, master, 5), [ResponseCode.PULL_OFFSET_MOVED, target]);
+  for (const offset of [target, 5]) assert.deepEqual(await pulled(group, master, offset), [ResponseCode.SUCCESS, 7]);
+}
+
+for (const [onSlave, target] of [
+  [undefined, 1],
+  [2, 2],
+  [5, 3],
+] as const) {
+  test(`a consumer that had read what a master lost skips no new message: offset ${onSlave} on the slave`, async (t) => {
+    const group = new Group(t);
+    const { slave } = await afterLostTail(group, onSlave && 2);
+    // A slave copies no offset that is ahead of its log, but clients commit to it while the master is away.
+    if (onSlave !== undefined) await commit(group, slave, onSlave);
+    assert.equal(offsetOf(slave), onSlave ?? -1);
+    await expectMovedBack(group, await group.start({}, SYNC), slave, target);
+  });
+}
+
+for (const disk of ['an empty disk', 'a backup']) {
+  test(`a master on ${disk} that stops right after its copy back still moves consumers back`, async (t) => {
+    const group = new Group(t);
+    const { backup, slave } = await afterLostTail(group, 2);
+    const lead = t.mock.method(Role.prototype, 'become', () => Promise.reject(new Error('interrupted')));
+    const first = await group.start({}, SYNC, disk === 'a backup' ? onDisk(backup) : undefined);
+    await group.until(() => lead.mock.callCount() > 0);
+    await first.stop();
+    t.mock.restoreAll();
+    await expectMovedBack(group, await group.start({}, SYNC, first), slave, 2);
+  });
+}
+
+test('a commit that arrives during a copy back does not void the limit', async (t) => {
+  const group = new Group(t);
+  const { slave } = await afterLostTail(group, 2);
+  const { become } = Role.prototype;
+  t.mock.method(Role.prototype, 'become', async function (this: Role, ...args: Parameters<Role['become']>) {
+    await commit(group, await starting, 5);
+    return await become.apply(this, args);
+  });
+  const starting = group.start({}, SYNC);
+  const master = await starting;
+  await expectMovedBack(group, master, slave, 3);
+});
+
+test('a crashed master that has lost nothing sets no limits', async (t) => {
+  const group = new Group(t);
+  const first = await group.start({}, SYNC);
+  const slave = await group.start({ brokerId: 1 }, SLAVE);
+  await group.until(() => slave.internals.role.hasMaster);
+  await group.send(first);
+  await group.pull(first, 0);
+  await Promise.all([first.stop(), slave.stop()]);
+  writeWhole(first.internals.fs, '/store/abort', Buffer.alloc(0));
+  const master = await group.start({}, SYNC, first);
+  await group.start({ brokerId: 1 }, SLAVE, slave);
+  await group.until(() => master.internals.role.isActive);
+  assert.equal(master.internals.offsets.starts.restoredLimit(GROUP, TOPIC, 0), -1);
 });

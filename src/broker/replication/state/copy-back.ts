@@ -2,15 +2,15 @@
 // power failure. It then copies the rest back from the slave with the longest log, before it registers or takes a
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
-import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding } from '../../../common/index.ts';
-import type { Invoke } from '../../../remoting/index.ts';
-import { MASTER_ID } from '../../../remoting/index.ts';
+import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding, toJson } from '../../../common/index.ts';
+import { type Invoke, MASTER_ID } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { DataVersion } from '../../data-version.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
+import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { formerMembers, registeredMembers } from '../role/registered-members.ts';
@@ -25,7 +25,8 @@ export interface CopyBackDependencies extends PeerDependencies {
   readonly role: Role;
   readonly reach: { readonly invoke: Invoke };
   readonly state: PrimaryState;
-  readonly topics: { readonly dataVersion: DataVersion };
+  readonly offsets: ConsumerOffsetManager;
+  readonly topics: { readonly dataVersion: DataVersion; select(name: string): { readQueueNums: number } | undefined };
   readonly groups: { readonly dataVersion: DataVersion };
 }
 
@@ -77,20 +78,44 @@ export class CopyBack {
 
   /** Call this before the broker serves. It holds the broker back if a slave has, or may have, a longer log. */
   async check(): Promise<void> {
-    const { config, role, store } = this.#deps;
+    const { config, role, state, store } = this.#deps;
+    // The last run may have copied everything, and stopped before it had saved the limits.
+    const isResumed = store.replication.standing.origin === undefined && state.awaitsSlaves;
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
-    if (slaves === undefined || (!this.#isBehind && this.#absent(slaves) === 0)) {
+    if (slaves === undefined || (!this.#isBehind && !isResumed && this.#absent(slaves) === 0))
       return this.#beginToLead();
-    }
     // A graceful stop during the wait must not make the next start forget the crash.
-    if (!store.recovery.clean) this.#deps.state.awaitsSlaves = true;
+    if (!store.recovery.clean) state.awaitsSlaves = true;
     this.#ha.beginToBorrow();
     role.awaitRoleFrom('copy-back');
     this.#lead = () =>
       role.become({ brokerRole: this.#brokerRole, brokerId: config.brokerId, by: 'copy-back' }, async () => {
         await this.#ha.endBorrowing();
+        if (this.#isBehind || isResumed) await this.#limitConsumers();
         this.#beginToLead();
       });
+  }
+
+  /**
+   * This master may have shown consumers more than its slave had, and new messages will get those offsets. So it sets
+   * the same limits as a restore from a bucket. They are durable before the store stops counting as new.
+   */
+  async #limitConsumers(): Promise<void> {
+    const { offsets: table, state, store, topics } = this.#deps;
+    const { startsWithLimits } = await import('../../../bucket/index.ts');
+    // The journal may add queues, and a later replay would overwrite the limits.
+    await state.prepareToLead();
+    // The slave's progress is about as old as its newest message, however long this master was away.
+    let asOfMs = 0;
+    for (const { topic, queueId: id } of store.queues())
+      asOfMs = Math.max(asOfMs, await store.messageStoreTimestamp(topic, id, store.maxOffsetInQueue(topic, id) - 1));
+    const starts = JSON.parse(toJson(new Map([...table.starts.keys()].map((key) => [key, table.starts.entry(key)]))));
+    const offsets = new Map([...table.entries()].map(({ committed, key }) => [key, Object.fromEntries(committed)]));
+    const limited = await startsWithLimits(store, (name) => topics.select(name), { starts, offsets, asOfMs });
+    for (const [group, entry] of Object.entries(limited)) table.starts.adoptEntry(group, entry);
+    // A client may have committed during the copy, and an offset above a limit would void that limit.
+    table.clampTo(store);
+    await Promise.all([table.starts.saved(), table.saved()]);
   }
 
   #beginToLead(): void {
@@ -234,9 +259,9 @@ export class CopyBack {
         text: `The log of this master ends at ${wrote}, and that of its slave ${address} at ${logEnd}. It copies the rest back, and serves nobody until then.`,
         advice: 'Keep that slave running. To give its messages up instead, set gantryUncleanElections=true on both.',
       });
+      state.awaitsSlaves = true;
       // Topics come first, since their settings decide which kind of queue is built from the log.
       if (wrote === 0) {
-        state.awaitsSlaves = true;
         state.beginSnapshot();
         await adopt('adoptDefinitions', await state.readFrom(slave));
       }

@@ -13,7 +13,7 @@ export interface Noted {
   readonly hasCompacted: boolean;
   /**
    * Set while a master with a fixed role has crashed, and has not compared its log with its slaves' since. It is also
-   * set while such a master fills a new disk from a slave.
+   * set while such a master copies its log back from a slave.
    */
   readonly awaitsSlaves?: true | undefined;
   /** On a slave, the saved table has every topic with a record below this physical offset, unless it was deleted. */

@@ -2,8 +2,7 @@
 // copies from a master, and completes the state before this broker leads.
 
 import { errorText, GantryError, toJsonBytes } from '../../../common/index.ts';
-import type { Invoke } from '../../../remoting/index.ts';
-import { MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../remoting/index.ts';
+import { type Invoke, MASTER_ID, type Request, RequestCode, type RequestHandler } from '../../../remoting/index.ts';
 import type { TableSource } from '../../../replication/backup/index.ts';
 import { isConfirmedByOthers } from '../../../store/index.ts';
 import type { HandlerRegistry } from '../../requests/handler-registry.ts';
