@@ -81,3 +81,45 @@ test('a pull from the oldest message counts as one from the start', async (t) =>
   assert.equal(await nextAfter(1), 5);
   assert.equal(await nextAfter(3), 5);
 });
+
+for (const gantryDryRun of [false, true]) {
+  test(`a broadcasting group's ${gantryDryRun ? 'dry run validates no offset' : 'reset stands'} in the recreated topic`, async (t) => {
+    const { group, broker, commit, recreate, nextAfter } = await start(t);
+    await commit();
+    await recreate();
+    const member = { groupName: GROUP, consumeType: 'CONSUME_PASSIVELY', messageModel: 'BROADCASTING' };
+    await group.ask(broker, RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID: 'a', consumerDataSet: [member] }));
+    const reset = { ...QUEUE, group: GROUP, offset: 3, timestamp: 0, gantryDryRun };
+    assert.equal(
+      (await group.ask(broker, RequestCode.INVOKE_BROKER_TO_RESET_OFFSET, reset)).code,
+      ResponseCode.SUCCESS,
+    );
+    assert.equal(await nextAfter(3), gantryDryRun ? 0 : 5);
+  });
+}
+
+test('a topic that is recreated as a static one is read from where its logic queue begins', async (t) => {
+  const { group, broker, commit, recreate } = await start(t);
+  await commit();
+  await recreate();
+  const bname = broker.internals.config.brokerName;
+  const hostedQueues = { 0: [{ gen: 0, bname, queueId: 0, logicOffset: 0, startOffset: 2 }] };
+  const detail = JSON.stringify({ topic: TOPIC, bname, epoch: 1, totalQueues: 1, scope: '__global__', hostedQueues });
+  const header = {
+    topic: TOPIC,
+    defaultTopic: 'TBW102',
+    readQueueNums: 1,
+    writeQueueNums: 1,
+    perm: 6,
+    topicFilterType: 'SINGLE_TAG',
+    order: false,
+    force: true,
+  };
+  assert.equal(
+    (await group.ask(broker, RequestCode.UPDATE_AND_CREATE_STATIC_TOPIC, header, detail)).code,
+    ResponseCode.SUCCESS,
+  );
+  assert.ok(broker.internals.offsets.starts.isUnchecked(GROUP, TOPIC, 0));
+  const { code, ext } = await group.pull(broker, 0);
+  assert.deepEqual([code, ext['nextBeginOffset']], [ResponseCode.SUCCESS, '3']);
+});

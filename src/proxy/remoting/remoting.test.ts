@@ -129,3 +129,43 @@ test('a client that has left one group is announced to a new broker with its oth
     [['c'], undefined],
   );
 });
+
+for (const mode of ['local', 'cluster']) {
+  for (const isKnown of [true, false]) {
+    test(`a client ${isKnown ? 'with' : 'without'} a heartbeat starts over in a recreated topic (${mode} mode)`, async (t) => {
+      const nameServer = await nameServerOf(t);
+      const world = await openProxyWorld(t, {}, {}, false, nameServer.address);
+      const { port } = mode === 'local' ? world.proxy : await clusterProxyOf(t, nameServer);
+      const client = new RemotingClient(deps);
+      t.after(() => client.close());
+      const ask = (code: number, ext: Record<string, string | number>, body = '', to = port) =>
+        client.invoke(`${HOST}:${to}`, code, ext, Buffer.from(body), 30_000);
+      const create = async (count: number): Promise<void> => {
+        await world.createTopic('orders');
+        const header = { a: 'PG', b: 'orders', c: 'TBW102', d: 1, e: 0, f: 0, g: 1, h: 0, i: '', n: 'broker-a' };
+        for (let i = 0; i < count; i++) assert.equal((await ask(RequestCode.SEND_MESSAGE_V2, header, 'x')).code, 0);
+      };
+      const pull = async (offset: number) => {
+        const queue = { consumerGroup: 'G', topic: 'orders', queueId: 0, bname: 'broker-a', subscription: '*' };
+        const wants = {
+          queueOffset: offset,
+          commitOffset: offset,
+          maxMsgNums: 1,
+          sysFlag: 7,
+          suspendTimeoutMillis: 20_000,
+        };
+        const { code, ext } = await ask(RequestCode.PULL_MESSAGE, { ...queue, ...wants });
+        return [code, ext['nextBeginOffset']];
+      };
+      await create(2);
+      const member = { groupName: 'G', consumeType: 'CONSUME_ACTIVELY', messageModel: 'CLUSTERING' };
+      if (isKnown) await ask(RequestCode.HEART_BEAT, {}, JSON.stringify({ clientID: 'c', consumerDataSet: [member] }));
+      for (const offset of [0, 1]) assert.deepEqual(await pull(offset), [ResponseCode.SUCCESS, `${offset + 1}`]);
+      assert.equal((await ask(RequestCode.DELETE_TOPIC_IN_BROKER, { topic: 'orders' }, '', world.broker.port)).code, 0);
+      assert.equal(world.broker.internals.offsets.hasReset('G', 'orders', 0), isKnown);
+      await create(3);
+      assert.deepEqual(await pull(2), [ResponseCode.PULL_OFFSET_MOVED, '0']);
+      for (const offset of [0, 1, 2]) assert.deepEqual(await pull(offset), [ResponseCode.SUCCESS, `${offset + 1}`]);
+    });
+  }
+}
