@@ -189,6 +189,11 @@ export class MessageStore {
     return { bytes, ms: Math.max(0, this.#appender.lastStoreTimestamp - this.#deps.dispatcher.lastStoreTimestamp) };
   }
 
+  /** @internal The store time of the newest record in the log. */
+  get lastStoreTimestamp(): number {
+    return this.#appender.lastStoreTimestamp;
+  }
+
   /** Returns why the store refuses messages now, as text. It is undefined while it accepts them. */
   get unwritableReason(): string | undefined {
     return this.#guard.unwritableReason;

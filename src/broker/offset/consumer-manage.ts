@@ -92,7 +92,7 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
   }
   const target = context.offsets.rewindTarget(group, topic, queueId, commitOffset);
   if (target >= 0) {
-    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore has lost; such commits are ignored until the group pulls from ${target}`;
+    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a copy back has lost; such commits are ignored until the group pulls from ${target}`;
     seldom.warn(group, remark);
     // This is no error, because a client that repeats a failed commit would never make the pull that moves it back.
     return request.respond(ResponseCode.SUCCESS, remark, {});

@@ -123,8 +123,10 @@ export async function startsWithLimits(store: MessageStore, topicOf: Topics, pro
       const restoredLimits: number[] = [];
       for (let id = 0; id < (isLightQueue(topic) ? 1 : Number(topicOf(topic)?.readQueueNums)); id++) {
         const isAtEnd = isLightQueue(topic) || offsets.get(`${topic}@${group}`)?.[id] !== undefined;
-        const limit = isAtEnd ? store.maxOffsetInQueue(topic, id) : store.offsetInQueueByTime(topic, id, ms, 'LOWER');
-        restoredLimits.push(await limit);
+        // An unreachable cold tier or a corrupt record must not keep a master offline. The log's start skips nothing new.
+        const byTime = () =>
+          store.offsetInQueueByTime(topic, id, ms, 'LOWER').catch(() => store.older.localMin(topic, id));
+        restoredLimits.push(isAtEnd ? store.maxOffsetInQueue(topic, id) : await byTime());
       }
       // What was checked after an earlier restore must be checked again.
       Object.assign(start, { restoredLimits, limitsEndMs: undefined, checked: undefined });

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Catalog, restoreStore } from '../../../bucket/index.ts';
+import { systemClock } from '../../../common/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { decodeMessages } from '../../../message/index.ts';
 import { retryTopic, TRANS_HALF_TOPIC } from '../../../protocol/index.ts';
@@ -398,4 +399,24 @@ test('the finding of failed reads ends as soon as all of them have succeeded', a
     await world.group.until(async () => (await world.pull(topic, 5)).code === ResponseCode.SUCCESS);
   }
   assert.ok(!world.findings().includes('cold-read-failed'));
+});
+
+test('a master that has copied its log back leads although old messages cannot be read', async (t) => {
+  const world = await ColdWorld.start(t);
+  const slave = await world.add({ config: { brokerId: 1 }, store: { brokerRole: 'SLAVE' } });
+  await world.setTopic('Idle');
+  await world.pull('Idle', 0);
+  // The group has not committed, so its limit is found by a time that lies between these messages.
+  await world.fill('Idle', 5);
+  world.group.aheadMs += HOUR_MS;
+  await world.fill('Idle', 5);
+  await world.freeze();
+  const since = systemClock.monotonic();
+  await world.group.until(() => slave.internals.role.hasCopiedSince(since));
+  await world.emptyDisk(slave);
+  await world.broker.stop();
+  world.bucket.outage = 'away';
+  world.broker = await world.add();
+  await world.group.until(() => world.broker.internals.role.isActive);
+  assert.equal(world.broker.internals.offsets.starts.restoredLimit(GROUP, 'Idle', 0), 10);
 });

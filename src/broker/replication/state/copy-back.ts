@@ -106,9 +106,7 @@ export class CopyBack {
     // The journal may add queues, and a later replay would overwrite the limits.
     await state.prepareToLead();
     // The slave's progress is about as old as its newest message, however long this master was away.
-    let asOfMs = 0;
-    for (const { topic, queueId: id } of store.queues())
-      asOfMs = Math.max(asOfMs, await store.messageStoreTimestamp(topic, id, store.maxOffsetInQueue(topic, id) - 1));
+    const asOfMs = store.lastStoreTimestamp;
     const starts = JSON.parse(toJson(new Map([...table.starts.keys()].map((key) => [key, table.starts.entry(key)]))));
     const offsets = new Map([...table.entries()].map(({ committed, key }) => [key, Object.fromEntries(committed)]));
     const limited = await startsWithLimits(store, (name) => topics.select(name), { starts, offsets, asOfMs });
