@@ -10,7 +10,7 @@ import { lookup } from 'node:dns/promises';
 import { existsSync, readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
-import { GantryError } from '../common/index.ts';
+import { attempt, GantryError } from '../common/index.ts';
 
 /** An address of this machine. */
 export interface LocalAddress {
@@ -125,28 +125,18 @@ const BRIDGE_NAMES = /^(docker|br-|virbr|veth|cni|flannel|cali|podman|lxc|lxd|vm
 /** The addresses of this machine. */
 export function localAddresses(): LocalAddress[] {
   const routes = defaultRouteNames();
-  const result: LocalAddress[] = [];
-  for (const [name, list] of Object.entries(networkInterfaces())) {
+  return Object.entries(networkInterfaces()).flatMap(([name, list = []]) => {
     const bridge = BRIDGE_NAMES.test(name) || existsSync(`/sys/class/net/${name}/bridge`);
-    for (const { address, internal } of list ?? []) {
-      result.push({ name, address, internal, bridge, defaultRoute: routes.has(name) });
-    }
-  }
-  return result;
+    return list.map(({ address, internal }) => ({ name, address, internal, bridge, defaultRoute: routes.has(name) }));
+  });
 }
 
 /** Returns the interfaces of the IPv4 default route. Only Linux reports them. */
 function defaultRouteNames(): Set<string> {
-  const names = new Set<string>();
-  try {
-    for (const line of readFileSync('/proc/net/route', 'utf8').split('\n').slice(1)) {
-      const [name, destination] = line.split('\t');
-      if (name !== undefined && destination === '00000000') names.add(name);
-    }
-  } catch {
-    // Other systems do not have this file; then the order of the interfaces decides.
-  }
-  return names;
+  // Other systems do not have this file; then the order of the interfaces decides.
+  const lines = attempt(() => readFileSync('/proc/net/route', 'utf8').split('\n')) ?? [];
+  const routes = lines.slice(1).map((line) => line.split('\t'));
+  return new Set(routes.filter(([, destination]) => destination === '00000000').map(([name]) => name!));
 }
 
 /** Asks the system's resolver. It prefers an IPv4 address, because old clients know no other kind. */

@@ -118,16 +118,10 @@ async function consumeByPops(topic: string, options: ConsumeOptions, interrupted
   return ExitCode.OK;
 }
 
-function print(message: ReceivedMessage, { json }: ConsumeOptions): Promise<void> {
-  return write(json === true ? `${JSON.stringify(messageJson(message))}\n` : withLineBreak(message.body));
-}
-
-function withLineBreak(body: Uint8Array): Uint8Array {
-  return Buffer.concat([body, Buffer.from('\n')]);
-}
-
-/** Waits until stdout accepts more data, so that a slow reader slows the consumer down and nothing piles up. */
-async function write(chunk: string | Uint8Array): Promise<void> {
+async function print(message: ReceivedMessage, { json }: ConsumeOptions): Promise<void> {
+  const chunk =
+    json === true ? `${JSON.stringify(messageJson(message))}\n` : Buffer.concat([message.body, Buffer.from('\n')]);
+  // Wait until stdout accepts more data, so that a slow reader slows the consumer down and nothing piles up.
   if (process.stdout.write(chunk)) return;
   await new Promise<void>((resolve) => process.stdout.once('drain', resolve));
 }

@@ -15,18 +15,12 @@ export async function* inputLines(stream: AsyncIterable<Uint8Array>): AsyncGener
     let start = 0;
     for (let at = 0; at < chunk.length; at++) {
       const byte = chunk[at];
-      if (byte !== LF && byte !== CR) {
-        afterCr = false;
-        continue;
-      }
-      if (byte === LF && afterCr) {
-        // The LF of a CRLF doesn't end another line.
-        afterCr = false;
-        start = at + 1;
-        continue;
-      }
+      // The LF of a CRLF doesn't end another line.
+      const endsLine = byte === CR || (byte === LF && !afterCr);
       afterCr = byte === CR;
-      yield rest.length === 0 ? chunk.subarray(start, at) : Buffer.concat([rest, chunk.subarray(start, at)]);
+      if (byte !== LF && byte !== CR) continue;
+      if (endsLine)
+        yield rest.length === 0 ? chunk.subarray(start, at) : Buffer.concat([rest, chunk.subarray(start, at)]);
       rest = Buffer.alloc(0);
       start = at + 1;
     }

@@ -67,6 +67,7 @@ export async function openLogger(options: LogOptions): Promise<ProcessLogger> {
     { write: (line) => (held === undefined ? target.write(line) : held.push(line)) },
   );
   const release = (): void => {
+    clearTimeout(timer);
     const lines = held ?? [];
     held = undefined;
     for (const line of lines) target.write(line);
@@ -75,10 +76,7 @@ export async function openLogger(options: LogOptions): Promise<ProcessLogger> {
   timer.unref();
   return {
     ...loggerOf((level, text, fields) => log[level](fields ?? {}, oneLine(text))),
-    release: () => {
-      clearTimeout(timer);
-      release();
-    },
+    release,
     drop: () => {
       clearTimeout(timer);
       if (held !== undefined) held = [];

@@ -6,6 +6,7 @@ import { countOf, GantryError } from '../common/index.ts';
 import { clientAddress, quietLogger, withHint, withHints } from './client-side.ts';
 import { CommandFailure, ExitCode, failureLine } from './exit.ts';
 import { inputLines } from './input-lines.ts';
+import { print } from './output/index.ts';
 
 export interface ProduceOptions {
   namesrvAddr?: string;
@@ -42,7 +43,7 @@ export async function produce(topic: string, body: string | undefined, options: 
 
 async function sendOne(producer: Producer, one: Message, options: ProduceOptions): Promise<void> {
   const result = await producer.send(one);
-  print(result, options);
+  printResult(result, options);
   if (result.status !== 'SEND_OK') throw unsafe(result);
 }
 
@@ -70,7 +71,7 @@ async function sendLines(producer: Producer, topic: string, options: ProduceOpti
     await before;
     if (result === undefined) return;
     stored++;
-    print(result, options, line);
+    printResult(result, options, line);
     if (result.status !== 'SEND_OK') fail(line, unsafe(result));
   };
   try {
@@ -142,15 +143,13 @@ function message(topic: string, body: Uint8Array | string, options: ProduceOptio
   return result;
 }
 
-function print(result: SendResult, options: ProduceOptions, line?: number): void {
+function printResult(result: SendResult, options: ProduceOptions, line?: number): void {
   const { status, msgId, offsetMsgId, queue, queueOffset } = result;
   if (options.json === true) {
     const { topic, brokerName, queueId } = queue;
-    process.stdout.write(
-      `${JSON.stringify({ status, msgId, offsetMsgId, topic, brokerName, queueId, queueOffset, line })}\n`,
-    );
+    print(JSON.stringify({ status, msgId, offsetMsgId, topic, brokerName, queueId, queueOffset, line }));
   } else if (options.quiet !== true) {
-    process.stdout.write(`${msgId}  ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}\n`);
+    print(`${msgId}  ${queue.brokerName} queue ${queue.queueId} offset ${queueOffset}`);
   }
 }
 

@@ -3,7 +3,8 @@
 import { nodeFileSystem } from '../io/index.ts';
 import { type CompactionReport, verifyCompaction } from '../store/index.ts';
 import { CommandFailure } from './exit.ts';
-import { faultText } from './store/output.ts';
+import { print } from './output/index.ts';
+import { failOnFaults, faultText } from './store/output.ts';
 
 /**
  * Prints a report for each log.
@@ -14,11 +15,9 @@ export function storeCompaction(directory: string, json: boolean): void {
   let faults = 0;
   for (const report of verifyCompaction(nodeFileSystem, directory)) {
     faults += report.faults.length;
-    process.stdout.write(
-      json ? `${JSON.stringify({ ...report, faults: report.faults.map(faultText) })}\n` : textOf(report),
-    );
+    print(json ? JSON.stringify({ ...report, faults: report.faults.map(faultText) }) : textOf(report));
   }
-  if (faults > 0) throw new CommandFailure(faults === 1 ? 'one fault' : `${faults} faults`);
+  failOnFaults(faults);
 }
 
 function textOf({ topic, queueId, files, compactedTo, faults }: CompactionReport): string {
@@ -29,5 +28,5 @@ function textOf({ topic, queueId, files, compactedTo, faults }: CompactionReport
       ? `  ${name}  empty`
       : `  ${name}  ${count} records, ${bytes} bytes, messages ${firstOffset} to ${lastOffset}`,
   );
-  return [head, ...rows, ...faults.map((fault) => `  corrupt: ${faultText(fault)}`), ''].join('\n');
+  return [head, ...rows, ...faults.map((fault) => `  corrupt: ${faultText(fault)}`)].join('\n');
 }
