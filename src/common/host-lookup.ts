@@ -7,6 +7,7 @@ import { lookup } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { type Clock, systemClock } from './clock.ts';
 import { setNewest } from './collections.ts';
+import { within } from './wait.ts';
 
 type Resolve = (host: string, options: LookupAllOptions) => Promise<LookupAddress[]>;
 
@@ -33,12 +34,8 @@ export class HostLookup {
     const asking = this.#asking.get(key) ?? this.#ask(key, host, { family, hints, all: true });
     const known = this.#known.get(key);
     if (known === undefined) return asking;
-    return new Promise((resolve, reject) => {
-      const timer = this.#clock.after(FRESH_ANSWER_MS, () => resolve(known));
-      void asking
-        .then(resolve, (error) => (this.#known.has(key) ? resolve(known) : reject(error)))
-        .finally(() => timer.cancel());
-    });
+    const answer = asking.catch((error) => (this.#known.has(key) ? known : Promise.reject(error)));
+    return within(this.#clock, FRESH_ANSWER_MS, answer, known);
   }
 
   /** This is for the option `lookup` of Node's sockets and requests. */

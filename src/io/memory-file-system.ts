@@ -220,12 +220,8 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   #idOf(node: MemoryNode): number {
-    let id = this.#ids.get(node);
-    if (id === undefined) {
-      id = ++this.#lastId;
-      this.#ids.set(node, id);
-    }
-    return id;
+    if (!this.#ids.has(node)) this.#ids.set(node, ++this.#lastId);
+    return this.#ids.get(node)!;
   }
 
   #map(handle: FileHandle, position: number, length: number, done: DoneMapping): void {

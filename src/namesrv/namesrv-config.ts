@@ -13,7 +13,7 @@ import {
   parseProperties,
   type Settings,
 } from '../common/config/index.ts';
-import { errorText, GantryError, type Logger } from '../common/index.ts';
+import { attempt, errorText, GantryError, type Logger } from '../common/index.ts';
 import { type FileSystem, readWhole, saveDurably } from '../io/index.ts';
 import { ResponseCode } from '../remoting/index.ts';
 
@@ -104,12 +104,8 @@ export class NamesrvSettings {
    * settings.
    */
   change(properties: string): UpdateAnswer {
-    let entries: ReadonlyArray<{ key: string; value: string }>;
-    try {
-      entries = parseProperties(properties, 'the request');
-    } catch {
-      return { code: ResponseCode.SYSTEM_ERROR, remark: 'string2Properties error' };
-    }
+    const entries = attempt(() => parseProperties(properties, 'the request'));
+    if (entries === undefined) return { code: ResponseCode.SYSTEM_ERROR, remark: 'string2Properties error' };
     const fixed = [...ALWAYS_FIXED, ...this.config.configBlackList.split(';')];
     if (entries.some(({ key }) => fixed.includes(key))) {
       return { code: ResponseCode.NO_PERMISSION, remark: 'Can not update config in black list.' };

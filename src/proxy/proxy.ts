@@ -1,6 +1,7 @@
 // Opens the proxy's ports, which serve both gRPC and remoting clients. The gRPC service is loaded at the first
 // connection, to keep the start fast. In RocketMQ, see ProxyStartup, GrpcServer and MultiProtocolRemotingServer.
 
+import { once } from 'node:events';
 import { createServer, type Server, type Socket } from 'node:net';
 import { tlsOf } from '../auth/index.ts';
 import type { Settings } from '../common/config/index.ts';
@@ -231,20 +232,15 @@ function newServer(): Server {
   return createServer({ allowHalfOpen: true, noDelay: true });
 }
 
-function listen(server: Server, host: string, port: number, logger: Logger): Promise<number> {
-  return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      const isTaken = error.code === 'EADDRINUSE';
-      const text = isTaken ? `port ${port} is in use` : `cannot listen on ${host}:${port}: ${errorText(error)}`;
-      reject(new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause: error }));
-    });
-    server.listen({ host, port }, () => {
-      server.removeAllListeners('error');
-      server.on('error', (error) => logger.warn(`accepting connections failed: ${errorText(error)}`));
-      const address = server.address();
-      resolve(typeof address === 'object' && address !== null ? address.port : port);
-    });
+async function listen(server: Server, host: string, port: number, logger: Logger): Promise<number> {
+  await once(server.listen({ host, port }), 'listening').catch((error: NodeJS.ErrnoException) => {
+    const isTaken = error.code === 'EADDRINUSE';
+    const text = isTaken ? `port ${port} is in use` : `cannot listen on ${host}:${port}: ${errorText(error)}`;
+    throw new GantryError(isTaken ? 'PORT_TAKEN' : 'ADDRESS', text, { cause: error });
   });
+  server.on('error', (error) => logger.warn(`accepting connections failed: ${errorText(error)}`));
+  const address = server.address();
+  return typeof address === 'object' && address !== null ? address.port : port;
 }
 
 /** Returns the proxy's settings: the given ones, and the defaults for all others. */

@@ -3,7 +3,7 @@
 // collects the output, and outgoing-requests.ts sends our own requests.
 
 import type { Socket } from 'node:net';
-import { errorText, GantryError, guarded, reportBroken } from '../common/index.ts';
+import { errorText, GantryError, guarded, promised, reportBroken } from '../common/index.ts';
 import { addressText, hostBytes, plainIp } from './address.ts';
 import { ChannelOutput } from './channel-output.ts';
 import { FLAG_RESPONSE, LANGUAGE_NAMES, LanguageCode } from './codes.ts';
@@ -16,7 +16,6 @@ import { InputBacklog } from './input-backlog.ts';
 import { KeptBody } from './kept-body.ts';
 import type { Claim, Claimant } from './memory-budget.ts';
 import { OutgoingRequests, type RequestChannel, type RequestOptions } from './outgoing-requests.ts';
-import { invokeOn } from './pending-calls.ts';
 import type { Preamble } from './preamble.ts';
 import type { SlabPool } from './slab-pool.ts';
 import { peerCertificateOf, TLS_HELLO, type Tls } from './tls.ts';
@@ -524,7 +523,7 @@ export class SocketChannel implements ServedChannel, RequestChannel {
   }
 
   invoke(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number): Promise<RemotingResponse> {
-    return invokeOn(this, code, ext, body, timeoutMs);
+    return promised((done) => this.request(code, ext, body, timeoutMs, done));
   }
 
   request(

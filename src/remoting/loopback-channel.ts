@@ -1,7 +1,7 @@
 // This is a connection without a socket, for a client in the same process, such as the proxy. Requests are passed as
 // fields and never encoded. They reach the same handlers as requests from the network, so no rule is implemented twice.
 
-import { bufferOf, IdTable } from '../common/index.ts';
+import { bufferOf, IdTable, promised } from '../common/index.ts';
 import { COPY_LIMIT } from './channel-output.ts';
 import { LANGUAGE_NAMES } from './codes.ts';
 import type { ConnectionHub } from './connection-hub.ts';
@@ -9,7 +9,7 @@ import type { FrameHandler, ServedChannel } from './dispatcher.ts';
 import { FrameWriter } from './frame-writer.ts';
 import type { HeaderView } from './header-view.ts';
 import { KeptBody } from './kept-body.ts';
-import { invokeOn, PendingCalls } from './pending-calls.ts';
+import { PendingCalls } from './pending-calls.ts';
 import { SlabPool } from './slab-pool.ts';
 import type { AnswerWriter, ExtFields, LocalFields, RemotingResponse, ResponseCallback, Traffic } from './types.ts';
 
@@ -254,7 +254,7 @@ export class LoopbackChannel implements ServedChannel, AnswerWriter {
   }
 
   invoke(code: number, ext: ExtFields | null, body: Uint8Array | null, timeoutMs: number): Promise<RemotingResponse> {
-    return invokeOn(this, code, ext, body, timeoutMs);
+    return promised((done) => this.request(code, ext, body, timeoutMs, done));
   }
 
   request(

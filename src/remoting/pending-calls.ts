@@ -2,7 +2,7 @@
 
 import { type Clock, GantryError, type Timer } from '../common/index.ts';
 import type { HeaderView } from './header-view.ts';
-import type { Channel, ExtFields, RemotingResponse, ResponseCallback } from './types.ts';
+import type { RemotingResponse, ResponseCallback } from './types.ts';
 
 /**
  * Our request numbers (`opaque`) start far from those of clients, because some clients tell responses from requests by
@@ -86,20 +86,4 @@ export class PendingCalls {
       `the connection to ${this.#peer()} was closed before it answered request ${code}${this.#closeCause}`,
     );
   }
-}
-
-/** Implements `Channel.invoke`: it calls the channel's `request`, and returns the outcome as a promise. */
-export function invokeOn(
-  channel: Pick<Channel, 'request'>,
-  code: number,
-  ext: ExtFields | null,
-  body: Uint8Array | null,
-  timeoutMs: number,
-): Promise<RemotingResponse> {
-  return new Promise((resolve, reject) => {
-    channel.request(code, ext, body, timeoutMs, (error, response) => {
-      if (error !== undefined) reject(error);
-      else resolve(response!);
-    });
-  });
 }

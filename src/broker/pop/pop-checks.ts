@@ -5,6 +5,7 @@ import { MAX_POP_MESSAGES } from '../../message/index.ts';
 import { ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } from '../refusal-remarks.ts';
+import type { Refusal } from '../send/send-outcome.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
 
@@ -14,11 +15,6 @@ type Context = Pick<BrokerContext, 'config' | 'groups' | 'peerClock' | 'topics'>
 const LATE_MS = 500;
 
 const { INVALID_PARAMETER, NO_PERMISSION, POLLING_TIMEOUT, SUBSCRIPTION_GROUP_NOT_EXIST } = ResponseCode;
-
-export interface PopRefusal {
-  readonly code: number;
-  readonly remark: string;
-}
 
 /** The queue that a pop, a peek or a notification wants to read, and who asks. */
 export interface ReadToCheck {
@@ -49,7 +45,7 @@ export class PopChecks {
   }
 
   /** Checks in RocketMQ's order. Returns undefined if the pop is allowed. */
-  refusalOf(pop: PopToCheck): PopRefusal | undefined {
+  refusalOf(pop: PopToCheck): Refusal | undefined {
     const { config, peerClock } = this.#context;
     const broker = `the broker[${config.brokerIP1}] pop message`;
     const late = peerClock.now() - pop.bornTime - pop.pollTimeMs;
@@ -72,14 +68,14 @@ export class PopChecks {
   }
 
   /** Checks a request that takes no messages: a notification, or a peek, which does not create its group. */
-  refusalOfLook(look: ReadToCheck, createsGroup: boolean): PopRefusal | undefined {
+  refusalOfLook(look: ReadToCheck, createsGroup: boolean): Refusal | undefined {
     const { config } = this.#context;
     if (isReadable(config.brokerPermission)) return this.#refusalOfQueue(look, createsGroup);
     const remark = byBrokerPermission(`the broker[${config.brokerIP1}] peeking message is forbidden`, config);
     return { code: NO_PERMISSION, remark };
   }
 
-  #refusalOfQueue(pop: ReadToCheck, createsGroup: boolean): PopRefusal | undefined {
+  #refusalOfQueue(pop: ReadToCheck, createsGroup: boolean): Refusal | undefined {
     const { groups, topics } = this.#context;
     const topic = topics.select(pop.topic);
     if (topic === undefined) {

@@ -1,5 +1,6 @@
 // The state of messages that wait in system topics: delayed, timed and transactional ones.
 
+import { sumBy } from '../../common/index.ts';
 import { PropertyName, type StoredMessage } from '../../message/index.ts';
 import {
   REVIVE_TOPIC_PREFIX,
@@ -53,10 +54,8 @@ export async function timerState(context: WaitingSource): Promise<TimerState | u
   const { clock, store, timer } = context;
   const { position, metrics } = timer;
   if (position === undefined) return undefined;
-  let waiting = 0;
-  for (const topic of metrics.topics) {
-    if (!topic.startsWith(REVIVE_TOPIC_PREFIX)) waiting += Math.max(0, metrics.count(topic));
-  }
+  const topics = [...metrics.topics].filter((topic) => !topic.startsWith(REVIVE_TOPIC_PREFIX));
+  const waiting = sumBy(topics, (topic) => Math.max(0, metrics.count(topic)));
   const unread = Math.max(0, store.maxOffsetInQueue(TIMER_TOPIC, 0) - position.queueOffset);
   const behindMs = Math.max(0, clock.now() - position.readMs);
   return {

@@ -211,11 +211,7 @@ export class SubscriptionGroupManager extends KeyedManager {
 
   /** Returns the forbidden bits of all groups, or of some. */
   forbiddenTable(groups?: ReadonlySet<string>): Map<string, ReadonlyMap<string, number>> {
-    const table = new Map<string, ReadonlyMap<string, number>>();
-    for (const [group, topics] of this.#forbidden) {
-      if (groups === undefined || groups.has(group)) table.set(group, topics);
-    }
-    return table;
+    return new Map([...this.#forbidden].filter(([group]) => groups === undefined || groups.has(group)));
   }
 
   /** Groups `[first, first + count)` in name order, for the paged request. */

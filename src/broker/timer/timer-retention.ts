@@ -1,7 +1,7 @@
 // Tells retention which messages the timer still needs: those in the wheel, and those not read yet. They are kept even
 // while the timer is switched off, since a later start may switch it on again.
 
-import { type Clock, errorText, type SeldomWarning } from '../../common/index.ts';
+import { type Clock, errorText, type SeldomWarning, sumBy } from '../../common/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
 import { type Removal, type TimerLog, TimerUnit } from '../../store/index.ts';
 
@@ -61,10 +61,8 @@ export class TimerRetention {
   /** Returns how many messages of a removal are still needed. */
   needed(removal: Removal): number {
     if (removal.soon !== undefined) return 0;
-    let queued = 0;
-    for (const { topic, from, to } of removal.moves) {
-      if (topic === TIMER_TOPIC) queued += Math.max(0, to - Math.max(from, this.#progress.queueOffset));
-    }
+    const moves = removal.moves.filter(({ topic }) => topic === TIMER_TOPIC);
+    const queued = sumBy(moves, ({ from, to }) => Math.max(0, to - Math.max(from, this.#progress.queueOffset)));
     const fresh = this.#isFresh(removal.start) ? this.#last : undefined;
     const count = fresh ?? this.#begin(removal.start, removal.end);
     this.#last = count;

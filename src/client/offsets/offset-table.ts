@@ -39,10 +39,7 @@ export class OffsetTable {
 
   /** Returns the offsets of one topic, or of all. */
   entries(topic?: string): Array<[MessageQueue, number]> {
-    const list: Array<[MessageQueue, number]> = [];
-    for (const { queue, offset } of this.#entries.values()) {
-      if (topic === undefined || queue.topic === topic) list.push([queue, offset]);
-    }
-    return list;
+    const chosen = [...this.#entries.values()].filter(({ queue }) => topic === undefined || queue.topic === topic);
+    return chosen.map(({ queue, offset }) => [queue, offset]);
   }
 }

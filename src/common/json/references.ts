@@ -94,9 +94,7 @@ function follow(path: string, root: JsonValue): JsonValue | undefined {
 
 /** Splits `.a.b\.c[3]` into a, b.c, 3. A backslash keeps the next character from being a separator. */
 function stepsOf(path: string): string[] {
-  const steps: string[] = [];
-  for (const match of path.matchAll(/\.((?:\\[\s\S]|[^.[\\])+)|\[([^\]]*)\]/g)) {
-    steps.push(match[2]?.replace(/^['"]|['"]$/g, '') ?? match[1]!.replace(/\\([\s\S])/g, '$1'));
-  }
-  return steps;
+  return [...path.matchAll(/\.((?:\\[\s\S]|[^.[\\])+)|\[([^\]]*)\]/g)].map(
+    (match) => match[2]?.replace(/^['"]|['"]$/g, '') ?? match[1]!.replace(/\\([\s\S])/g, '$1'),
+  );
 }

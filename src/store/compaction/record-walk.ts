@@ -27,6 +27,8 @@ export async function walkRecords(
   first: number,
   visitor: WalkVisitor,
 ): Promise<void> {
+  const read = (file: SegmentFile, target: Uint8Array, length: number, position: number): Promise<number> =>
+    promised((done) => reads.read(file, target, length, position, done));
   const units = new Uint8Array(CHUNK_UNITS * UNIT_BYTES);
   const unitView = viewOf(units);
   const unit = new CompactionUnit();
@@ -36,9 +38,7 @@ export async function walkRecords(
   const logEnd = pair.logWritten;
   for (let index = first; index < end; ) {
     const wanted = Math.min(CHUNK_UNITS, end - index);
-    const got = Math.floor(
-      (await read(reads, pair.queue, units, wanted * UNIT_BYTES, index * UNIT_BYTES)) / UNIT_BYTES,
-    );
+    const got = Math.floor((await read(pair.queue, units, wanted * UNIT_BYTES, index * UNIT_BYTES)) / UNIT_BYTES);
     if (got === 0) return;
     for (let i = 0; i < got; ) {
       if (!unit.read(unitView, i * UNIT_BYTES)) {
@@ -55,7 +55,7 @@ export async function walkRecords(
         continue;
       }
       if (firstSize > bytes.length) bytes = new Uint8Array(firstSize);
-      const have = await read(reads, pair.log, bytes, Math.min(bytes.length, logEnd - from), from);
+      const have = await read(pair.log, bytes, Math.min(bytes.length, logEnd - from), from);
       const view = viewOf(bytes);
       for (; i < got; i++) {
         if (!unit.read(unitView, i * UNIT_BYTES)) break;
@@ -92,14 +92,4 @@ export function faultOf(
     record.physicalOffset === unit.position &&
     record.queueOffset === unit.queueOffset;
   return isIt ? undefined : 'the record is not the one that its unit names';
-}
-
-function read(
-  reads: ReadLane,
-  file: SegmentFile,
-  target: Uint8Array,
-  length: number,
-  position: number,
-): Promise<number> {
-  return promised((done) => reads.read(file, target, length, position, done));
 }
