@@ -208,6 +208,39 @@ for (const disk of ['an empty disk', 'a backup']) {
   });
 }
 
+for (const onSlave of [2, 3]) {
+  test(`a master on a backup of 3 messages moves consumers back although its slave has only ${onSlave}`, async (t) => {
+    const group = new Group(t);
+    const lost = await group.start({}, { ...SYNC, brokerRole: 'ASYNC_MASTER' });
+    const first = await group.start({ brokerId: 1 }, SLAVE);
+    for (let n = 0; n < onSlave; n++) await group.send(lost);
+    await group.pull(lost, 0);
+    await commit(group, lost, 2);
+    await lost.internals.offsets.saved();
+    await group.until(() => stored(first) === onSlave && offsetOf(first) === 2);
+    await first.stop();
+    for (let n = onSlave; n < 3; n++) await group.send(lost);
+    const backup = (lost.internals.fs as MemoryFileSystem).clone();
+    for (const name of backup.list('/store')) backup.stat(`/store/${name}`);
+    for (let n = 0; n < 2; n++) await group.send(lost);
+    assert.deepEqual(await pulled(group, lost, 2), [ResponseCode.SUCCESS, 5]);
+    await lost.stop();
+    const slave = await group.start({ brokerId: 1 }, SLAVE, first);
+    await expectMovedBack(group, await group.start({}, SYNC, onDisk(backup)), slave, 2);
+  });
+}
+
+test('the slave also moves back a consumer that had read what its master lost', async (t) => {
+  const group = new Group(t);
+  const { slave } = await afterLostTail(group, 2);
+  const master = await group.start({}, SYNC);
+  await group.until(() => master.internals.role.isActive && slave.internals.role.hasMaster);
+  for (let n = 0; n < 4; n++) await group.send(master);
+  const since = systemClock.monotonic();
+  await group.until(() => slave.internals.role.hasCopiedSince(since));
+  assert.deepEqual(await pulled(group, slave, 5), [ResponseCode.PULL_OFFSET_MOVED, 2]);
+});
+
 test('a commit that arrives during a copy back does not void the limit', async (t) => {
   const group = new Group(t);
   const { slave } = await afterLostTail(group, 2);

@@ -76,14 +76,15 @@ export class CopyBack {
     this.#invoke = (address, code, ext, body) => deps.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   }
 
-  /** Call this before the broker serves. It holds the broker back if a slave has, or may have, a longer log. */
+  /** Call this before the broker serves. It holds the broker back if its log may have lost its tail. */
   async check(): Promise<void> {
     const { config, role, state, store } = this.#deps;
     // The last run may have copied everything, and stopped before it had saved the limits.
     const isResumed = store.replication.standing.origin === undefined && state.awaitsSlaves;
+    // The original of a copied store may have shown consumers messages that neither the copy nor a slave has.
+    const mayHaveLost = () => this.#isBehind || isResumed || (store.replication.standing.isCopy && this.#goal > 0);
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
-    if (slaves === undefined || (!this.#isBehind && !isResumed && this.#absent(slaves) === 0))
-      return this.#beginToLead();
+    if (slaves === undefined || (!mayHaveLost() && this.#absent(slaves) === 0)) return this.#beginToLead();
     // A graceful stop during the wait must not make the next start forget the crash.
     if (!store.recovery.clean) state.awaitsSlaves = true;
     this.#ha.beginToBorrow();
@@ -91,7 +92,7 @@ export class CopyBack {
     this.#lead = () =>
       role.become({ brokerRole: this.#brokerRole, brokerId: config.brokerId, by: 'copy-back' }, async () => {
         await this.#ha.endBorrowing();
-        if (this.#isBehind || isResumed) await this.#limitConsumers();
+        if (mayHaveLost()) await this.#limitConsumers();
         this.#beginToLead();
       });
   }
