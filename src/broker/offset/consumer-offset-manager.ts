@@ -73,6 +73,11 @@ export class ConsumerOffsetManager extends ConfigManager {
   /** An entry has the offset of each queue's pending reset. It is loaded and saved like `starts`. */
   readonly pendingResets: EntryTable;
   readonly history: GroupHistory;
+  /**
+   * @internal Each `topic@group@queueId` that this slave has served from within its own log since it last copied from
+   * its master. Such a consumer has read nothing that the slave lacks.
+   */
+  readonly failedOver: Set<string> = new Set();
   readonly #changeListeners: Array<(offsets: GroupOffsets, isCommit: boolean) => void> = [];
   readonly #resetListeners: Array<(group: string, topic: string) => void> = [];
   readonly #config: BrokerConfig;

@@ -16,6 +16,8 @@ const MAX_REMEMBERED_MS = 30 * 86_400_000;
  * first member is back, both are moved to the restored end. Later, a member counts as new.
  */
 const MEMBERS_RETURN_MS = 3_600_000;
+/** Running consumers are back within this time. After it, a loss that is only possible holds up no seek or commit. */
+const PRECAUTION_MS = 300_000;
 
 /** All times are ms since 1970. */
 interface TopicStart {
@@ -23,7 +25,7 @@ interface TopicStart {
   sinceMs: number;
   /** By queue id, the highest offset that a client can rightly have after a restore, or -1 once it has been checked. */
   restoredLimits?: number[] | undefined;
-  /** Broadcasting members are checked one by one, until this time. It is set when the first one has been checked. */
+  /** When the limits expire. It is set by a precaution, or when the first broadcasting member has been checked. */
   limitsEndMs?: number | undefined;
   /** The broadcasting members that have been checked, each as `queueId@clientId`. */
   checked?: PrettyBean | undefined;
@@ -146,6 +148,16 @@ export class GroupStarts extends KeyedManager {
     const start = this.#table.get(group)?.topics.get(topic);
     const isOver = start?.limitsEndMs !== undefined && start.limitsEndMs < this.deps.clock.now();
     return isOver || start?.checked?.[`${queueId}@${member}`] ? -1 : (start?.restoredLimits?.[queueId] ?? -1);
+  }
+
+  /** Sets limits that expire, by queue id. Earlier limits that still apply are kept, and never expire sooner. */
+  limitAsPrecaution(group: string, topic: string, ends: readonly number[]): void {
+    const start = getOrCreate(this.#of(group).topics, topic, (): TopicStart => ({ sinceMs: 0 }));
+    const earlier = ends.map((_, queueId) => this.restoredLimit(group, topic, queueId));
+    const isLasting = start.limitsEndMs === undefined && earlier.some((limit) => limit >= 0);
+    if (!isLasting) start.limitsEndMs = Math.floor(this.deps.clock.now()) + PRECAUTION_MS;
+    start.restoredLimits = earlier.map((limit, queueId) => (limit < 0 ? ends[queueId]! : limit));
+    this.#changed(group);
   }
 
   /** Notes that a client has pulled a queue from a valid offset. A broadcasting `member` speaks only for itself. */

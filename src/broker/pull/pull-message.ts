@@ -377,9 +377,12 @@ export class PullMessageProcessor {
     this.#answers.answerEmpty(pull, code, result);
   }
 
-  #notePulled({ channel, wants }: Pull, { nextBeginOffset }: GetResult): GroupOffsets {
+  #notePulled({ channel, wants }: Pull, { maxOffset, nextBeginOffset }: GetResult): GroupOffsets {
     const { group, askedTopic, queueId, offset } = wants;
-    return this.#context.offsets.commitPull(group, askedTopic, queueId, nextBeginOffset, offset, channel.remoteAddress);
+    const { offsets, role } = this.#context;
+    if (role.isSlave && !role.hasMaster)
+      offsets.failedOver[offset <= maxOffset ? 'add' : 'delete'](`${askedTopic}@${group}@${queueId}`);
+    return offsets.commitPull(group, askedTopic, queueId, nextBeginOffset, offset, channel.remoteAddress);
   }
 
   /** Records the requested offset as the client's progress. RocketMQ calls this updateBroadcastPulledOffset. */

@@ -254,7 +254,7 @@ test('a commit that arrives during a copy back does not void the limit', async (
   await expectMovedBack(group, master, slave, 3);
 });
 
-test('a crashed master that has lost nothing sets no limits', async (t) => {
+test('a crashed master sets no limit for a group without an offset', async (t) => {
   const group = new Group(t);
   const first = await group.start({}, SYNC);
   const slave = await group.start({ brokerId: 1 }, SLAVE);
@@ -268,3 +268,82 @@ test('a crashed master that has lost nothing sets no limits', async (t) => {
   await group.until(() => master.internals.role.isActive);
   assert.equal(master.internals.offsets.starts.restoredLimit(GROUP, TOPIC, 0), -1);
 });
+
+/** Both have 3 messages, and a group has committed 2. The master is stopped, and can't tell what else it had shown. */
+async function afterEqualLogs(group: Group, isClean = false) {
+  const first = await group.start({}, SYNC);
+  const slave = await group.start({ brokerId: 1 }, SLAVE);
+  await group.until(() => slave.internals.role.hasMaster);
+  for (let n = 0; n < 3; n++) await group.send(first);
+  await group.pull(first, 0);
+  await commit(group, first, 2);
+  await group.until(() => offsetOf(slave) === 2);
+  await (isClean ? first.stop() : crash(first));
+  await group.until(() => !slave.internals.role.hasMaster);
+  return { first, slave };
+}
+
+async function crash(broker: Broker): Promise<void> {
+  await broker.stop();
+  writeWhole(broker.internals.fs, '/store/abort', Buffer.alloc(0));
+}
+
+async function restartAndSend(group: Group, first: Broker, slave: Broker, count: number): Promise<Broker> {
+  const master = await group.start({}, SYNC, first);
+  const since = systemClock.monotonic();
+  await group.until(() => slave.internals.role.hasMaster && slave.internals.role.hasCopiedSince(since));
+  for (let n = 0; n < count; n++) assert.equal(await group.send(master), ResponseCode.SUCCESS);
+  return master;
+}
+
+test('with equal logs, a crashed master moves back a consumer that is ahead of both', async (t) => {
+  const group = new Group(t);
+  const { first, slave } = await afterEqualLogs(group);
+  await group.pull(slave, 5);
+  await expectMovedBack(group, await group.start({}, SYNC, first), slave, 2);
+});
+
+test('with equal logs, a crashed master that was stopped while it waited moves consumers back', async (t) => {
+  const group = new Group(t);
+  const { first, slave } = await afterEqualLogs(group);
+  await slave.stop();
+  await (await group.start({}, SYNC, first)).stop();
+  const master = await group.start({}, SYNC, first);
+  await expectMovedBack(group, master, await group.start({ brokerId: 1 }, SLAVE, slave), 2);
+});
+
+test('with equal logs, a slave that is made master moves consumers back', async (t) => {
+  const group = new Group(t);
+  const { slave } = await afterEqualLogs(group);
+  await slave.stop();
+  const master = await group.start({}, SYNC, slave);
+  await expectMovedBack(group, master, await group.start({ brokerId: 1 }, SLAVE), 2);
+});
+
+test('with equal logs, a second crash keeps the limit of the first', async (t) => {
+  const group = new Group(t);
+  const { first, slave } = await afterEqualLogs(group);
+  await crash(await restartAndSend(group, first, slave, 4));
+  const master = await restartAndSend(group, first, slave, 0);
+  assert.deepEqual(await pulled(group, master, 5), [ResponseCode.PULL_OFFSET_MOVED, 2]);
+});
+
+test('with equal logs, a failover to the slave in an earlier outage exempts nobody', async (t) => {
+  const group = new Group(t);
+  const { first, slave } = await afterEqualLogs(group);
+  await group.pull(slave, 3);
+  await crash(await restartAndSend(group, first, slave, 0));
+  await group.until(() => !slave.internals.role.hasMaster);
+  await expectMovedBack(group, await group.start({}, SYNC, first), slave, 2);
+});
+
+for (const does of ['has lost nothing', 'read on at the slave', 'seeks after a graceful stop', 'seeks much later']) {
+  test(`with equal logs, a master does not move a consumer that ${does}`, async (t) => {
+    const group = new Group(t);
+    const { first, slave } = await afterEqualLogs(group, does === 'seeks after a graceful stop');
+    if (does === 'read on at the slave') await group.pull(slave, 3);
+    const master = await restartAndSend(group, first, slave, 4);
+    if (does === 'seeks much later') group.aheadMs += HOUR_MS;
+    assert.deepEqual(await pulled(group, master, does === 'has lost nothing' ? 3 : 5), [ResponseCode.SUCCESS, 7]);
+  });
+}

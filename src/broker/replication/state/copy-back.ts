@@ -3,6 +3,7 @@
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
 import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding, toJson } from '../../../common/index.ts';
+import { isLightQueue, isSystemPullGroup } from '../../../protocol/index.ts';
 import { type Invoke, MASTER_ID } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
@@ -10,7 +11,7 @@ import type { BrokerConfig } from '../../broker-config.ts';
 import type { DataVersion } from '../../data-version.ts';
 import type { PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
-import type { ConsumerOffsetManager } from '../../offset/consumer-offset-manager.ts';
+import { type ConsumerOffsetManager, isBroadcast } from '../../offset/consumer-offset-manager.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { formerMembers, registeredMembers } from '../role/registered-members.ts';
@@ -66,6 +67,8 @@ export class CopyBack {
    * have some: no name server answers, or one remembers another member.
    */
   #silent: number | undefined = 0;
+  /** What the slaves have reported as their `ConsumerOffsetManager.failedOver`. */
+  readonly #failedOver = new Set<string>();
 
   constructor(deps: CopyBackDependencies, ha: DefaultHAService, registration: NameServerRegistration) {
     this.#deps = deps;
@@ -84,7 +87,7 @@ export class CopyBack {
     // The original of a copied store may have shown consumers messages that neither the copy nor a slave has.
     const mayHaveLost = () => this.#isBehind || isResumed || (store.replication.standing.isCopy && this.#goal > 0);
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
-    if (slaves === undefined || (!mayHaveLost() && this.#absent(slaves) === 0)) return this.#beginToLead();
+    if (slaves === undefined || (!mayHaveLost() && this.#absent(slaves) === 0)) return this.#beginToLead(false);
     // A graceful stop during the wait must not make the next start forget the crash.
     if (!store.recovery.clean) state.awaitsSlaves = true;
     this.#ha.beginToBorrow();
@@ -92,8 +95,7 @@ export class CopyBack {
     this.#lead = () =>
       role.become({ brokerRole: this.#brokerRole, brokerId: config.brokerId, by: 'copy-back' }, async () => {
         await this.#ha.endBorrowing();
-        if (mayHaveLost()) await this.#limitConsumers();
-        this.#beginToLead();
+        await this.#beginToLead(mayHaveLost());
       });
   }
 
@@ -117,8 +119,33 @@ export class CopyBack {
     await Promise.all([table.starts.saved(), table.saved()]);
   }
 
-  #beginToLead(): void {
-    this.#deps.state.awaitsSlaves = false;
+  /**
+   * Nothing is known to be lost, so this leaves out the clients that a limit would disturb for no reason: those that
+   * have failed over to a slave and get new messages there, those without an offset, new broadcasting members, and
+   * those that commit without pulling. The start doesn't wait for the save, which a full disk would prevent.
+   */
+  async #limitAsPrecaution(): Promise<void> {
+    const { offsets, state, store, topics } = this.#deps;
+    await state.prepareToLead();
+    offsets.clampTo(store);
+    for (const { committed, group, key, topic } of offsets.entries()) {
+      if (isBroadcast(group) || isSystemPullGroup(group) || isLightQueue(topic)) continue;
+      const ends = Array.from({ length: topics.select(topic)?.readQueueNums ?? 0 }, (_, id) =>
+        committed.has(id) && !this.#failedOver.has(`${key}@${id}`) ? store.maxOffsetInQueue(topic, id) : -1,
+      );
+      if (ends.some((end) => end >= 0)) offsets.starts.limitAsPrecaution(group, topic, ends);
+    }
+  }
+
+  async #beginToLead(hasLost: boolean): Promise<void> {
+    const { config, state, store } = this.#deps;
+    const { isCopy, origin } = store.replication.standing;
+    // A power failure and a disk snapshot look like any crash, and a former slave may have lagged behind its master.
+    const isInDoubt = !store.recovery.clean || state.awaitsSlaves || isCopy || origin?.isMaster === false;
+    const replicas = Math.max(this.#mostSlaves + 1, config.totalReplicas, store.config.inSyncReplicas);
+    if (hasLost) await this.#limitConsumers();
+    else if (isInDoubt && (replicas > 1 || origin?.isMaster === false)) await this.#limitAsPrecaution();
+    state.awaitsSlaves = false;
     this.#ha.beginToLead();
   }
 
@@ -210,20 +237,20 @@ export class CopyBack {
    */
   async #slaves(): Promise<Slave[]> {
     const { brokerAddress, config, store } = this.#deps;
-    const nameServers = (): string[] => this.#registration.states().map(({ address }) => address);
-    const servers = { invoke: this.#invoke, nameServers };
+    const servers = { invoke: this.#invoke, nameServers: () => this.#registration.states().map((one) => one.address) };
     // The registration that follows reports name servers that don't answer.
     const members = await registeredMembers(servers, config, MAX_WAIT_MS).catch(() => undefined);
     let silent = 0;
     const asked = [...(members ?? [])]
       .filter(([, address]) => address !== brokerAddress)
       .map(async ([id, address]) => {
-        const { ext } = await new PeerBroker(this.#invoke, address)
+        const { body, ext } = await new PeerBroker(this.#invoke, address)
           .ask('EXCHANGE_BROKER_HA_INFO')
           .catch((error: unknown) => {
             if (id !== MASTER_ID && (isAway(error) || (error as GantryError).code === 'REMOTING_TIMEOUT')) silent++;
             throw error;
           });
+        for (const queue of Buffer.from(body).toString().split('\n')) this.#failedOver.add(queue);
         return {
           address,
           logEnd: readInteger(ext, 'gantryLogEnd') ?? 0,

@@ -2,26 +2,13 @@
 // old. So after a crash the master takes their progress before it serves anyone. RocketMQ does that only with
 // enableSlaveActingMaster, a case that MemberGroup handles in Gantry.
 
-import { errorText, GantryError, type Logger } from '../../../common/index.ts';
+import { errorText, GantryError } from '../../../common/index.ts';
 import type { Invoke } from '../../../remoting/index.ts';
 import { hasBytes } from '../../../replication/history/index.ts';
-import type { MessageStore } from '../../../store/index.ts';
-import type { BrokerConfig } from '../../broker-config.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { registeredMembers } from '../role/registered-members.ts';
-import type { Role } from '../role/role.ts';
-import type { PrimaryState } from './primary-state.ts';
-
-interface Dependencies {
-  readonly brokerAddress: string;
-  readonly config: BrokerConfig;
-  readonly logger: Logger;
-  readonly reach: { readonly invoke: Invoke };
-  readonly role: Role;
-  readonly state: PrimaryState;
-  readonly store: MessageStore;
-}
+import type { CopyBackDependencies as Dependencies } from './copy-back.ts';
 
 /** The start waits no longer than this for each answer. */
 const MAX_WAIT_MS = 2000;
