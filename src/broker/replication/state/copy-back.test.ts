@@ -277,7 +277,7 @@ async function afterEqualLogs(group: Group, isClean = false) {
   for (let n = 0; n < 3; n++) await group.send(first);
   await group.pull(first, 0);
   await commit(group, first, 2);
-  await group.until(() => offsetOf(slave) === 2);
+  await group.until(() => offsetOf(slave) === 2 && slave.internals.store.replication.standing.trust === 'current');
   await (isClean ? first.stop() : crash(first));
   await group.until(() => !slave.internals.role.hasMaster);
   return { first, slave };
@@ -290,8 +290,10 @@ async function crash(broker: Broker): Promise<void> {
 
 async function restartAndSend(group: Group, first: Broker, slave: Broker, count: number): Promise<Broker> {
   const master = await group.start({}, SYNC, first);
+  const { role } = slave.internals;
+  await group.until(() => role.masterAddr === master.address && role.hasMaster);
   const since = systemClock.monotonic();
-  await group.until(() => slave.internals.role.hasMaster && slave.internals.role.hasCopiedSince(since));
+  await group.until(() => role.hasCopiedSince(since));
   for (let n = 0; n < count; n++) assert.equal(await group.send(master), ResponseCode.SUCCESS);
   return master;
 }
@@ -347,3 +349,12 @@ for (const does of ['has lost nothing', 'read on at the slave', 'seeks after a g
     assert.deepEqual(await pulled(group, master, does === 'has lost nothing' ? 3 : 5), [ResponseCode.SUCCESS, 7]);
   });
 }
+
+test('a second copy back keeps the limit of a consumer that has not pulled since the first', async (t) => {
+  const group = new Group(t);
+  const { slave } = await afterLostTail(group, 2);
+  const empty = () => onDisk(new MemoryFileSystem({ clock: systemClock }));
+  await (await restartAndSend(group, empty(), slave, 4)).stop();
+  const master = await restartAndSend(group, empty(), slave, 0);
+  assert.deepEqual(await pulled(group, master, 5), [ResponseCode.PULL_OFFSET_MOVED, 2]);
+});

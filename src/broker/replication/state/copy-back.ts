@@ -9,9 +9,9 @@ import type { DefaultHAService } from '../../../replication/ha/index.ts';
 import type { BrokerRole } from '../../../store/index.ts';
 import type { BrokerConfig } from '../../broker-config.ts';
 import type { DataVersion } from '../../data-version.ts';
-import type { PeerDependencies } from '../../dependencies.ts';
+import type { ConsumptionTables, PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
-import { type ConsumerOffsetManager, isBroadcast } from '../../offset/consumer-offset-manager.ts';
+import { isBroadcast } from '../../offset/consumer-offset-manager.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { formerMembers, registeredMembers } from '../role/registered-members.ts';
@@ -20,15 +20,12 @@ import { isAway } from './copy-status.ts';
 import type { PrimaryState } from './primary-state.ts';
 import type { Pass } from './state-reader.ts';
 
-export interface CopyBackDependencies extends PeerDependencies {
+export interface CopyBackDependencies extends PeerDependencies, ConsumptionTables {
   readonly brokerAddress: string;
   readonly config: BrokerConfig;
   readonly role: Role;
   readonly reach: { readonly invoke: Invoke };
   readonly state: PrimaryState;
-  readonly offsets: ConsumerOffsetManager;
-  readonly topics: { readonly dataVersion: DataVersion; select(name: string): { readQueueNums: number } | undefined };
-  readonly groups: { readonly dataVersion: DataVersion };
 }
 
 interface Slave {
