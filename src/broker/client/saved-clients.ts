@@ -23,6 +23,8 @@ export interface FilterChange {
   readonly left?: Variant | undefined;
   /** Whether the change may have come at any time since the last one, as before a broker became master. */
   readonly isLate?: boolean;
+  /** Whether the broker is just becoming master, and so has not seen the members' last pulls. */
+  readonly isTakeover?: boolean;
 }
 
 interface Dependencies {
@@ -46,6 +48,7 @@ export class SavedClients {
   #timer: Timer | undefined;
   /** When this broker last ceased to lead, by the monotonic clock. */
   #stoppedMs: number | undefined;
+  #isTakeover = false;
 
   constructor(configDeps: ConfigDependencies, deps: Dependencies) {
     this.#deps = deps;
@@ -60,7 +63,7 @@ export class SavedClients {
       if (own !== undefined && this.#timer === undefined) own.sinceMs = deps.peerClock.monotonic();
     });
     const noteFilters = (topic: string, group: string, left?: Variant) =>
-      this.#timer && deps.noteFilters(group, topic, { left });
+      this.#timer && deps.noteFilters(group, topic, { left, isTakeover: this.#isTakeover });
     deps.consumers.differences.onChange(noteFilters);
     deps.consumers.differences.onCompare(noteFilters);
   }
@@ -86,10 +89,12 @@ export class SavedClients {
       });
       const [group, topic] = [textOf(entry, 'group'), textOf(entry, 'topic')];
       consumers.differences.restore(group, topic, ageOf(entry, 'sinceMs'), variants, RETURN_MS);
-      this.#deps.noteFilters(group, topic, { isLate: true });
+      this.#deps.noteFilters(group, topic, { isLate: true, isTakeover: true });
     });
     this.#timer = peerClock.every(RENEWALS_MS, () => this.#saveAllLocks());
+    this.#isTakeover = true;
     for (const info of consumers.groups()) consumers.differences.compare(info, 0);
+    this.#isTakeover = false;
   }
 
   stop(): void {

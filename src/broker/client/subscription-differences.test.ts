@@ -299,3 +299,16 @@ test('a reset ends the wait of a former owner, and is reported to the member tha
   const { code, ext } = await owner.pull(2);
   assert.deepEqual([code, ext['nextBeginOffset']], [ResponseCode.PULL_OFFSET_MOVED, '1']);
 });
+
+test('a change of filters that a new master finds has an approximate position, unlike a later one', async () => {
+  const w = await open();
+  const { offsets, savedClients } = w.context;
+  await Member.join(w, 'a');
+  savedClients.stop();
+  // Another master may take the first member past messages with the tag b, before a commit shows that.
+  await Member.join(w, 'b');
+  savedClients.start();
+  await Member.join(w, 'c');
+  const marks = offsets.history.of('T@G').steps.map(({ isApproximate }) => isApproximate);
+  assert.deepEqual(marks, [undefined, true, undefined]);
+});

@@ -118,7 +118,7 @@ function skipOf(
     return { state: 'filtered', filter: filters.map(({ subString }) => subString).join('; ') };
   if (isUnread || step === undefined) return undefined;
   if (step.isApproximate && copy.storeTimestamp <= step.atMs && steps[steps.indexOf(step) - 1]?.filters.every(rejects))
-    return unknown('An earlier filter rejected the message, and a member may have read it from a slave then.');
+    return unknown('An earlier filter rejected the message, and a member may have read it from another replica then.');
   if (!step.isUnprotected || !filters.some(rejects)) return undefined;
   return unknown(
     'Only some members wanted the message, and it did not wait for them (gantrySubscriptionGracePeriodMs).',

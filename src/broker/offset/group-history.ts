@@ -26,7 +26,7 @@ export interface HistoryStep {
   readonly filters: readonly Subscription[];
   /** Whether a message that only some members want could be skipped, because their grace period was over. */
   readonly isUnprotected?: boolean | undefined;
-  /** Whether a member may have read beyond `offsets` with the earlier filters, from a slave. */
+  /** Whether a member may have read beyond `offsets` with the earlier filters, from a slave or a former master. */
   readonly isApproximate?: boolean | undefined;
 }
 

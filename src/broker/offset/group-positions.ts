@@ -50,7 +50,7 @@ export function noteFilters(
   deps: Dependencies & { readonly config: { readonly slaveReadEnable: boolean } },
   group: string,
   topic: string,
-  { isLate, left }: FilterChange = {},
+  { isLate, isTakeover, left }: FilterChange = {},
 ): void {
   const { consumers, offsets } = deps;
   const difference = consumers.differences.of(group, topic);
@@ -69,6 +69,6 @@ export function noteFilters(
         positions[placeOf(group, name, id)[1]] = positionOf(deps, group, name, id);
     }
     const mayUseSlaves = deps.config.slaveReadEnable && offsets.find(group, topic)?.pullers !== undefined;
-    return { offsets: positions, isSeen: !mayUseSlaves };
+    return { offsets: positions, isSeen: !mayUseSlaves && !isTakeover };
   });
 }
