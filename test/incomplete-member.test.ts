@@ -140,6 +140,27 @@ test('a member with only the folder commitlog may not lead before it has the sta
   await group.until(() => isMaster(members[2]!) && !incomplete().includes(true));
 });
 
+for (const [layout, config, store] of [
+  ['v1', {}, { storeType: 'defaultRocksDB' }],
+  ['v2', { configManagerVersion: 'v2' }, {}],
+] as const) {
+  test(`an empty database of tables (${layout}) does not make a copy of the folder commitlog complete`, async (t) => {
+    const group = new Group(t);
+    const plain = await group.start(config, store);
+    await group.send(plain);
+    await plain.stop();
+    const ledger = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerSelfId: 'n0', dLegerPeers: 'n0-127.0.0.1:0' };
+    // A lone member leads even without a snapshot, and warns of that.
+    const warnsWith = async (folder: string): Promise<boolean> => {
+      const member = await group.start(config, { ...store, ...ledger }, { internals: { fs: diskWith(plain, folder) } });
+      await group.until(() => isMaster(member));
+      await member.stop();
+      return group.logger.texts().join().includes('leads before it has copied all state');
+    };
+    assert.deepEqual([await warnsWith('/store'), await warnsWith('/store/commitlog')], [false, true]);
+  });
+}
+
 test('after early deletion on a full disk, a handover is refused only while the master has more', async (t) => {
   const group = new Group(t);
   const [master, slave] = await controlledPair(t, group);

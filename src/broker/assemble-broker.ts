@@ -175,7 +175,7 @@ export async function assembleBroker(
   undo.push(() => context.pop.close());
   undo.push(async () => context.backup?.close());
   warnOfBucket(context);
-  loadTables(context);
+  const hasTables = loadTables(context);
   undo.push(async () => context.timer.release());
   await context.timer.load();
   useTopics(context.topics);
@@ -184,7 +184,7 @@ export async function assembleBroker(
   const lowered = context.offsets.clampTo(store);
   if (lowered > 0) logger.warn(`${lowered} consumer offsets lay beyond their queue's end and were moved to it`);
 
-  context.state.load();
+  context.state.load(hasTables);
 
   undo.push(async () => (replication ?? ledger)?.close());
   const { namesrvAddrs: given = '', ownNamesrvAddr } = options;

@@ -61,8 +61,8 @@ export async function openStore(
   };
 }
 
-/** Reads the tables of the folder `config`. */
-export function loadTables(context: BrokerContext): void {
+/** Reads the tables of the folder `config`, and returns whether the store came with a table of topics. */
+export function loadTables(context: BrokerContext): boolean {
   const { groups, logger, offsets, schedule, state, store, topics, transactions } = context;
   const primary: ConfigManager[] = [topics, groups, offsets, schedule.offsets];
   const missing = primary.filter((table) => table.load() === 'defaults');
@@ -71,6 +71,7 @@ export function loadTables(context: BrokerContext): void {
   for (const table of state.registry.tables) if (!loaded.includes(table)) table.load();
   transactions.metrics.load();
   context.drain.load();
+  return !missing.includes(topics);
 }
 
 /** Returns the warning about a store that was copied without its folder `config`. */

@@ -20,7 +20,7 @@ import { TopicRecovery } from './topic-recovery.ts';
 
 type Dependencies = Omit<DefinitionDependencies, 'copyAgain'> &
   ProgressDependencies &
-  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'restoreSettings' | 'hasTables' | 'maySeeSecrets'> & {
+  Omit<StateDependencies, 'note' | 'recovery' | 'registry' | 'restoreSettings' | 'maySeeSecrets'> & {
     readonly config: { readonly brokerName: string; readonly gantryBucket: string };
     readonly backup: () => { readonly note: unknown; adoptNote(json: unknown): void } | undefined;
     readonly settings: RuntimeConfig;
@@ -75,8 +75,6 @@ export function createState(deps: Dependencies, files: ConfigDependencies): Prim
     registry,
     recovery: new TopicRecovery({ ...deps, note }),
     restoreSettings: () => settings.restore(),
-    // A table in RocksDB has no file, so only its version tells.
-    hasTables: () => deps.topics.dataVersion.counter > 0 || fs.stat(deps.topics.path) !== undefined,
     maySeeSecrets: ({ header }: Request) =>
       access?.enabled !== true || accounts?.get(header.get('AccessKey') ?? '')?.isSuper === true,
   });

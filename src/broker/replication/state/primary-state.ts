@@ -22,8 +22,6 @@ export interface StateDependencies extends JournalDependencies, StateCopyDepende
   readonly reach: { readonly invoke: Invoke };
   readonly recovery: TopicRecovery;
   restoreSettings(): void;
-  /** Whether the store came with a table of topics. */
-  hasTables(): boolean;
   /** Whether the sender of a request may get the passwords of users. */
   maySeeSecrets(request: Request): boolean;
 }
@@ -71,9 +69,10 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
 
   /**
    * Reads the note of how complete the state is. Call this after the tables are loaded.
+   * @param hasTables Whether the store came with a table of topics.
    * @throws GantryError CONFIG_FILE, IO, DISK_FULL
    */
-  load(): void {
+  load(hasTables: boolean): void {
     const { note, store } = this.#deps;
     this.#deps.restoreSettings();
     // A store without the note has never copied from a master that keeps a journal.
@@ -83,7 +82,7 @@ export class PrimaryState implements Adopter, AdminChangeDependencies {
     // A copy needs the note before it gets a record of the journal. After a crash it would otherwise skip that record.
     if (!hasNote) note.markUnsaved();
     // A DLedger member that was given only the plain log is a new copy too, unlike one that was given the whole store.
-    const hasOnlyPlainLog = store.ledger?.endIndex === -1 && !this.#deps.hasTables();
+    const hasOnlyPlainLog = store.ledger?.endIndex === -1 && !hasTables;
     this.#setLacksSnapshot(this.lacksSnapshot || this.#isLogEmpty || hasOnlyPlainLog);
   }
 
