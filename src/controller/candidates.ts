@@ -54,9 +54,14 @@ export class Candidates {
       const isEnough = this.#alive.length > 1 && this.#alive.some(({ gantryTrust }) => gantryTrust !== 'waiting');
       return isEnough ? this.#alive[0] : undefined;
     }
-    const hasWaited = this.#inSync.some(({ gantryTrust }) => gantryTrust === 'waited');
+    const hasWaited = this.#inSync.some(isWaitOver);
     if (!hasWaited && this.absent.length > 0) return undefined;
-    if (!this.#asksAll) return this.#inSync[0];
+    if (!this.#asksAll) {
+      // A member can come to lack its snapshot after it has joined the set, and only a master can give it one. So it
+      // counts as absent once a complete member has waited.
+      const complete = this.#inSync.filter((one) => !isIncomplete(one));
+      return complete.some(isWaitOver) ? complete[0] : this.#inSync[0];
+    }
     // A replica without its snapshot has acknowledged nothing. Once the wait is over, it counts no more than an absent one.
     return this.#alive.find((one) => !(hasWaited && isIncomplete(one) && !this.#inSync.includes(one)));
   }
@@ -104,6 +109,10 @@ export class Candidates {
 /** A Java broker doesn't say whether its log is up to date, so it counts as up to date. */
 function isCurrent({ gantryTrust = 'current', gantryIncomplete }: BrokerHeartbeat): boolean {
   return gantryTrust === 'current' && gantryIncomplete !== true;
+}
+
+function isWaitOver({ gantryTrust }: BrokerHeartbeat): boolean {
+  return gantryTrust === 'waited';
 }
 
 function isIncomplete({ gantryIncomplete }: BrokerHeartbeat): boolean {

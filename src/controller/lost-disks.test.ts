@@ -140,6 +140,16 @@ test('a new replica that is ahead of the only member in sync holds up the electi
   assert.equal(scene.master, 1);
 });
 
+test('a member in sync that needs a new snapshot holds up the election only until a complete one has waited', () => {
+  const scene = new Scene([1, 2, 3]).killAll();
+  scene.restart(2, { gantryTrust: 'waited', gantryIncomplete: true, maxOffset: 200 });
+  scene.restart(3, { maxOffset: 150 });
+  scene.restart(1, {});
+  assert.equal(scene.master, undefined, 'both complete members may be on restored disks');
+  scene.beat(1, { gantryTrust: 'waited' });
+  assert.equal(scene.master, 3);
+});
+
 test('a master with a full disk is relieved by a replica with room and its whole log, and by no other', () => {
   const scene = new Scene([1, 2, 3]);
   scene.beat(1, { gantryUnfit: true });
