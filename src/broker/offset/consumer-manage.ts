@@ -90,7 +90,8 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
     request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
     return;
   }
-  const target = context.offsets.rewindTarget(group, topic, queueId, commitOffset);
+  const member = context.consumers.find(group)?.channels.get(request.channel);
+  const target = context.offsets.rewindTarget(group, topic, queueId, commitOffset, member);
   if (target >= 0) {
     const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a copy back has lost; such commits are ignored until the group pulls from ${target}`;
     seldom.warn(group, remark);

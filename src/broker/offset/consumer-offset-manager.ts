@@ -32,6 +32,7 @@ import type { TrafficCount } from '../traffic-stats.ts';
 import { GroupHistory } from './group-history.ts';
 import { GroupStarts } from './group-starts.ts';
 
+type Member = { clientId: string; channel: { remoteAddress: string } };
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
 /**
@@ -246,8 +247,16 @@ export class ConsumerOffsetManager extends ConfigManager {
    * Returns where a client must go on if its `offset` stems from messages that a restore has lost, and otherwise -1.
    * That is the committed offset, because a client that is moved drops the messages that it has not consumed yet. The
    * limit doesn't apply once pops or a reset have taken the group past it.
+   *
+   * After one member has lifted the limit, another may return with a lost offset, so each `member` is checked for a
+   * while. A client without a heartbeat is not: it may use a new connection for each request, and would never advance.
    */
-  rewindTarget(group: string, topic: string, queueId: number, offset: number): number {
+  rewindTarget(group: string, topic: string, queueId: number, offset: number, member?: Member): number {
+    const lifted = member && this.starts.lifted(group, topic, queueId);
+    if (lifted && !lifted.checked.some((name) => name === member.clientId || name === member.channel.remoteAddress)) {
+      const target = this.find(group, topic)?.committed.get(queueId) ?? lifted.limit;
+      if (offset > Math.max(target, lifted.limit)) return target;
+    }
     const limit = this.starts.restoredLimit(group, topic, queueId);
     if (limit < 0 || offset <= limit) return -1;
     const committed = this.find(group, topic)?.committed.get(queueId) ?? limit;
@@ -320,8 +329,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   /** Removes all offsets of a topic. */
   removeTopic(topic: string): void {
     this.history.remove((name) => name === topic);
-    const chosen = this.#inTopic(topic);
-    for (const offsets of chosen) {
+    for (const offsets of this.#inTopic(topic)) {
       this.#remove(offsets);
       this.deps.logger.info(`offsets of ${offsets.key} are removed`);
       this.#changedTable();

@@ -19,6 +19,9 @@ const MEMBERS_RETURN_MS = 3_600_000;
 /** Running consumers are back within this time. After it, a loss that is only possible holds up no seek or commit. */
 const PRECAUTION_MS = 300_000;
 
+/** Until `endMs`, a lifted limit still applies to the clustering members whose client id or address is not `checked`. */
+type LiftedLimit = { limit: number; endMs: number; checked: string[] };
+
 /** All times are ms since 1970. */
 interface TopicStart {
   /** This is 0 for a group that had offsets before its start was noted. */
@@ -29,6 +32,8 @@ interface TopicStart {
   limitsEndMs?: number | undefined;
   /** The broadcasting members that have been checked, each as `queueId@clientId`. */
   checked?: PrettyBean | undefined;
+  /** The limits that a pull has lifted, by queue id. They outlast a further restore or precaution. */
+  lifted?: Record<number, LiftedLimit> | undefined;
   topicDeletedMs?: number;
   /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
@@ -163,11 +168,30 @@ export class GroupStarts extends KeyedManager {
   /** Notes that a client has pulled a queue from a valid offset. A broadcasting `member` speaks only for itself. */
   liftLimit(group: string, topic: string, queueId: number, member?: string): void {
     const start = this.#table.get(group)!.topics.get(topic)!;
-    if (member === undefined) start.restoredLimits![queueId] = -1;
-    else {
+    if (member === undefined) {
+      // A member may still be away with an offset from an earlier loss.
+      const limit = Math.min(start.restoredLimits![queueId]!, this.lifted(group, topic, queueId)?.limit ?? Infinity);
+      const endMs = Math.floor(this.deps.clock.now()) + PRECAUTION_MS;
+      start.lifted = { ...start.lifted, [queueId]: { limit, endMs, checked: [] } };
+      start.restoredLimits![queueId] = -1;
+    } else {
       start.limitsEndMs ??= Math.floor(this.deps.clock.now()) + MEMBERS_RETURN_MS;
       start.checked = Object.assign(start.checked ?? {}, { [`${queueId}@${member}`]: true });
     }
+    this.#changed(group);
+  }
+
+  /** Returns a queue's lifted limit, as long as members are checked against it. */
+  lifted(group: string, topic: string, queueId: number): LiftedLimit | undefined {
+    const lifted = this.#table.get(group)?.topics.get(topic)?.lifted?.[queueId];
+    return lifted && lifted.endMs >= this.deps.clock.now() ? lifted : undefined;
+  }
+
+  /** Exempts a client id or an address from a lifted limit. */
+  noteChecked(group: string, topic: string, queueId: number, name: string): void {
+    const checked = this.lifted(group, topic, queueId)?.checked;
+    if (checked === undefined || checked.includes(name)) return;
+    checked.push(name);
     this.#changed(group);
   }
 
@@ -253,7 +277,8 @@ function readTopicStart(json: JsonObject): TopicStart {
   const integers = (field: string) => readList(json, field)?.map((value) => toInteger(value, field));
   const restoredLimits = integers('restoredLimits');
   const checked = readObject(json, 'checked') as PrettyBean | undefined;
-  const start = { sinceMs, restoredLimits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked };
+  const lifted = readObject(json, 'lifted') as TopicStart['lifted'];
+  const start = { sinceMs, restoredLimits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked, lifted };
   if (topicDeletedMs === undefined) return start;
   const staleQueues = integers('staleQueues') ?? [];
   const pop = readObject(json, 'firstPop');

@@ -53,6 +53,7 @@ async function member(
   { address }: { address: string },
   clientID: string,
   messageModel = 'BROADCASTING',
+  earlyOffset?: number,
 ) {
   const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
   t.after(() => client.close());
@@ -63,13 +64,18 @@ async function member(
     messageModel,
     subscriptionDataSet: [{ topic: TOPIC, subString: '*', subVersion: 0, expressionType: 'TAG' }],
   };
+  if (earlyOffset !== undefined)
+    await client.invoke(address, RequestCode.PULL_MESSAGE, { ...PULL, queueOffset: earlyOffset }, null, HOUR_MS);
   const heartbeat = toJsonBytes({ clientID, consumerDataSet: [consumer], producerDataSet: [] });
   assert.equal((await client.invoke(address, RequestCode.HEART_BEAT, {}, heartbeat, HOUR_MS)).code, SUCCESS);
-  return async (queueOffset: number, bname?: string) => {
+  const pull = async (queueOffset: number, bname?: string) => {
     const fields = { ...PULL, queueOffset, bname };
     const { code, ext } = await client.invoke(address, RequestCode.PULL_MESSAGE, fields, null, HOUR_MS);
     return [code, Number(ext['nextBeginOffset'])];
   };
+  const commit = (commitOffset: number, bname?: string) =>
+    client.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, { ...QUEUE, commitOffset, bname }, null, HOUR_MS);
+  return Object.assign(pull, { commit });
 }
 
 async function proxyOf(t: TestContext, group: Group, broker: Broker, mode: string) {
@@ -235,3 +241,38 @@ for (const mode of ['local', 'cluster']) {
     });
   }
 }
+
+test('a member that takes a queue for a moment does not lift the limit for its owner', async (t) => {
+  const { broker } = await restored(t, 3);
+  assert.deepEqual(await (await member(t, broker, 'b', 'CLUSTERING'))(3), [SUCCESS, 8]);
+  assert.deepEqual(await (await member(t, broker, 'a', 'CLUSTERING'))(6), [PULL_OFFSET_MOVED, 3]);
+});
+
+for (const mode of ['direct', 'local', 'cluster']) {
+  test(`a returning member's commits count once it has pulled from the group's offset: ${mode}`, async (t) => {
+    const { group, broker } = await restored(t, 3);
+    const to =
+      mode === 'direct' ? { address: broker.address, bname: undefined } : await proxyOf(t, group, broker, mode);
+    const [a, b] = [await member(t, to, 'a', 'CLUSTERING'), await member(t, to, 'b', 'CLUSTERING')];
+    await b(3, to.bname);
+    await b.commit(4, to.bname);
+    await a.commit(6, to.bname);
+    assert.equal(offsetOf(broker), 4);
+    assert.deepEqual(await a(6, to.bname), [PULL_OFFSET_MOVED, 4]);
+    for (const offset of [4, 6]) assert.deepEqual(await a(offset, to.bname), [SUCCESS, 8]);
+    await a.commit(6, to.bname);
+    assert.equal(offsetOf(broker), 6);
+    assert.deepEqual(await (await member(t, to, 'new', 'CLUSTERING'))(6, to.bname), [SUCCESS, 8]);
+  });
+}
+
+test('clustering members are checked one by one for a while, whoever leads', async (t) => {
+  const { group, broker } = await restored(t, 3);
+  // This member's first pull precedes its heartbeat.
+  assert.deepEqual(await (await member(t, broker, 'b', 'CLUSTERING', 3))(6), [SUCCESS, 8]);
+  const heir = await failOver(group, broker);
+  assert.deepEqual(await (await member(t, heir, 'b', 'CLUSTERING'))(6), [SUCCESS, 8]);
+  assert.deepEqual(await (await member(t, heir, 'a', 'CLUSTERING'))(6), [PULL_OFFSET_MOVED, 3]);
+  group.aheadMs += HOUR_MS;
+  assert.deepEqual(await (await member(t, heir, 'late', 'CLUSTERING'))(6), [SUCCESS, 8]);
+});

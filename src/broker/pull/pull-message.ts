@@ -130,7 +130,8 @@ export class PullMessageProcessor {
     const place = mapped.committed(logicOffset);
     const { topic } = mapped.queue.detail;
     if (place === undefined || offsets.hasReset(group, topic, place.queueId)) return;
-    if (offsets.rewindTarget(group, topic, place.queueId, place.offset) >= 0) return;
+    const member = this.#context.consumers.find(group)?.channels.get(request.channel);
+    if (offsets.rewindTarget(group, topic, place.queueId, place.offset, member) >= 0) return;
     offsets.commit(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
   }
 
@@ -138,7 +139,6 @@ export class PullMessageProcessor {
   #pull(request: Request, mapped: MappedPull | undefined): void {
     const { header } = request;
     const { config } = this.#context;
-    const filters = this.#filters;
     const group = header.required('consumerGroup');
     const topic = header.required('topic');
     const queueId = mapped === undefined ? header.int('queueId') : mapped.item.queueId;
@@ -156,10 +156,10 @@ export class PullMessageProcessor {
     if (target.code !== undefined) return refuse(request, target);
     const refusal =
       (ofGroup
-        ? filters.refusalOfGroup(group, topic, subVersion, target.group.consumeBroadcastEnable, request.channel)
-        : filters.refusalOfSent(group, topic, header.get('subscription'), header.get('expressionType'))) ??
+        ? this.#filters.refusalOfGroup(group, topic, subVersion, target.group.consumeBroadcastEnable, request.channel)
+        : this.#filters.refusalOfSent(group, topic, header.get('subscription'), header.get('expressionType'))) ??
       refusalOfNonMember(this.#context, group, request.channel);
-    if (!ofGroup) restAfter(request.channel, this.#context.clock, filters.compiledChars);
+    if (!ofGroup) restAfter(request.channel, this.#context.clock, this.#filters.compiledChars);
     if (refusal !== undefined) return refuse(request, refusal);
 
     this.#context.beginnings.noteReading(group, topic);
@@ -176,7 +176,7 @@ export class PullMessageProcessor {
       offset,
       maxMessages,
       maxBytes,
-      filter: filters.filter,
+      filter: this.#filters.filter,
       ofGroup,
       subVersion,
       commitOffset: commits && mapped === undefined ? commitOffset : -1,
@@ -195,7 +195,7 @@ export class PullMessageProcessor {
     if (config.enableBroadcastOffsetStore) this.#noteBroadcaster(request, pull.wants);
     const lightQueue = header.get('liteTopic');
     if (lightQueue !== undefined && lightQueue.trim() !== '') pull.wants.topic = lightQueueOf(topic, lightQueue);
-    pull.guard = filters.guardOf(pull.wants, request.channel);
+    pull.guard = this.#filters.guardOf(pull.wants, request.channel);
     request.takeOver();
     pull.run(true);
   }
@@ -239,8 +239,7 @@ export class PullMessageProcessor {
               )
             : undefined) ?? refusalOfNonMember(this.#context, group, pull.channel));
     if (refusal !== undefined) {
-      const { code, remark, forbiddenType } = refusal;
-      pull.answer(code, remark, { forbiddenType });
+      pull.answer(refusal.code, refusal.remark, { forbiddenType: refusal.forbiddenType });
       return;
     }
     if (wants.ofGroup) wants.filter = this.#filters.filter;
@@ -285,7 +284,7 @@ export class PullMessageProcessor {
   }
 
   /** Returns where the client must go on if its offset stems from a deleted topic or a restore's lost tail, or else -1. */
-  #rewindTarget({ broadcaster, group, mapped, offset, queueId, topic }: PullWants): number {
+  #rewindTarget({ channel, wants: { broadcaster, group, mapped, offset, queueId, topic } }: Pull): number {
     const { consumers, offsets, role, store } = this.#context;
     // A slave may not know yet that the master has checked the client. A static queue need not begin at offset 0.
     if (offsets.starts.isUnchecked(group, topic, queueId) && !role.isSlave && mapped === undefined) {
@@ -294,12 +293,16 @@ export class PullMessageProcessor {
     }
     const owner = broadcaster === undefined ? group : broadcastGroup(group);
     const limit = offsets.starts.restoredLimit(owner, topic, queueId, broadcaster);
-    if (limit < 0) return -1;
+    if (limit < 0 && !offsets.starts.lifted(owner, topic, queueId)) return -1;
     // The group's offset says nothing about a broadcasting member.
     if (broadcaster !== undefined && offset > limit) return limit;
-    const target = consumers.find(group)?.isBroadcasting ? -1 : offsets.rewindTarget(owner, topic, queueId, offset);
+    const info = consumers.find(group);
+    const member = info?.channels.get(channel);
+    const target = info?.isBroadcasting ? -1 : offsets.rewindTarget(owner, topic, queueId, offset, member);
     // A restore's limit stays until a pull respects it, because an answer may be lost.
-    if (target < 0) offsets.starts.liftLimit(owner, topic, queueId, broadcaster);
+    if (target < 0 && limit >= 0) offsets.starts.liftLimit(owner, topic, queueId, broadcaster);
+    // A member may pull before its first heartbeat. It is then recognized by its address.
+    if (target < 0) offsets.starts.noteChecked(owner, topic, queueId, member?.clientId ?? channel.remoteAddress);
     return target;
   }
 
@@ -332,7 +335,7 @@ export class PullMessageProcessor {
     }
     // A reset left from before the setting was turned off is removed too, but has no effect, as in RocketMQ.
     const taken = offsets.takeReset(wants.group, wants.askedTopic, wants.queueId);
-    const rewind = this.#rewindTarget(wants);
+    const rewind = this.#rewindTarget(pull);
     const reset = config.useServerSideResetOffset && taken >= 0 ? taken : rewind;
     pull.newLogMark = newLogMark(this.#context, wants);
     const moved = reset >= 0 ? reset : this.#initialOffset(pull);
