@@ -14,7 +14,7 @@ import {
   planCluster,
   type ServerKind,
 } from './cluster-plan.ts';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { CommandFailure, usage } from './exit.ts';
 import { print, printJson, table } from './output/index.ts';
 import type { EnvironmentVariables } from './server-settings.ts';
 
@@ -59,7 +59,7 @@ export function initCluster(options: InitOptions, environment: EnvironmentVariab
   const plan = planCluster(wish);
   const servers = plan.servers.filter(({ host }) => only === undefined || host === only);
   if (servers.length === 0) {
-    throw new CommandFailure(`--only: ${only} is in neither --hosts nor --controllers`, ExitCode.USAGE);
+    usage(`--only: ${only} is in neither --hosts nor --controllers`);
   }
   const hosts = [...new Set(servers.map(({ host }) => host))];
   const warnings = new Set(plan.warnings);

@@ -14,7 +14,7 @@ import {
 } from '../common/config/index.ts';
 import { formatAddress, isWildcard } from './advertised-address.ts';
 import { folderOf } from './container/layout.ts';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { usage } from './exit.ts';
 
 export interface ClusterWish {
   /** The machines of the brokers. Neighbours in this list form a group. */
@@ -62,10 +62,6 @@ const TABLES = { namesrv: NAMESRV_TABLES, broker: BROKER_TABLES, proxy: PROXY_TA
  */
 const PLACES =
   /^(broker(Name|Id|Role|IP\d)|(ha)?listenPort|bindAddress|namesrvAddr|controller(Addr|DLeger\w+|StorePath)|enableController\w+|storePathRootDir|grpcServerPort|metricsPromExporterPort)$/i;
-
-function refuse(text: string): never {
-  throw new CommandFailure(text, ExitCode.USAGE);
-}
 
 /** @throws CommandFailure if such a cluster could not work. */
 export function planCluster(wish: ClusterWish): ClusterPlan {
@@ -130,19 +126,19 @@ function groupSettings(index: number, settings: SettingTexts): SettingTexts {
 
 function checkMachines({ hosts, listen, replicas }: ClusterWish, controllers: readonly string[]): void {
   for (const [option, list] of [['--hosts', hosts] as const, ['--controllers', controllers] as const]) {
-    if (list.length === 0) refuse(`${option} names no machine`);
+    if (list.length === 0) usage(`${option} names no machine`);
     for (const [at, host] of list.entries()) {
-      if (!isHost(host) || isWildcard(host)) refuse(`${option}: ${host} is not the address or name of a machine`);
+      if (!isHost(host) || isWildcard(host)) usage(`${option}: ${host} is not the address or name of a machine`);
       const first = list.findIndex((other) => other.toLowerCase() === host.toLowerCase());
-      if (first < at) refuse(`${option} names ${host} twice`);
+      if (first < at) usage(`${option} names ${host} twice`);
     }
   }
-  if (listen !== undefined && !isHost(listen)) refuse(`--listen: ${listen} is not an address`);
+  if (listen !== undefined && !isHost(listen)) usage(`--listen: ${listen} is not an address`);
   if (hosts.length % replicas !== 0) {
-    refuse(`--hosts names ${hosts.length}, which makes no whole groups of ${replicas}; --replicas sets another size`);
+    usage(`--hosts names ${hosts.length}, which makes no whole groups of ${replicas}; --replicas sets another size`);
   }
-  if (hosts.length / replicas > GROUP_LETTERS.length) refuse(`at most ${GROUP_LETTERS.length} groups are possible`);
-  if (controllers.length > MAX_CONTROLLERS) refuse(`at most ${MAX_CONTROLLERS} controllers are possible`);
+  if (hosts.length / replicas > GROUP_LETTERS.length) usage(`at most ${GROUP_LETTERS.length} groups are possible`);
+  if (controllers.length > MAX_CONTROLLERS) usage(`at most ${MAX_CONTROLLERS} controllers are possible`);
 }
 
 function isHost(text: string): boolean {
@@ -161,8 +157,8 @@ function checkPorts({ broker, controller, metrics, namesrv, proxy }: ClusterWish
   const users = new Map<number, string>();
   for (const [option, ports] of Object.entries(uses)) {
     for (const port of ports) {
-      if (port < 1 || port > 65_535) refuse(`${option} needs the port ${port}, but ports go from 1 to 65535`);
-      if (users.has(port)) refuse(`${users.get(port)} and ${option} both need the port ${port}`);
+      if (port < 1 || port > 65_535) usage(`${option} needs the port ${port}, but ports go from 1 to 65535`);
+      if (users.has(port)) usage(`${users.get(port)} and ${option} both need the port ${port}`);
       users.set(port, option);
     }
   }
@@ -177,9 +173,9 @@ function checkKeys(settings: SettingTexts): void {
   for (const key of Object.keys(settings)) {
     if (!known.includes(key)) {
       const near = nearestName(key, known);
-      refuse(`--set: no server has the setting ${key}${near === undefined ? '' : `; did you mean ${near}?`}`);
+      usage(`--set: no server has the setting ${key}${near === undefined ? '' : `; did you mean ${near}?`}`);
     }
-    if (PLACES.test(key)) refuse(`--set: ${key} follows from the other options, and cannot be set for all servers`);
+    if (PLACES.test(key)) usage(`--set: ${key} follows from the other options, and cannot be set for all servers`);
   }
 }
 

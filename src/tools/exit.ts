@@ -24,6 +24,11 @@ export class CommandFailure extends Error {
   }
 }
 
+/** Refuses a command line that cannot be understood. */
+export function usage(text: string): never {
+  throw new CommandFailure(text, ExitCode.USAGE);
+}
+
 /** Formats any error as one line. Bugs keep their stack trace, which a bug report needs. */
 export function failureLine(error: unknown): string {
   if (error instanceof CommandFailure || error instanceof GantryError) return oneLine(error.message);

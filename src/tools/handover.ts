@@ -8,7 +8,7 @@ import { type ExtFields, ResponseCode } from '../remoting/index.ts';
 import type { Cluster } from './cluster.ts';
 import { figure } from './commands/cluster-command.ts';
 import type { HandoverOptions } from './commands/cluster-handover.ts';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { CommandFailure, usage } from './exit.ts';
 import { print, printJson, StatusLines, safeText, table } from './output/index.ts';
 
 type Ask = (request: 'GANTRY_GET_HANDOVER' | 'GANTRY_HAND_OVER', fields?: ExtFields) => Promise<HandoverState>;
@@ -28,7 +28,7 @@ const PHASES = {
 
 export async function handOver(cluster: Cluster, options: HandoverOptions): Promise<void> {
   const [address, other] = await cluster.addresses();
-  if (other !== undefined) throw new CommandFailure('there are several masters; choose one with -b', ExitCode.USAGE);
+  if (other !== undefined) usage('there are several masters; choose one with -b');
   const { allowIncomplete, to } = options;
   const ask: Ask = (request, fields) => stateOf(cluster, address!, request, { to, allowIncomplete, ...fields });
   const say = (text: string): void => (cluster.options.json ? undefined : print(safeText(text)));

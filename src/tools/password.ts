@@ -2,7 +2,7 @@
 
 import { createReadStream } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { CommandFailure, usage } from './exit.ts';
 import { inputLines } from './input-lines.ts';
 
 const VARIABLE = 'GANTRY_PASSWORD';
@@ -18,7 +18,7 @@ export async function readPassword(username: string, file: string | undefined): 
 
 async function firstLine(file: string): Promise<string> {
   if (file === '-' && process.stdin.isTTY) {
-    throw new CommandFailure('a terminal would show the password: leave out --password-file', ExitCode.USAGE);
+    usage('a terminal would show the password: leave out --password-file');
   }
   for await (const line of inputLines(limited(file === '-' ? process.stdin : createReadStream(file)))) {
     return line.toString();
@@ -38,7 +38,7 @@ async function* limited(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8
 async function askTwice(username: string): Promise<string> {
   if (!process.stdin.isTTY) {
     const advice = `use --password-file, or set ${VARIABLE}`;
-    throw new CommandFailure(`there is no terminal to ask for the password: ${advice}`, ExitCode.USAGE);
+    usage(`there is no terminal to ask for the password: ${advice}`);
   }
   // In terminal mode readline turns the terminal's echo off, and without an output it echoes nothing itself.
   const terminal = createInterface({ input: process.stdin, terminal: true, historySize: 0 });

@@ -6,7 +6,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import type { Settings } from '../common/config/index.ts';
 import { systemClock } from '../common/index.ts';
 import { checkLayout, planLayout, warningsOfLoneBroker } from './container/index.ts';
-import { CommandFailure, ExitCode } from './exit.ts';
+import { ExitCode, usage } from './exit.ts';
 import { checkListening, listenHost, openBroker, planBroker, takeStore } from './open-broker.ts';
 import { run } from './run-server.ts';
 import {
@@ -63,7 +63,7 @@ export async function start(options: StartOptions, environment: EnvironmentVaria
 export async function startBroker(options: BrokerOptions, environment: EnvironmentVariables): Promise<number> {
   const { enableProxy, proxyConfigPath, strict = false } = options;
   if (!enableProxy && proxyConfigPath !== undefined) {
-    throw new CommandFailure('--proxyConfigPath needs --enable-proxy', ExitCode.USAGE);
+    usage('--proxyConfigPath needs --enable-proxy');
   }
   const proxy = enableProxy ? proxySettings({ strict, ...(proxyConfigPath && { proxyConfigPath }) }, {}) : undefined;
   return runBroker(options, environment, proxy);

@@ -6,7 +6,7 @@ import { bytesText, countOf, countText, durationText, silentLogger, systemClock 
 import { RemotingClient } from '../../remoting/index.ts';
 import { clientAddress, withHints } from '../client-side.ts';
 import { Cluster } from '../cluster.ts';
-import { CommandFailure, ExitCode, reportFailure } from '../exit.ts';
+import { CommandFailure, ExitCode, reportFailure, usage } from '../exit.ts';
 import { Progress, print, printJson } from '../output/index.ts';
 import { untilSignal } from '../signals.ts';
 import { type Load, runLoad } from './load.ts';
@@ -43,9 +43,7 @@ export async function bench(options: BenchOptions): Promise<number> {
 }
 
 function checkLimits({ size, connections, window, topics, queues, consumers }: BenchOptions, brokers: number): void {
-  const refuse = (text: string): never => {
-    throw new CommandFailure(`${text}; see --help`, ExitCode.USAGE);
-  };
+  const refuse = (text: string): never => usage(`${text}; see --help`);
   const inFlight = brokers * connections * window * (size + REQUEST_BYTES);
   if (inFlight > MAX_IN_FLIGHT_BYTES) {
     const amounts = `${bytesText(inFlight)} in flight, and at most ${bytesText(MAX_IN_FLIGHT_BYTES)} are allowed`;

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import type { AccessExplanation, Action, Need, PolicyEntry } from '../../auth/index.ts';
 import { systemClock } from '../../common/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { CommandFailure, usage } from '../exit.ts';
 import { type Column, safeText } from '../output/index.ts';
 import { type Cluster, clusterCommand, onCluster } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
@@ -89,10 +89,6 @@ function actionsIn(text: string): Action[] {
 function ipAddress(text: string): string {
   if (isIP(text) === 0) throw new InvalidArgumentError('It must be an IP address.');
   return text;
-}
-
-function usage(text: string): never {
-  throw new CommandFailure(text, ExitCode.USAGE);
 }
 
 /** Returns a resource in the spelling that brokers use. */

@@ -3,7 +3,7 @@ import type { ReceivedMessage } from '../../client/index.ts';
 import type { MessageTrace } from '../../protocol/index.ts';
 import { warn } from '../client-side.ts';
 import type { QueueRange } from '../cluster.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { CommandFailure, usage } from '../exit.ts';
 import { printMessages } from '../output/messages.ts';
 import { type Cluster, clusterCommand, grouped, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { wholeNumber } from './frame.ts';
@@ -38,8 +38,7 @@ export function addFind(program: Command): void {
 
 async function find(cluster: Cluster, topic: string, key: string | undefined, options: FindOptions): Promise<void> {
   const { offset, queue } = options;
-  if ((key === undefined) === (offset === undefined))
-    throw new CommandFailure('give either a key or --offset; see --help', ExitCode.USAGE);
+  if ((key === undefined) === (offset === undefined)) usage('give either a key or --offset; see --help');
   // A broker that fails does not hide what the others have. The command fails after it has printed that.
   const failures: unknown[] = [];
   const queues = await cluster.fromMasters((address) =>

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { HARuntimeInfo } from '../../replication/ha/index.ts';
 import type { ReplicaSet } from '../../survey/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { CommandFailure, usage } from '../exit.ts';
 import { print, printJson, safeText } from '../output/index.ts';
 import {
   type Cluster,
@@ -57,7 +57,7 @@ replicas, this ends the wait, and messages that only those have are lost.`,
 
 function brokerId(text = ''): number {
   if (/^\d{1,10}$/.test(text)) return Number(text);
-  throw new CommandFailure(`expected the id of a replica, but got "${text}"; see --help`, ExitCode.USAGE);
+  usage(`expected the id of a replica, but got "${text}"; see --help`);
 }
 
 function replicaRows(brokerName: string, set: ReplicaSet) {
@@ -207,9 +207,9 @@ async function remove(
 ): Promise<void> {
   const ids = given.map(brokerId);
   const { all = false, force: living = false } = options;
-  if (all === ids.length > 0) throw new CommandFailure('name either ids or --all', ExitCode.USAGE);
+  if (all === ids.length > 0) usage('name either ids or --all');
   // With this switch, RocketMQ's controller ignores the ids and forgets the whole group.
-  if (living && !all) throw new CommandFailure('--force needs --all; stop a single replica first', ExitCode.USAGE);
+  if (living && !all) usage('--force needs --all; stop a single replica first');
   const leader = await leaderFor(cluster, brokerName, ids, options);
   const clusterName = await clusterOf(cluster, brokerName);
   const fields = { clusterName, brokerName, brokerControllerIdsToClean: ids.join(';'), isCleanLivingBroker: living };

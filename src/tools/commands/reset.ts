@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { countOf, countText, type JsonObject, sumBy, timeText } from '../../common/index.ts';
 import type { Move, ResetWish } from '../../survey/index.ts';
 import { quietLogger, warn } from '../client-side.ts';
-import { CommandFailure, ExitCode, failureLine } from '../exit.ts';
+import { CommandFailure, failureLine, usage } from '../exit.ts';
 import { print, printJson, table } from '../output/index.ts';
 import { type Cluster, clusterCommand, figure, onCluster, pointInTime, zeroOrMore } from './cluster-command.ts';
 import { yesOption } from './frame.ts';
@@ -43,8 +43,7 @@ export function addReset(program: Command): void {
 }
 
 async function reset(cluster: Cluster, group: string, topic: string, options: ResetOptions): Promise<void> {
-  if ((options.to ?? options.offset) === undefined)
-    throw new CommandFailure('--to or --offset is needed; see --help', ExitCode.USAGE);
+  if ((options.to ?? options.offset) === undefined) usage('--to or --offset is needed; see --help');
   if ((options.to ?? 0) > Date.now())
     quietLogger.warn(`${timeText(options.to)} is in the future, so the reset skips every message that waits now`);
   const wish = { group, topic, to: options.to, queue: options.queue, offset: options.offset };

@@ -2,7 +2,7 @@ import { type Command, Option } from 'commander';
 import type { User } from '../../auth/index.ts';
 import { parseJson } from '../../common/index.ts';
 import { warn } from '../client-side.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { CommandFailure, usage } from '../exit.ts';
 import type { Column } from '../output/index.ts';
 import { type Cluster, clusterCommand, onCluster, trueOrFalse } from './cluster-command.ts';
 import { askAll, brokersToChange, changeAll, printMerged } from './every-server.ts';
@@ -63,8 +63,7 @@ export function addUsers(program: Command): void {
 
 function userCommand(parent: Command, name: string, description: string, examples: string[]): Command {
   const refusePassword = (): never => {
-    const text = 'a password is not taken from the command line, where others can see it; see --help';
-    throw new CommandFailure(text, ExitCode.USAGE);
+    usage('a password is not taken from the command line, where others can see it; see --help');
   };
   return clusterCommand(parent, name, description, { notes: PASSWORD_NOTES, examples })
     .option('--super <boolean>', 'whether it may do everything', trueOrFalse)
@@ -161,7 +160,7 @@ async function create(cluster: Cluster, username: string, options: UserOptions):
 async function set(cluster: Cluster, username: string, options: UserOptions): Promise<void> {
   const hasPassword = options.newPassword === true || options.passwordFile !== undefined;
   if (!hasPassword && options.super === undefined && options.enabled === undefined) {
-    throw new CommandFailure('name a change: --new-password, --password-file, --super or --enabled', ExitCode.USAGE);
+    usage('name a change: --new-password, --password-file, --super or --enabled');
   }
   if (options.enabled === false || options.super === false) refuseLockOut(username);
   const addresses = await brokersToChange(cluster);
@@ -190,7 +189,7 @@ async function remove(cluster: Cluster, username: string): Promise<void> {
 }
 
 async function copy(cluster: Cluster, source: string): Promise<void> {
-  if (!source.includes(':')) throw new CommandFailure(`${source} is not host:port`, ExitCode.USAGE);
+  if (!source.includes(':')) usage(`${source} is not host:port`);
   const addresses = (await brokersToChange(cluster)).filter((address) => address !== source);
   if (addresses.length === 0) throw new CommandFailure(`there is no broker to copy to besides ${source}`);
   const users = (await accountJson<User[]>(cluster, source, 'AUTH_LIST_USER', {})) ?? [];

@@ -8,7 +8,7 @@ import { basename, join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { durationText, errorText, percentText } from '../../common/index.ts';
 import { isAlive } from '../../io/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { CommandFailure, ExitCode, usage } from '../exit.ts';
 import { paint, print, printJson, safeText } from '../output/index.ts';
 import {
   type Examination,
@@ -37,8 +37,7 @@ const SLACK_MS = 15_000;
 const MAX_FUNCTIONS = 10;
 
 export async function profile(given: readonly number[], options: ProfileOptions): Promise<number> {
-  if (options.seconds > MAX_PROFILE_SECONDS)
-    throw new CommandFailure(`--duration: the most is ${MAX_PROFILE_SECONDS}s`, ExitCode.USAGE);
+  if (options.seconds > MAX_PROFILE_SECONDS) usage(`--duration: the most is ${MAX_PROFILE_SECONDS}s`);
   const pids = given.length > 0 ? given : pidsWithSockets().filter(isAlive);
   if (pids.length === 0)
     throw new CommandFailure(`no server has a socket in ${socketFolder()}; run this on its machine, with its TMPDIR`);

@@ -3,7 +3,7 @@
 import { resolve } from 'node:path';
 import { countOf } from '../../common/index.ts';
 import { convertStore } from '../../offline/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { usage } from '../exit.ts';
 import { print, printJson } from '../output/index.ts';
 import { openStore, requireOutside, type StoreOptions, withLock, withProgress } from './open.ts';
 
@@ -15,7 +15,7 @@ interface Options extends StoreOptions {
 
 export async function convert(directory: string, options: Options): Promise<void> {
   if (!/^[A-Za-z]\d{1,9}$/.test(options.dLegerSelfId)) {
-    throw new CommandFailure('--dLegerSelfId must be a letter and a number, such as n0', ExitCode.USAGE);
+    usage('--dLegerSelfId must be a letter and a number, such as n0');
   }
   const dLegerSelfId = options.layout === 'dledger' ? options.dLegerSelfId : undefined;
   const to = resolve(options.to);

@@ -5,7 +5,7 @@ import { decompressBody } from '../../client/index.ts';
 import { bytesText, errorText } from '../../common/index.ts';
 import { type StoredMessage, SysFlag } from '../../message/index.ts';
 import { MessageFinder, type Selection, type StoreDirectory } from '../../offline/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { CommandFailure, usage } from '../exit.ts';
 import { Progress, print } from '../output/index.ts';
 import { type Format, messageFormat, recordText } from './message-text.ts';
 import { openStore, type StoreOptions } from './open.ts';
@@ -45,7 +45,7 @@ export async function grep(
   try {
     pattern = new RegExp(options.regexp ? text : text.replace(/[^\w\s]/g, '\\$&'), options.ignoreCase ? 'i' : '');
   } catch (error) {
-    throw new CommandFailure(errorText(error), ExitCode.USAGE);
+    usage(errorText(error));
   }
   // A pattern that backtracks too much is handed to V8's linear-time engine by this flag, if that engine can run it.
   (await import('node:v8')).setFlagsFromString('--enable-experimental-regexp-engine-on-excessive-backtracks');
@@ -53,8 +53,7 @@ export async function grep(
 }
 
 export async function tail(directory: string, options: Options & { count: number; follow?: boolean }): Promise<void> {
-  if (options.count > MAX_TAIL_MESSAGES)
-    throw new CommandFailure(`--count is at most ${MAX_TAIL_MESSAGES}; use cat --since for more`, ExitCode.USAGE);
+  if (options.count > MAX_TAIL_MESSAGES) usage(`--count is at most ${MAX_TAIL_MESSAGES}; use cat --since for more`);
   const store = await openStore(directory, options);
   const printer = new MessagePrinter(store, options);
   let finder = printer.finder(store);

@@ -4,7 +4,7 @@ import { countOf } from '../../common/index.ts';
 import { KIND_NAMES, type Migration, migrateStore } from '../../offline/index.ts';
 import { requireRocksDbLibrary } from '../../rocksdb/index.ts';
 import { PLACES } from '../../tables/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { usage } from '../exit.ts';
 import { Progress, print, printJson } from '../output/index.ts';
 import type { OnlineOptions } from './migrate-online.ts';
 import { openStore, type StoreOptions, withLock, withProgress } from './open.ts';
@@ -12,10 +12,7 @@ import { DRY_RUN, printEach, printJournal, printSettings } from './output.ts';
 
 export async function migrate(directory: string | undefined, options: StoreOptions & OnlineOptions): Promise<void> {
   if ((directory === undefined) === (options.broker === undefined))
-    throw new CommandFailure(
-      'name either the directory of a stopped store, or a running broker with -b',
-      ExitCode.USAGE,
-    );
+    usage('name either the directory of a stopped store, or a running broker with -b');
   if (directory === undefined) return await (await import('./migrate-online.ts')).migrateOnline(options);
   const { to, yes: write = false } = options;
   if (to === 'rocksdb') requireRocksDbLibrary('--to rocksdb');

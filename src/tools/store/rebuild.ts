@@ -9,7 +9,7 @@ import {
   rebuild,
   requireLogFiles,
 } from '../../offline/index.ts';
-import { CommandFailure, ExitCode } from '../exit.ts';
+import { usage } from '../exit.ts';
 import { print, printJson } from '../output/index.ts';
 import { openStore, requireEmpty, requireOutside, type StoreOptions, withLock, withProgress } from './open.ts';
 import { DRY_RUN, printEach, printJournal } from './output.ts';
@@ -23,10 +23,8 @@ interface Options extends StoreOptions, Partial<Record<Part, boolean>> {
 
 export async function rebuildStore(directory: string, options: Options): Promise<void> {
   const { reader: readers, since, to, yes: write = false } = options;
-  if ((readers ?? since) !== undefined && !options.offsets)
-    throw new CommandFailure('--reader and --since need --offsets', ExitCode.USAGE);
-  if (readers?.some((reader) => !/^[^@]+@[^@]+$/.test(reader)))
-    throw new CommandFailure('--reader must be topic@group', ExitCode.USAGE);
+  if ((readers ?? since) !== undefined && !options.offsets) usage('--reader and --since need --offsets');
+  if (readers?.some((reader) => !/^[^@]+@[^@]+$/.test(reader))) usage('--reader must be topic@group');
   const chosen = PARTS.filter((part) => options[part]);
   const parts: Part[] = chosen.length > 0 ? chosen : ['queues', 'index'];
   const notes: string[] = [];
