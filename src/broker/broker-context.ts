@@ -17,6 +17,7 @@ import { RebalanceLockManager } from './client/rebalance-lock-manager.ts';
 import { SavedClients } from './client/saved-clients.ts';
 import { ColdDataControl } from './colddata/cold-data-control.ts';
 import type { ConfigDependencies } from './config-manager.ts';
+import type { ConsumptionTables } from './dependencies.ts';
 import { DoubleWriteCheck } from './doublewrite/double-write-check.ts';
 import { DrainMark } from './drain/drain-mark.ts';
 import { EntryTable } from './entry-table.ts';
@@ -53,7 +54,7 @@ import { TopicKeeping } from './topic/topic-keeping.ts';
 import { TrafficStats } from './traffic-stats.ts';
 import { TransactionService } from './transaction/transaction-service.ts';
 
-export interface BrokerContext extends DiskDependencies {
+export interface BrokerContext extends DiskDependencies, ConsumptionTables {
   readonly config: BrokerConfig;
   /** Measures how long clients wait or stay silent. */
   readonly peerClock: Clock;
@@ -70,15 +71,12 @@ export interface BrokerContext extends DiskDependencies {
   readonly backup: BrokerBackup | undefined;
   /** Requests to name servers and other brokers. */
   readonly reach: NameServers;
-  readonly topics: TopicConfigManager;
   /** Hides messages that are older than their topic's own retention time. */
   readonly keeping: TopicKeeping;
   readonly mappings: TopicQueueMappingManager;
   /** Connections to other brokers, which hold the other queues of static topics. */
   readonly peers: BrokerPeers;
   readonly mappingCleaner: MappingCleanService;
-  readonly groups: SubscriptionGroupManager;
-  readonly offsets: ConsumerOffsetManager;
   /** Decides where a group begins in a queue in which it has no offset. */
   readonly beginnings: Beginnings;
   /** Warns of groups that read a FIFO topic without keeping its order. */

@@ -1,6 +1,6 @@
 import type { Dashboard } from './server/dashboard.ts';
 
-export type { ClusterReach, DashboardOptions, PortOptions } from './server/dashboard.ts';
+export type { ClusterReach } from './server/dashboard.ts';
 export { serveParts } from './server/serve-parts.ts';
 
 /**

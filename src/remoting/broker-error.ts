@@ -3,7 +3,7 @@ import { ResponseCode } from './codes.ts';
 import type { RemotingResponse } from './types.ts';
 
 /** Returns RocketMQ's name for a response code, or the number if it has none. */
-export function responseName(code: number): string {
+function responseName(code: number): string {
   for (const [name, value] of Object.entries(ResponseCode)) if (value === code) return name;
   return String(code);
 }

@@ -314,6 +314,13 @@ export type SerializeType = (typeof SerializeType)[keyof typeof SerializeType];
 /** A frame may have this many bytes, its four length bytes included. That is RocketMQ's default too. */
 export const FRAME_LIMIT = 16_777_216;
 
+/** These codes mean that a pull has worked, but brings no messages. The answer gives the next offset. */
+export const NO_MESSAGES: readonly number[] = [
+  ResponseCode.PULL_NOT_FOUND,
+  ResponseCode.PULL_RETRY_IMMEDIATELY,
+  ResponseCode.PULL_OFFSET_MOVED,
+];
+
 /**
  * Returns whether a broker has answered a pop without looking at its queues, because by its own clock the pop's wait
  * ended over half a second ago. Only the remark distinguishes this answer from the one for an empty queue.

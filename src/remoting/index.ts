@@ -11,7 +11,7 @@ export {
 export { addressText, hostBytes, ipBytes, plainIp, splitAddress } from './address.ts';
 export { decodeBinaryHeader, encodeBinaryHeader } from './binary-header.ts';
 export { refuseBody, withBodyLimit } from './body-limit.ts';
-export { BrokerError, responseName } from './broker-error.ts';
+export { BrokerError } from './broker-error.ts';
 export { selfSignedCertificate } from './certificate.ts';
 export { COPY_LIMIT } from './channel-output.ts';
 export {
@@ -22,6 +22,7 @@ export {
   LANGUAGE_NAMES,
   LanguageCode,
   MQ_VERSION,
+  NO_MESSAGES,
   NOT_REPLICATED,
   PeerVersion,
   RequestCode,

@@ -11,7 +11,7 @@ import { heavyExpressions, prepareInTurns, restAfter } from '../filter/heavy-exp
 import { readObject, readText } from '../json-fields.ts';
 import { noPropertyFilter } from '../refusal-remarks.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
-import { buildTopicSysFlag, Perm } from '../topic/topic-config.ts';
+import { Perm, TopicSysFlag } from '../topic/topic-config.ts';
 import type { ClientChannelInfo, ConsumerGroupInfo } from './consumer-group-info.ts';
 import { bodyObject, type ConsumerData, type HeartbeatData, readHeartbeat } from './heartbeat-data.ts';
 import { takeHeartbeatFindings } from './heartbeat-findings.ts';
@@ -118,7 +118,7 @@ class ClientManageProcessor {
       group.retryQueueNums,
       Perm.READ | Perm.WRITE,
       ordered,
-      consumer.unitMode ? buildTopicSysFlag(false, true) : 0,
+      consumer.unitMode ? TopicSysFlag.UNIT_SUB : 0,
     );
     const began = clock.monotonic();
     consumers.register(

@@ -9,7 +9,7 @@ import { readInteger, readList, readObject, readText } from '../json-fields.ts';
 import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { isWildcardGroup } from './lite-metadata.ts';
 import { liteTopicFault } from './lite-names.ts';
-import type { OffsetOption } from './lite-subscriptions.ts';
+import type { ClientGroup, OffsetOption } from './lite-subscriptions.ts';
 
 type Context = Pick<BrokerContext, 'groups' | 'lite' | 'logger'>;
 
@@ -17,10 +17,8 @@ const OPTIONS: readonly OffsetOption['type'][] = ['POLICY', 'OFFSET', 'TAIL_N', 
 const ACTIONS = ['PARTIAL_ADD', 'PARTIAL_REMOVE', 'COMPLETE_ADD', 'COMPLETE_REMOVE'] as const;
 
 /** One change that a client wants made to its subscriptions. RocketMQ calls this LiteSubscriptionDTO. */
-interface Wish {
+interface Wish extends ClientGroup {
   readonly action: (typeof ACTIONS)[number] | undefined;
-  readonly clientId: string;
-  readonly group: string;
   readonly topic: string;
   readonly queues: ReadonlySet<string>;
   readonly from: OffsetOption | undefined;

@@ -19,6 +19,7 @@ import { isYoungQueue, recordsOf, selectLater } from '../store-reads.ts';
 import { isReadable } from '../topic/topic-config.ts';
 import type { HeldPop } from './lite-hold.ts';
 import { bindTopicOf, isLiteTopic } from './lite-metadata.ts';
+import type { ClientGroup } from './lite-subscriptions.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -33,9 +34,7 @@ const TOO_LATE_MS = 500;
 const MAX_POP_BYTES = 4 * 1024 * 1024;
 
 /** The fields of the request. */
-interface Wants {
-  readonly clientId: string;
-  readonly group: string;
+interface Wants extends ClientGroup {
   readonly topic: string;
   readonly maxMessages: number;
   readonly invisibleTime: number;

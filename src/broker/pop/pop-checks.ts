@@ -8,6 +8,7 @@ import { byBrokerPermission, byTopicPermission, missingGroup, suspendedGroup } f
 import type { Refusal } from '../send/send-outcome.ts';
 import type { SubscriptionGroupConfig } from '../subscription/subscription-group-config.ts';
 import { isReadable, type TopicConfig } from '../topic/topic-config.ts';
+import type { PopWants } from './pop.ts';
 
 type Context = Pick<BrokerContext, 'config' | 'groups' | 'peerClock' | 'topics'>;
 
@@ -25,11 +26,7 @@ export interface ReadToCheck {
 }
 
 /** The checks look at these fields of a pop. */
-export interface PopToCheck extends ReadToCheck {
-  readonly maxMessages: number;
-  readonly bornTime: number;
-  readonly pollTimeMs: number;
-}
+export type PopToCheck = ReadToCheck & Pick<PopWants, 'maxMessages' | 'bornTime' | 'pollTimeMs'>;
 
 /**
  * All pops share one such object. If `refusalOf` allows a pop, it leaves the pop's settings in `topic` and `group`,

@@ -11,7 +11,7 @@ import { byBrokerPermission, byMissingGroup, byTopicPermission } from '../refusa
 import { answerLater, type HandlerRegistry, refuse } from '../requests/handler-registry.ts';
 import { messageAt } from '../store-reads.ts';
 import { mayBeRetryTopicOf } from '../subscription/shared-retry-topics.ts';
-import { buildTopicSysFlag, isWriteable, Perm } from '../topic/topic-config.ts';
+import { isWriteable, Perm, TopicSysFlag } from '../topic/topic-config.ts';
 
 type Context = Pick<
   BrokerContext,
@@ -57,7 +57,7 @@ function sendBack(context: Context, request: Request): void {
     return;
   }
   const retry = retryTopic(name);
-  const sysFlag = header.bool('unitMode', false) ? buildTopicSysFlag(false, true) : 0;
+  const sysFlag = header.bool('unitMode', false) ? TopicSysFlag.UNIT_SUB : 0;
   const topic = context.topics.createInSendBack(retry, group.retryQueueNums, Perm.READ | Perm.WRITE, false, sysFlag);
   if (!isWriteable(topic.perm)) {
     refuse(ResponseCode.NO_PERMISSION, byTopicPermission(`the topic[${retry}] sending message is forbidden`, topic));

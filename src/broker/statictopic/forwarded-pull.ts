@@ -3,7 +3,7 @@
 // broker never lets such a pull wait. RocketMQ calls this PullMessageProcessor#rewriteRequestForStaticTopic.
 
 import { pause } from '../../common/index.ts';
-import { type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { NO_MESSAGES, type Request, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import type { BrokerContext } from '../broker-context.ts';
 import { answerLater } from '../requests/handler-registry.ts';
 import { unexpected } from './broker-peers.ts';
@@ -14,12 +14,6 @@ type Context = Pick<BrokerContext, 'clock' | 'config' | 'peers'>;
 /** The bits of a pull's sysFlag. RocketMQ calls them PullSysFlag. */
 const COMMIT_OFFSET = 1;
 const SUSPEND = 2;
-const ANSWERS: readonly number[] = [
-  ResponseCode.SUCCESS,
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-  ResponseCode.PULL_OFFSET_MOVED,
-];
 
 export function forwardPull(context: Context, request: Request, mapped: MappedPull): void {
   const { header } = request;
@@ -37,7 +31,7 @@ export function forwardPull(context: Context, request: Request, mapped: MappedPu
   answerLater(request, async (responder) => {
     const { forwardTimeout } = context.config;
     const response = await context.peers.invoke(item.bname, RequestCode.PULL_MESSAGE, fields, null, forwardTimeout);
-    if (!ANSWERS.includes(response.code)) throw unexpected(response);
+    if (response.code !== ResponseCode.SUCCESS && !NO_MESSAGES.includes(response.code)) throw unexpected(response);
     const { ext } = response;
     const { code, ...place } = mapped.placeOf(response.code, {
       nextBeginOffset: Number(ext['nextBeginOffset']),

@@ -27,10 +27,6 @@ export function isInherited(perm: number): boolean {
 /** The bits of `topicSysFlag`. */
 export const TopicSysFlag = { UNIT: 1, UNIT_SUB: 2 } as const;
 
-export function buildTopicSysFlag(unit: boolean, hasUnitSub: boolean): number {
-  return (unit ? TopicSysFlag.UNIT : 0) | (hasUnitSub ? TopicSysFlag.UNIT_SUB : 0);
-}
-
 /**
  * A topic may have at most this many queues. A limit is needed because some requests visit every queue, and clients
  * visit every queue that a route lists. Unlike Gantry, RocketMQ has no limit.

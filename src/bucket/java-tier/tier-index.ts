@@ -22,7 +22,6 @@ export interface Candidate {
   readonly queueId: number;
   /** The record's place in the flat log of its queue. */
   readonly position: number;
-  readonly size: number;
   /** The store time, to within a second. */
   readonly time: number;
 }
@@ -53,9 +52,9 @@ export async function candidatesIn(fs: FileSystem, file: IndexFile, slots: numbe
     if (hash < 0) continue;
     const take = (view: DataView, at: number): void => {
       if (view.getInt32(at) !== hash) return;
-      const [topicId, queueId, size] = [view.getInt32(at + 4), view.getInt32(at + 8), view.getInt32(at + 20)];
+      const [topicId, queueId] = [view.getInt32(at + 4), view.getInt32(at + 8)];
       const time = beginTime + 1000 * view.getInt32(at + 24);
-      found.push({ topicId, queueId, position: peekI64(view, at + 12), size, time });
+      found.push({ topicId, queueId, position: peekI64(view, at + 12), time });
     };
     const slot = await read(HEADER_BYTES + SLOT_BYTES * (hash % slots), SLOT_BYTES);
     if (file.isCompacted) {

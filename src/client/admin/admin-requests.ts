@@ -7,6 +7,7 @@ import {
   type ExtFields,
   type Invoke,
   type JsonObject,
+  NO_MESSAGES,
   parseJson,
   type RemotingResponse,
   type RequestName,
@@ -36,11 +37,6 @@ const NOT_THERE: readonly number[] = [
   ResponseCode.CONSUMER_NOT_ONLINE,
 ];
 
-const NO_MESSAGES: readonly number[] = [
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_OFFSET_MOVED,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-];
 /** The flag 4 says that the subscription comes with the pull. The flags for committing and waiting are not set. */
 const PULL = {
   sysFlag: 4,

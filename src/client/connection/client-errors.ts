@@ -3,7 +3,7 @@
 import { GantryError } from '../../common/index.ts';
 import { BrokerError, type RemotingResponse, ResponseCode } from '../../remoting/index.ts';
 
-export { BrokerError, responseName } from '../../remoting/index.ts';
+export { BrokerError } from '../../remoting/index.ts';
 
 /** Returns the response if its code is SUCCESS. @throws BrokerError for any other code. */
 export function expectSuccess(what: string, address: string, response: RemotingResponse): RemotingResponse {

@@ -4,7 +4,7 @@
 import { type Clock, errorText, GantryError, pause, type SeldomWarning } from '../../common/index.ts';
 import { decodeMessages, type StoredMessage } from '../../message/index.ts';
 import { AUTO_CREATE_TOPIC_KEY_TOPIC, Perm } from '../../protocol/index.ts';
-import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { type ExtFields, NO_MESSAGES, type RemotingResponse, RequestCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../protocol/proxy-error.ts';
 import { SUSPEND, WITH_SUBSCRIPTION } from '../protocol/pull-flags.ts';
 import type { ProxyConfig } from '../proxy-config.ts';
@@ -26,13 +26,6 @@ const LOOK_MS = 100;
 const MAX_LOOKS = 40;
 const POLL_MS = 15_000;
 const PULL_MESSAGES = 256;
-/** These codes mean that a pull has worked, with or without messages. The answer gives the next offset. */
-const PULLED: ReadonlySet<number> = new Set([
-  ResponseCode.SUCCESS,
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-  ResponseCode.PULL_OFFSET_MOVED,
-]);
 
 export class SyncerTopic {
   readonly #deps: SyncerDependencies;
@@ -167,7 +160,7 @@ export class SyncerTopic {
     while (!this.#isClosed) {
       const ext = { ...common, queueOffset };
       const answer = await this.#ask(brokerName, RequestCode.PULL_MESSAGE, ext, null, waitMs + ANSWER_MS);
-      if (!PULLED.has(answer.code)) expectSuccess(answer);
+      if (!NO_MESSAGES.includes(answer.code)) expectSuccess(answer);
       for (const message of decodeMessages(answer.body)) this.#received(message);
       queueOffset = Number(answer.ext['nextBeginOffset']);
       if (waitMs === 0 && !(queueOffset < Number(answer.ext['maxOffset']))) break;

@@ -3,7 +3,7 @@
 
 import { viewOf } from '../../common/index.ts';
 import { RecordOutcome, RecordView, readRecord, Verify } from '../../message/index.ts';
-import { RequestCode, ResponseCode } from '../../remoting/index.ts';
+import { NO_MESSAGES, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { Connection, type FrameHandler } from './connection.ts';
 import type { LoadRun } from './load-run.ts';
 import { type Peer, type ReadShape, TAG } from './shapes.ts';
@@ -22,11 +22,6 @@ import {
 /** The bits of a pull's sysFlag say: 1 commit the offset, 2 wait for messages, 4 the subscription is included. */
 const SYS_FLAG = { follow: '7', repeat: '4', once: '4' };
 const WAIT_MS = '15000';
-const NOTHING_FOUND: readonly number[] = [
-  ResponseCode.PULL_NOT_FOUND,
-  ResponseCode.PULL_RETRY_IMMEDIATELY,
-  ResponseCode.PULL_OFFSET_MOVED,
-];
 
 export interface QueueName {
   topic: string;
@@ -104,7 +99,7 @@ export class Reader implements FrameHandler {
     const { code, slot } = this.#scanner;
     const queue = this.#queues[slot];
     if (queue === undefined) throw new Error('an answer belongs to no request');
-    if (code !== ResponseCode.SUCCESS && !NOTHING_FOUND.includes(code)) {
+    if (code !== ResponseCode.SUCCESS && !NO_MESSAGES.includes(code)) {
       const remark = remarkOf(bytes, headerStart, headerEnd);
       // Only a busy broker is worth asking again.
       if (code !== ResponseCode.SYSTEM_BUSY || this.#endsAwaited > 0) {
