@@ -143,6 +143,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   override persistInSlices(done?: (failure: GantryError | undefined) => void): void {
+    this.starts.forgetLifted();
     for (const table of [this.starts, this.pendingResets]) table.persistInSlices();
     super.persistInSlices(done);
   }

@@ -18,6 +18,8 @@ const MAX_REMEMBERED_MS = 30 * 86_400_000;
 const MEMBERS_RETURN_MS = 3_600_000;
 /** Running consumers are back within this time. After it, a loss that is only possible holds up no seek or commit. */
 const PRECAUTION_MS = 300_000;
+/** A client may connect anew for each pull. So an address is noted only while a queue has fewer checked names. */
+const MAX_ADDRESSES = 16;
 
 /** Until `endMs`, a lifted limit still applies to the clustering members whose client id or address is not `checked`. */
 type LiftedLimit = { limit: number; endMs: number; checked: string[] };
@@ -30,6 +32,8 @@ interface TopicStart {
   restoredLimits?: number[] | undefined;
   /** When the limits expire. It is set by a precaution, or when the first broadcasting member has been checked. */
   limitsEndMs?: number | undefined;
+  /** The queues whose limits stem from a known loss, and so don't expire with a later precaution. */
+  lasting?: number[] | undefined;
   /** The broadcasting members that have been checked, each as `queueId@clientId`. */
   checked?: PrettyBean | undefined;
   /** The limits that a pull has lifted, by queue id. They outlast a further restore or precaution. */
@@ -62,10 +66,8 @@ export class GroupStarts extends KeyedManager {
 
   /** Notes when a group began. If a time is already noted, the earlier of the two is kept. */
   began(group: string, topic: string, sinceMs: number): void {
-    const { topics } = this.#of(group);
-    const known = topics.get(topic);
-    if (known !== undefined && known.sinceMs <= sinceMs) return;
-    topics.set(topic, { ...known, sinceMs });
+    if ((this.sinceMs(group, topic) ?? Infinity) <= sinceMs) return;
+    getOrCreate(this.#of(group).topics, topic, () => ({ sinceMs })).sinceMs = sinceMs;
     this.#changed(group);
   }
 
@@ -111,9 +113,8 @@ export class GroupStarts extends KeyedManager {
 
   /** Forgets the group's starts, so that it is treated as new in every topic. */
   forgetStarts(group: string): void {
-    const topics = this.#table.get(group)?.topics;
-    if (topics === undefined || topics.size === 0) return;
-    topics.clear();
+    if (!this.#table.get(group)?.topics.size) return;
+    this.#of(group).topics.clear();
     this.#changed(group);
   }
 
@@ -151,7 +152,7 @@ export class GroupStarts extends KeyedManager {
   /** Returns the offset above which a client's position stems from messages that a restore has lost, or -1. */
   restoredLimit(group: string, topic: string, queueId: number, member?: string): number {
     const start = this.#table.get(group)?.topics.get(topic);
-    const isOver = start?.limitsEndMs !== undefined && start.limitsEndMs < this.deps.clock.now();
+    const isOver = start?.limitsEndMs && start.limitsEndMs < this.deps.clock.now() && !start.lasting?.includes(queueId);
     return isOver || start?.checked?.[`${queueId}@${member}`] ? -1 : (start?.restoredLimits?.[queueId] ?? -1);
   }
 
@@ -159,8 +160,8 @@ export class GroupStarts extends KeyedManager {
   limitAsPrecaution(group: string, topic: string, ends: readonly number[]): void {
     const start = getOrCreate(this.#of(group).topics, topic, (): TopicStart => ({ sinceMs: 0 }));
     const earlier = ends.map((_, queueId) => this.restoredLimit(group, topic, queueId));
-    const isLasting = start.limitsEndMs === undefined && earlier.some((limit) => limit >= 0);
-    if (!isLasting) start.limitsEndMs = Math.floor(this.deps.clock.now()) + PRECAUTION_MS;
+    start.lasting = (start.limitsEndMs ? start.lasting : [...earlier.keys()])?.filter((id) => earlier[id]! >= 0);
+    start.limitsEndMs = Math.floor(this.deps.clock.now()) + PRECAUTION_MS;
     start.restoredLimits = earlier.map((limit, queueId) => (limit < 0 ? ends[queueId]! : limit));
     this.#changed(group);
   }
@@ -188,11 +189,22 @@ export class GroupStarts extends KeyedManager {
   }
 
   /** Exempts a client id or an address from a lifted limit. */
-  noteChecked(group: string, topic: string, queueId: number, name: string): void {
+  noteChecked(group: string, topic: string, queueId: number, name: string, isAddress = false): void {
     const checked = this.lifted(group, topic, queueId)?.checked;
-    if (checked === undefined || checked.includes(name)) return;
+    if (checked === undefined || checked.includes(name) || (isAddress && checked.length >= MAX_ADDRESSES)) return;
     checked.push(name);
     this.#changed(group);
+  }
+
+  /** Forgets the lifted limits that have expired. They name clients for each queue, which would slow every save. */
+  forgetLifted(): void {
+    for (const [group, { topics }] of this.#table) {
+      for (const start of topics.values()) {
+        if (!start.lifted || Object.values(start.lifted).some(({ endMs }) => endMs >= this.deps.clock.now())) continue;
+        start.lifted = undefined;
+        this.#changed(group);
+      }
+    }
   }
 
   /** Returns the groups whose start in a topic is noted. */
@@ -275,10 +287,10 @@ function readTopicStart(json: JsonObject): TopicStart {
   const sinceMs = readInteger(json, 'sinceMs') ?? 0;
   const topicDeletedMs = readInteger(json, 'topicDeletedMs');
   const integers = (field: string) => readList(json, field)?.map((value) => toInteger(value, field));
-  const restoredLimits = integers('restoredLimits');
+  const limits = { restoredLimits: integers('restoredLimits'), lasting: integers('lasting') };
   const checked = readObject(json, 'checked') as PrettyBean | undefined;
   const lifted = readObject(json, 'lifted') as TopicStart['lifted'];
-  const start = { sinceMs, restoredLimits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked, lifted };
+  const start = { sinceMs, ...limits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked, lifted };
   if (topicDeletedMs === undefined) return start;
   const staleQueues = integers('staleQueues') ?? [];
   const pop = readObject(json, 'firstPop');

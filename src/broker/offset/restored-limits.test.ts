@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { restoreStore } from '../../bucket/index.ts';
+import { restoreStore, startsWithLimits } from '../../bucket/index.ts';
 import { silentLogger, systemClock, systemRandom } from '../../common/index.ts';
 import { MemoryFileSystem } from '../../io/index.ts';
 import { RawClient } from '../../proxy/grpc-client.test.support.ts';
@@ -275,4 +275,45 @@ test('clustering members are checked one by one for a while, whoever leads', asy
   assert.deepEqual(await (await member(t, heir, 'a', 'CLUSTERING'))(6), [PULL_OFFSET_MOVED, 3]);
   group.aheadMs += HOUR_MS;
   assert.deepEqual(await (await member(t, heir, 'late', 'CLUSTERING'))(6), [SUCCESS, 8]);
+});
+
+test('a precaution expires although another queue still has the limit of a restore', async (t) => {
+  const { group, broker } = await restored(t, 3);
+  for (let i = 0; i < 2; i++) broker.internals.offsets.starts.limitAsPrecaution(GROUP, TOPIC, [8, 5]);
+  await broker.stop();
+  const { offsets, store } = (await group.start({}, {}, broker)).internals;
+  const limits = () => [0, 1].map((id) => offsets.starts.restoredLimit(GROUP, TOPIC, id));
+  assert.deepEqual(limits(), [3, 5]);
+  group.aheadMs += HOUR_MS;
+  offsets.persistInSlices();
+  assert.deepEqual(limits(), [3, -1]);
+  const next = await startsWithLimits(store, () => ({ readQueueNums: 1 }), {
+    starts: JSON.parse(offsets.starts.text()).groupTable,
+    offsets: new Map([[`${TOPIC}@${GROUP}`, { 0: 3 }]]),
+    asOfMs: systemClock.now() + group.aheadMs,
+  });
+  assert.deepEqual(next[GROUP]!.topics[TOPIC]!.restoredLimits, [3], 'a further loss keeps it too');
+});
+
+test('the checked members are forgotten once a lifted limit has expired', async (t) => {
+  const { group, broker, pull } = await restored(t, 3);
+  const { offsets } = broker.internals;
+  await pull(3);
+  offsets.persistInSlices();
+  assert.match(offsets.starts.text(), /checked/);
+  group.aheadMs += HOUR_MS;
+  offsets.persistInSlices();
+  assert.doesNotMatch(offsets.starts.text(), /lifted|checked/);
+});
+
+test('a client that connects anew for each pull does not fill the list of checked members', async (t) => {
+  const { broker } = await restored(t, 3);
+  for (let i = 0; i < 40; i++) {
+    const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
+    await client.invoke(broker.address, RequestCode.PULL_MESSAGE, { ...PULL, queueOffset: 3 }, null, HOUR_MS);
+    await client.close();
+  }
+  assert.equal(broker.internals.offsets.starts.lifted(GROUP, TOPIC, 0)!.checked.length, 16);
+  const pull = await member(t, broker, 'a', 'CLUSTERING');
+  for (const offset of [3, 6]) assert.deepEqual(await pull(offset), [SUCCESS, 8]);
 });

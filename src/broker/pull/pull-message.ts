@@ -302,7 +302,8 @@ export class PullMessageProcessor {
     // A restore's limit stays until a pull respects it, because an answer may be lost.
     if (target < 0 && limit >= 0) offsets.starts.liftLimit(owner, topic, queueId, broadcaster);
     // A member may pull before its first heartbeat. It is then recognized by its address.
-    if (target < 0) offsets.starts.noteChecked(owner, topic, queueId, member?.clientId ?? channel.remoteAddress);
+    if (target < 0)
+      offsets.starts.noteChecked(owner, topic, queueId, member?.clientId ?? channel.remoteAddress, !member);
     return target;
   }
 

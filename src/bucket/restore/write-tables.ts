@@ -80,8 +80,8 @@ const STARTS = 'config/gantryGroupStarts.json';
 /** A group that has not committed this long after a message keeps its offsets elsewhere, and must not reread it. */
 const FIRST_COMMIT_MS = 60_000;
 
-type Start = { sinceMs: number; restoredLimits?: number[]; limitsEndMs?: number; checked?: JsonObject };
-type Starts = Record<string, { topics: Record<string, Start> }>;
+type Limits = { restoredLimits?: number[]; limitsEndMs?: number; lasting?: number[]; checked?: JsonObject };
+type Starts = Record<string, { topics: Record<string, Limits & { sinceMs: number }> }>;
 
 /** `starts` has the entries of gantryGroupStarts.json. The keys of `offsets` and `pulled` are `topic@group`. */
 type Progress = { starts: unknown; offsets: ReadonlyMap<string, JsonObject>; pulled?: object; asOfMs: number };
@@ -124,8 +124,9 @@ export async function startsWithLimits(store: MessageStore, topicOf: Topics, pro
       const restoredLimits: number[] = [];
       for (let id = 0; id < (isLightQueue(topic) ? 1 : Number(topicOf(topic)?.readQueueNums)); id++) {
         const committed = offsets.get(`${topic}@${group}`)?.[id];
+        const isOver = Number(start.limitsEndMs) < asOfMs && !start.lasting?.includes(id);
         // A client that has not pulled since an earlier loss still has its offset from before that one.
-        const earlier = start.checked || Number(start.limitsEndMs) < asOfMs ? -1 : (start.restoredLimits?.[id] ?? -1);
+        const earlier = start.checked || isOver ? -1 : (start.restoredLimits?.[id] ?? -1);
         // An unreachable cold tier or a corrupt record must not keep a master offline. The log's start skips nothing new.
         const byTime = () =>
           store.offsetInQueueByTime(topic, id, ms, 'LOWER').catch(() => store.older.localMin(topic, id));
@@ -133,7 +134,7 @@ export async function startsWithLimits(store: MessageStore, topicOf: Topics, pro
         restoredLimits.push(earlier >= Number(committed ?? 0) ? Math.min(earlier, end) : end);
       }
       // What was checked after an earlier restore must be checked again.
-      Object.assign(start, { restoredLimits, limitsEndMs: undefined, checked: undefined });
+      Object.assign(start, { restoredLimits, limitsEndMs: undefined, lasting: undefined, checked: undefined });
     }
   }
   return groupTable;
