@@ -8,6 +8,7 @@ import type { BrokerContext } from '../broker-context.ts';
 import { answerLater, type HeaderHandlerRegistry, type HeaderRequest } from '../requests/handler-registry.ts';
 import { isYoungQueue } from '../store-reads.ts';
 import { BEGAN_MS_AGO } from './beginnings.ts';
+import { rewindTarget } from './offset-limits.ts';
 import { RememberedEnds } from './remembered-ends.ts';
 
 type Context = Pick<
@@ -90,10 +91,9 @@ function updateConsumerOffset(context: Context, seldom: SeldomWarning, request: 
     request.respond(ResponseCode.SUCCESS, 'Offset has been previously reset', {});
     return;
   }
-  const member = context.consumers.find(group)?.channels.get(request.channel);
-  const target = context.offsets.rewindTarget(group, topic, queueId, commitOffset, member);
+  const target = rewindTarget(context, request.channel, { group, topic, queueId, offset: commitOffset });
   if (target >= 0) {
-    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a copy back has lost; such commits are ignored until the group pulls from ${target}`;
+    const remark = `offset ${commitOffset} of ${topic}@${group} queue ${queueId} may stem from messages that a restore or a failure has lost; such commits are ignored until the group pulls from ${target}`;
     seldom.warn(group, remark);
     // This is no error, because a client that repeats a failed commit would never make the pull that moves it back.
     return request.respond(ResponseCode.SUCCESS, remark, {});

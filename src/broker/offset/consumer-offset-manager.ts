@@ -32,7 +32,6 @@ import type { TrafficCount } from '../traffic-stats.ts';
 import { GroupHistory } from './group-history.ts';
 import { GroupStarts } from './group-starts.ts';
 
-type Member = { clientId: string; channel: { remoteAddress: string } };
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
 /**
@@ -143,7 +142,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   }
 
   override persistInSlices(done?: (failure: GantryError | undefined) => void): void {
-    this.starts.forgetLifted();
+    this.starts.forgetExpiredLimits();
     for (const table of [this.starts, this.pendingResets]) table.persistInSlices();
     super.persistInSlices(done);
   }
@@ -242,26 +241,6 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.#changedEntry(offsets);
     this.#changedTable();
     for (const listener of this.#resetListeners) listener(group, topic);
-  }
-
-  /**
-   * Returns where a client must go on if its `offset` stems from messages that a restore has lost, and otherwise -1.
-   * That is the committed offset, because a client that is moved drops the messages that it has not consumed yet. The
-   * limit doesn't apply once pops or a reset have taken the group past it.
-   *
-   * After one member has lifted the limit, another may return with a lost offset, so each `member` is checked for a
-   * while. A client without a heartbeat is not: it may use a new connection for each request, and would never advance.
-   */
-  rewindTarget(group: string, topic: string, queueId: number, offset: number, member?: Member): number {
-    const lifted = member && this.starts.lifted(group, topic, queueId);
-    if (lifted && !lifted.checked.some((name) => name === member.clientId || name === member.channel.remoteAddress)) {
-      const target = this.find(group, topic)?.committed.get(queueId) ?? lifted.limit;
-      if (offset > Math.max(target, lifted.limit)) return target;
-    }
-    const limit = this.starts.restoredLimit(group, topic, queueId);
-    if (limit < 0 || offset <= limit) return -1;
-    const committed = this.find(group, topic)?.committed.get(queueId) ?? limit;
-    return committed <= limit ? committed : -1;
   }
 
   whenReset(listener: (group: string, topic: string) => void): void {

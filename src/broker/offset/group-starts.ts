@@ -11,33 +11,19 @@ import { readInteger, readList, readObject, readTable, toInteger } from '../json
 
 /** How long a deleted group, and the start of a group in a deleted topic, are remembered. */
 const MAX_REMEMBERED_MS = 30 * 86_400_000;
-/**
- * A broadcasting member that is new can't be told from one that has read what a restore lost. For this long after the
- * first member is back, both are moved to the restored end. Later, a member counts as new.
- */
-const MEMBERS_RETURN_MS = 3_600_000;
-/** Running consumers are back within this time. After it, a loss that is only possible holds up no seek or commit. */
-const PRECAUTION_MS = 300_000;
-/** A client may connect anew for each pull. So an address is noted only while a queue has fewer checked names. */
-const MAX_ADDRESSES = 16;
+const NO_LIMITS: readonly OffsetLimit[] = [];
 
-/** Until `endMs`, a lifted limit still applies to the clustering members whose client id or address is not `checked`. */
-type LiftedLimit = { limit: number; endMs: number; checked: string[] };
+/**
+ * See offset-limits.ts. `checked` has the ids or addresses of the clients that have pulled from a valid offset. A limit
+ * expires at `endMs`, which is set from the start if the loss is only possible, and anew at the first check.
+ */
+type OffsetLimit = { queueId: number; offset: number; endMs?: number | undefined; checked?: string[] | undefined };
 
 /** All times are ms since 1970. */
 interface TopicStart {
   /** This is 0 for a group that had offsets before its start was noted. */
   sinceMs: number;
-  /** By queue id, the highest offset that a client can rightly have after a restore, or -1 once it has been checked. */
-  restoredLimits?: number[] | undefined;
-  /** When the limits expire. It is set by a precaution, or when the first broadcasting member has been checked. */
-  limitsEndMs?: number | undefined;
-  /** The queues whose limits stem from a known loss, and so don't expire with a later precaution. */
-  lasting?: number[] | undefined;
-  /** The broadcasting members that have been checked, each as `queueId@clientId`. */
-  checked?: PrettyBean | undefined;
-  /** The limits that a pull has lifted, by queue id. They outlast a further restore or precaution. */
-  lifted?: Record<number, LiftedLimit> | undefined;
+  limits?: OffsetLimit[] | undefined;
   topicDeletedMs?: number;
   /** The queues that the group's clients were pulling when the topic was deleted. They still know the old offsets. */
   staleQueues?: number[];
@@ -68,7 +54,7 @@ export class GroupStarts extends KeyedManager {
   began(group: string, topic: string, sinceMs: number): void {
     if ((this.sinceMs(group, topic) ?? Infinity) <= sinceMs) return;
     getOrCreate(this.#of(group).topics, topic, () => ({ sinceMs })).sinceMs = sinceMs;
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
   /** When a group of this name was last deleted; -1 if none was. Earlier pops and retries were the old group's. */
@@ -78,7 +64,7 @@ export class GroupStarts extends KeyedManager {
 
   groupDeleted(group: string): void {
     this.#of(group).deletedMs = this.deps.clock.now();
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
   /**
@@ -90,7 +76,7 @@ export class GroupStarts extends KeyedManager {
     const entry = this.#table.get(group);
     if (entry?.deletedMs === undefined || entry.deletedMs <= popTime) return;
     entry.deletedMs = popTime;
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
   /**
@@ -102,7 +88,7 @@ export class GroupStarts extends KeyedManager {
     const { topics } = this.#of(ck.group);
     const start = { sinceMs: 0, topicDeletedMs: ck.popTime, staleQueues: [], ...topics.get(ck.topic) };
     topics.set(ck.topic, { ...start, firstPop: { deletedBelow, ms: ck.popTime } });
-    this.#changed(ck.group);
+    this.groupChanged(ck.group);
   }
 
   /** Returns whether the topic was deleted, and no pop that was noted since has a time as early as this one. */
@@ -115,7 +101,7 @@ export class GroupStarts extends KeyedManager {
   forgetStarts(group: string): void {
     if (!this.#table.get(group)?.topics.size) return;
     this.#of(group).topics.clear();
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
   /** Notes that a topic which the group has read is deleted. If it is created again, the group gets all of it. */
@@ -123,7 +109,7 @@ export class GroupStarts extends KeyedManager {
     const { topics } = this.#of(group);
     const uncheckedQueues = [...new Set([...withOffsets, ...(topics.get(topic)?.uncheckedQueues ?? [])])];
     topics.set(topic, { sinceMs: 0, topicDeletedMs: this.deps.clock.now(), staleQueues, uncheckedQueues });
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
   /** Returns whether the group has got no offset in a queue since its topic was deleted, so that only 0 is valid. */
@@ -146,65 +132,35 @@ export class GroupStarts extends KeyedManager {
     const start = this.#table.get(group)?.topics.get(topic);
     if (!start?.[list]?.includes(queueId)) return;
     start[list] = start[list].filter((other) => other !== queueId);
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
-  /** Returns the offset above which a client's position stems from messages that a restore has lost, or -1. */
-  restoredLimit(group: string, topic: string, queueId: number, member?: string): number {
-    const start = this.#table.get(group)?.topics.get(topic);
-    const isOver = start?.limitsEndMs && start.limitsEndMs < this.deps.clock.now() && !start.lasting?.includes(queueId);
-    return isOver || start?.checked?.[`${queueId}@${member}`] ? -1 : (start?.restoredLimits?.[queueId] ?? -1);
+  /** Returns the limits of a queue that have not expired, the oldest first. */
+  limits(group: string, topic: string, queueId: number): readonly OffsetLimit[] {
+    const limits = this.#table.get(group)?.topics.get(topic)?.limits;
+    return limits?.filter((limit) => limit.queueId === queueId && this.#applies(limit)) ?? NO_LIMITS;
   }
 
-  /** Sets limits that expire, by queue id. Earlier limits that still apply are kept, and never expire sooner. */
-  limitAsPrecaution(group: string, topic: string, ends: readonly number[]): void {
+  addLimits(group: string, topic: string, limits: readonly OffsetLimit[]): void {
     const start = getOrCreate(this.#of(group).topics, topic, (): TopicStart => ({ sinceMs: 0 }));
-    const earlier = ends.map((_, queueId) => this.restoredLimit(group, topic, queueId));
-    start.lasting = (start.limitsEndMs ? start.lasting : [...earlier.keys()])?.filter((id) => earlier[id]! >= 0);
-    start.limitsEndMs = Math.floor(this.deps.clock.now()) + PRECAUTION_MS;
-    start.restoredLimits = earlier.map((limit, queueId) => (limit < 0 ? ends[queueId]! : limit));
-    this.#changed(group);
+    start.limits = [...(start.limits ?? []), ...limits];
+    this.groupChanged(group);
   }
 
-  /** Notes that a client has pulled a queue from a valid offset. A broadcasting `member` speaks only for itself. */
-  liftLimit(group: string, topic: string, queueId: number, member?: string): void {
-    const start = this.#table.get(group)!.topics.get(topic)!;
-    if (member === undefined) {
-      // A member may still be away with an offset from an earlier loss.
-      const limit = Math.min(start.restoredLimits![queueId]!, this.lifted(group, topic, queueId)?.limit ?? Infinity);
-      const endMs = Math.floor(this.deps.clock.now()) + PRECAUTION_MS;
-      start.lifted = { ...start.lifted, [queueId]: { limit, endMs, checked: [] } };
-      start.restoredLimits![queueId] = -1;
-    } else {
-      start.limitsEndMs ??= Math.floor(this.deps.clock.now()) + MEMBERS_RETURN_MS;
-      start.checked = Object.assign(start.checked ?? {}, { [`${queueId}@${member}`]: true });
-    }
-    this.#changed(group);
-  }
-
-  /** Returns a queue's lifted limit, as long as members are checked against it. */
-  lifted(group: string, topic: string, queueId: number): LiftedLimit | undefined {
-    const lifted = this.#table.get(group)?.topics.get(topic)?.lifted?.[queueId];
-    return lifted && lifted.endMs >= this.deps.clock.now() ? lifted : undefined;
-  }
-
-  /** Exempts a client id or an address from a lifted limit. */
-  noteChecked(group: string, topic: string, queueId: number, name: string, isAddress = false): void {
-    const checked = this.lifted(group, topic, queueId)?.checked;
-    if (checked === undefined || checked.includes(name) || (isAddress && checked.length >= MAX_ADDRESSES)) return;
-    checked.push(name);
-    this.#changed(group);
-  }
-
-  /** Forgets the lifted limits that have expired. They name clients for each queue, which would slow every save. */
-  forgetLifted(): void {
+  /** Expired limits name clients for each queue, which would slow every save. */
+  forgetExpiredLimits(): void {
     for (const [group, { topics }] of this.#table) {
       for (const start of topics.values()) {
-        if (!start.lifted || Object.values(start.lifted).some(({ endMs }) => endMs >= this.deps.clock.now())) continue;
-        start.lifted = undefined;
-        this.#changed(group);
+        const kept = start.limits?.filter((limit) => this.#applies(limit));
+        if (kept?.length === start.limits?.length) continue;
+        start.limits = kept?.length ? kept : undefined;
+        this.groupChanged(group);
       }
     }
+  }
+
+  #applies({ endMs = Infinity }: OffsetLimit): boolean {
+    return endMs >= this.deps.clock.now();
   }
 
   /** Returns the groups whose start in a topic is noted. */
@@ -230,7 +186,7 @@ export class GroupStarts extends KeyedManager {
       }
       const isOver = topics.size === 0 && deletedMs < before;
       if (isOver) this.#table.delete(group);
-      if (isOver || topics.size < size) this.#changed(group);
+      if (isOver || topics.size < size) this.groupChanged(group);
     }
   }
 
@@ -250,7 +206,7 @@ export class GroupStarts extends KeyedManager {
   adoptEntry(group: string, json: JsonObject | undefined): void {
     if (json === undefined) this.#table.delete(group);
     else this.#table.set(group, readGroupStart(json));
-    this.#changed(group);
+    this.groupChanged(group);
   }
 
   protected override document(): PrettyDocument {
@@ -269,7 +225,7 @@ export class GroupStarts extends KeyedManager {
    * Starts a save without waiting for the periodic one. If a crash lost a group's start, the group would be treated as
    * new a second time.
    */
-  #changed(group: string): void {
+  groupChanged(group: string): void {
     this.entryChanged(group);
     this.saveSoon();
   }
@@ -287,13 +243,15 @@ function readTopicStart(json: JsonObject): TopicStart {
   const sinceMs = readInteger(json, 'sinceMs') ?? 0;
   const topicDeletedMs = readInteger(json, 'topicDeletedMs');
   const integers = (field: string) => readList(json, field)?.map((value) => toInteger(value, field));
-  const limits = { restoredLimits: integers('restoredLimits'), lasting: integers('lasting') };
-  const checked = readObject(json, 'checked') as PrettyBean | undefined;
-  const lifted = readObject(json, 'lifted') as TopicStart['lifted'];
-  const start = { sinceMs, ...limits, limitsEndMs: readInteger(json, 'limitsEndMs'), checked, lifted };
+  const start = { sinceMs, limits: readList(json, 'limits')?.map((limit) => readLimit(Object(limit))) };
   if (topicDeletedMs === undefined) return start;
   const staleQueues = integers('staleQueues') ?? [];
   const pop = readObject(json, 'firstPop');
   const firstPop = pop && { deletedBelow: readInteger(pop, 'deletedBelow') ?? 0, ms: readInteger(pop, 'ms') ?? 0 };
   return { ...start, topicDeletedMs, staleQueues, uncheckedQueues: integers('uncheckedQueues'), firstPop };
+}
+
+function readLimit(json: JsonObject): OffsetLimit {
+  const [queueId, offset] = [toInteger(json['queueId'], 'queueId'), toInteger(json['offset'], 'offset')];
+  return { queueId, offset, endMs: readInteger(json, 'endMs'), checked: readList(json, 'checked')?.map(String) };
 }

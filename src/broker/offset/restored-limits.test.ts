@@ -279,23 +279,26 @@ test('clustering members are checked one by one for a while, whoever leads', asy
 
 test('a precaution expires although another queue still has the limit of a restore', async (t) => {
   const { group, broker } = await restored(t, 3);
-  for (let i = 0; i < 2; i++) broker.internals.offsets.starts.limitAsPrecaution(GROUP, TOPIC, [8, 5]);
+  const endMs = Math.floor(broker.internals.clock.now()) + HOUR_MS / 2;
+  const precautions = [8, 5].map((offset, queueId) => ({ queueId, offset, endMs }));
+  broker.internals.offsets.starts.addLimits(GROUP, TOPIC, precautions);
   await broker.stop();
   const { offsets, store } = (await group.start({}, {}, broker)).internals;
-  const limits = () => [0, 1].map((id) => offsets.starts.restoredLimit(GROUP, TOPIC, id));
-  assert.deepEqual(limits(), [3, 5]);
+  const limits = () => [0, 1].map((id) => offsets.starts.limits(GROUP, TOPIC, id).map(({ offset }) => offset));
+  assert.deepEqual(limits(), [[3, 8], [5]]);
   group.aheadMs += HOUR_MS;
   offsets.persistInSlices();
-  assert.deepEqual(limits(), [3, -1]);
+  assert.deepEqual(limits(), [[3], []]);
   const next = await startsWithLimits(store, () => ({ readQueueNums: 1 }), {
     starts: JSON.parse(offsets.starts.text()).groupTable,
     offsets: new Map([[`${TOPIC}@${GROUP}`, { 0: 3 }]]),
     asOfMs: systemClock.now() + group.aheadMs,
   });
-  assert.deepEqual(next[GROUP]!.topics[TOPIC]!.restoredLimits, [3], 'a further loss keeps it too');
+  const kept = next[GROUP]!.topics[TOPIC]!.limits!.map(({ offset }) => offset);
+  assert.deepEqual(kept, [3, 8], 'a further loss keeps it too');
 });
 
-test('the checked members are forgotten once a lifted limit has expired', async (t) => {
+test('the checked members are forgotten once a limit has expired', async (t) => {
   const { group, broker, pull } = await restored(t, 3);
   const { offsets } = broker.internals;
   await pull(3);
@@ -303,7 +306,7 @@ test('the checked members are forgotten once a lifted limit has expired', async 
   assert.match(offsets.starts.text(), /checked/);
   group.aheadMs += HOUR_MS;
   offsets.persistInSlices();
-  assert.doesNotMatch(offsets.starts.text(), /lifted|checked/);
+  assert.doesNotMatch(offsets.starts.text(), /limits|checked/);
 });
 
 test('a client that connects anew for each pull does not fill the list of checked members', async (t) => {
@@ -313,7 +316,7 @@ test('a client that connects anew for each pull does not fill the list of checke
     await client.invoke(broker.address, RequestCode.PULL_MESSAGE, { ...PULL, queueOffset: 3 }, null, HOUR_MS);
     await client.close();
   }
-  assert.equal(broker.internals.offsets.starts.lifted(GROUP, TOPIC, 0)!.checked.length, 16);
+  assert.equal(broker.internals.offsets.starts.limits(GROUP, TOPIC, 0)[0]!.checked!.length, 16);
   const pull = await member(t, broker, 'a', 'CLUSTERING');
   for (const offset of [3, 6]) assert.deepEqual(await pull(offset), [SUCCESS, 8]);
 });

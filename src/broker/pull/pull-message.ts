@@ -14,7 +14,8 @@ import type { BrokerContext } from '../broker-context.ts';
 import { restAfter } from '../filter/heavy-expressions.ts';
 import type { PullRequestHold } from '../longpolling/pull-request-hold.ts';
 import { InitialOffset } from '../offset/broadcast-offset-manager.ts';
-import { broadcastGroup, type GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import type { GroupOffsets } from '../offset/consumer-offset-manager.ts';
+import { noteValidPull, rewindTarget } from '../offset/offset-limits.ts';
 import type { HandlerRegistry } from '../requests/handler-registry.ts';
 import { forwardPull } from '../statictopic/forwarded-pull.ts';
 import { MappedPull } from '../statictopic/mapped-pull.ts';
@@ -130,8 +131,7 @@ export class PullMessageProcessor {
     const place = mapped.committed(logicOffset);
     const { topic } = mapped.queue.detail;
     if (place === undefined || offsets.hasReset(group, topic, place.queueId)) return;
-    const member = this.#context.consumers.find(group)?.channels.get(request.channel);
-    if (offsets.rewindTarget(group, topic, place.queueId, place.offset, member) >= 0) return;
+    if (rewindTarget(this.#context, request.channel, { ...place, group, topic }) >= 0) return;
     offsets.commit(request.channel.remoteAddress, group, topic, place.queueId, place.offset);
   }
 
@@ -283,27 +283,17 @@ export class PullMessageProcessor {
     return undefined;
   }
 
-  /** Returns where the client must go on if its offset stems from a deleted topic or a restore's lost tail, or else -1. */
-  #rewindTarget({ channel, wants: { broadcaster, group, mapped, offset, queueId, topic } }: Pull): number {
-    const { consumers, offsets, role, store } = this.#context;
+  /** Returns where the client must go on if its offset stems from a deleted topic or a lost tail of the log, or else -1. */
+  #rewindTarget({ channel, wants }: Pull): number {
+    const { group, mapped, offset, queueId, topic } = wants;
+    const { offsets, role, store } = this.#context;
     // A slave may not know yet that the master has checked the client. A static queue need not begin at offset 0.
     if (offsets.starts.isUnchecked(group, topic, queueId) && !role.isSlave && mapped === undefined) {
       if (offset > store.minOffsetInQueue(topic, queueId)) return 0;
       offsets.starts.gotOffset(group, topic, queueId);
     }
-    const owner = broadcaster === undefined ? group : broadcastGroup(group);
-    const limit = offsets.starts.restoredLimit(owner, topic, queueId, broadcaster);
-    if (limit < 0 && !offsets.starts.lifted(owner, topic, queueId)) return -1;
-    // The group's offset says nothing about a broadcasting member.
-    if (broadcaster !== undefined && offset > limit) return limit;
-    const info = consumers.find(group);
-    const member = info?.channels.get(channel);
-    const target = info?.isBroadcasting ? -1 : offsets.rewindTarget(owner, topic, queueId, offset, member);
-    // A restore's limit stays until a pull respects it, because an answer may be lost.
-    if (target < 0 && limit >= 0) offsets.starts.liftLimit(owner, topic, queueId, broadcaster);
-    // A member may pull before its first heartbeat. It is then recognized by its address.
-    if (target < 0)
-      offsets.starts.noteChecked(owner, topic, queueId, member?.clientId ?? channel.remoteAddress, !member);
+    const target = rewindTarget(this.#context, channel, wants);
+    if (target < 0) noteValidPull(this.#context, channel, wants);
     return target;
   }
 

@@ -80,8 +80,7 @@ const STARTS = 'config/gantryGroupStarts.json';
 /** A group that has not committed this long after a message keeps its offsets elsewhere, and must not reread it. */
 const FIRST_COMMIT_MS = 60_000;
 
-type Limits = { restoredLimits?: number[]; limitsEndMs?: number; lasting?: number[]; checked?: JsonObject };
-type Starts = Record<string, { topics: Record<string, Limits & { sinceMs: number }> }>;
+type Starts = Record<string, { topics: Record<string, { sinceMs: number; limits?: JsonObject[] }> }>;
 
 /** `starts` has the entries of gantryGroupStarts.json. The keys of `offsets` and `pulled` are `topic@group`. */
 type Progress = { starts: unknown; offsets: ReadonlyMap<string, JsonObject>; pulled?: object; asOfMs: number };
@@ -103,7 +102,7 @@ export async function writeLimits(directory: StoreDirectory, store: MessageStore
 /**
  * A broker that is restored from a bucket or a slave reuses the queue offsets of the messages that this source lacks, so
  * a consumer that had read those would skip as many new ones. This notes, for each group and queue, the highest offset
- * that a client can rightly have. The broker moves back a client that asks for more (ConsumerOffsetManager.rewindTarget).
+ * that a client can rightly have. The broker moves back a client that asks for more (broker/offset/offset-limits.ts).
  * A pending reset would do too much: it also moves clients forward, and releases the messages that an ordered pop holds.
  */
 export async function startsWithLimits(store: MessageStore, topicOf: Topics, progress: Progress): Promise<Starts> {
@@ -121,20 +120,15 @@ export async function startsWithLimits(store: MessageStore, topicOf: Topics, pro
   for (const [group, { topics }] of Object.entries(groupTable)) {
     for (const [topic, start] of Object.entries(topics)) {
       const ms = Math.max(start.sinceMs, asOfMs - FIRST_COMMIT_MS);
-      const restoredLimits: number[] = [];
+      start.limits ??= [];
       for (let id = 0; id < (isLightQueue(topic) ? 1 : Number(topicOf(topic)?.readQueueNums)); id++) {
         const committed = offsets.get(`${topic}@${group}`)?.[id];
-        const isOver = Number(start.limitsEndMs) < asOfMs && !start.lasting?.includes(id);
-        // A client that has not pulled since an earlier loss still has its offset from before that one.
-        const earlier = start.checked || isOver ? -1 : (start.restoredLimits?.[id] ?? -1);
         // An unreachable cold tier or a corrupt record must not keep a master offline. The log's start skips nothing new.
         const byTime = () =>
           store.offsetInQueueByTime(topic, id, ms, 'LOWER').catch(() => store.older.localMin(topic, id));
         const end = isLightQueue(topic) || committed !== undefined ? store.maxOffsetInQueue(topic, id) : await byTime();
-        restoredLimits.push(earlier >= Number(committed ?? 0) ? Math.min(earlier, end) : end);
+        start.limits.push({ queueId: id, offset: end });
       }
-      // What was checked after an earlier restore must be checked again.
-      Object.assign(start, { restoredLimits, limitsEndMs: undefined, lasting: undefined, checked: undefined });
     }
   }
   return groupTable;

@@ -266,7 +266,7 @@ test('a crashed master sets no limit for a group without an offset', async (t) =
   const master = await group.start({}, SYNC, first);
   await group.start({ brokerId: 1 }, SLAVE, slave);
   await group.until(() => master.internals.role.isActive);
-  assert.equal(master.internals.offsets.starts.restoredLimit(GROUP, TOPIC, 0), -1);
+  assert.deepEqual(master.internals.offsets.starts.limits(GROUP, TOPIC, 0), []);
 });
 
 /** Both have 3 messages, and a group has committed 2. The master is stopped, and can't tell what else it had shown. */

@@ -2,7 +2,16 @@
 // power failure. It then copies the rest back from the slave with the longest log, before it registers or takes a
 // message. By contrast, a RocketMQ master writes new messages at the offsets of the lost ones.
 
-import { clearFinding, errorText, GantryError, pause, Rounds, raiseFinding, toJson } from '../../../common/index.ts';
+import {
+  type Clock,
+  clearFinding,
+  errorText,
+  GantryError,
+  pause,
+  Rounds,
+  raiseFinding,
+  toJson,
+} from '../../../common/index.ts';
 import { isLightQueue, isSystemPullGroup } from '../../../protocol/index.ts';
 import { type Invoke, MASTER_ID } from '../../../remoting/index.ts';
 import type { DefaultHAService } from '../../../replication/ha/index.ts';
@@ -12,6 +21,7 @@ import type { DataVersion } from '../../data-version.ts';
 import type { ConsumptionTables, PeerDependencies } from '../../dependencies.ts';
 import { readInteger, readObject, readText } from '../../json-fields.ts';
 import { isBroadcast } from '../../offset/consumer-offset-manager.ts';
+import { MEMBERS_RETURN_MS } from '../../offset/offset-limits.ts';
 import type { NameServerRegistration } from '../../register/name-server-registration.ts';
 import { PeerBroker } from '../role/peer-broker.ts';
 import { formerMembers, registeredMembers } from '../role/registered-members.ts';
@@ -22,6 +32,7 @@ import type { Pass } from './state-reader.ts';
 
 export interface CopyBackDependencies extends PeerDependencies, ConsumptionTables {
   readonly brokerAddress: string;
+  readonly clock: Clock;
   readonly config: BrokerConfig;
   readonly role: Role;
   readonly reach: { readonly invoke: Invoke };
@@ -122,15 +133,16 @@ export class CopyBack {
    * those that commit without pulling. The start doesn't wait for the save, which a full disk would prevent.
    */
   async #limitAsPrecaution(): Promise<void> {
-    const { offsets, state, store, topics } = this.#deps;
+    const { clock, offsets, state, store, topics } = this.#deps;
     await state.prepareToLead();
     offsets.clampTo(store);
+    const endMs = Math.floor(clock.now()) + MEMBERS_RETURN_MS;
     for (const { committed, group, key, topic } of offsets.entries()) {
       if (isBroadcast(group) || isSystemPullGroup(group) || isLightQueue(topic)) continue;
-      const ends = Array.from({ length: topics.select(topic)?.readQueueNums ?? 0 }, (_, id) =>
-        committed.has(id) && !this.#failedOver.has(`${key}@${id}`) ? store.maxOffsetInQueue(topic, id) : -1,
-      );
-      if (ends.some((end) => end >= 0)) offsets.starts.limitAsPrecaution(group, topic, ends);
+      const limits = [...committed.keys()]
+        .filter((queueId) => !this.#failedOver.has(`${key}@${queueId}`))
+        .map((queueId) => ({ queueId, offset: store.maxOffsetInQueue(topic, queueId), endMs }));
+      if (limits.length > 0 && topics.select(topic)) offsets.starts.addLimits(group, topic, limits);
     }
   }
 
