@@ -87,7 +87,7 @@ export class CopyBack {
     this.#invoke = (address, code, ext, body) => deps.reach.invoke(address, code, ext, body, MAX_WAIT_MS);
   }
 
-  /** Call this before the broker serves. It holds the broker back if its log may have lost its tail. */
+  /** Call this before the broker serves. It holds the broker back if a slave has, or may have, a longer log. */
   async check(): Promise<void> {
     const { config, role, state, store } = this.#deps;
     // The last run may have copied everything, and stopped before it had saved the limits.
@@ -95,7 +95,8 @@ export class CopyBack {
     // The original of a copied store may have shown consumers messages that neither the copy nor a slave has.
     const mayHaveLost = () => this.#isBehind || isResumed || (store.replication.standing.isCopy && this.#goal > 0);
     const slaves = store.config.gantryUncleanElections ? undefined : await this.#slaves();
-    if (slaves === undefined || (!mayHaveLost() && this.#absent(slaves) === 0)) return this.#beginToLead(false);
+    if (slaves === undefined || (!this.#isBehind && !isResumed && this.#absent(slaves) === 0))
+      return this.#beginToLead(mayHaveLost());
     // A graceful stop during the wait must not make the next start forget the crash.
     if (!store.recovery.clean) state.awaitsSlaves = true;
     this.#ha.beginToBorrow();
@@ -109,7 +110,7 @@ export class CopyBack {
 
   /**
    * This master may have shown consumers more than its slave had, and new messages will get those offsets. So it sets
-   * the same limits as a restore from a bucket. They are durable before the store stops counting as new.
+   * the same limits as a restore from a bucket. They are saved before the store stops counting as new.
    */
   async #limitConsumers(): Promise<void> {
     const { offsets: table, state, store, topics } = this.#deps;
@@ -124,7 +125,9 @@ export class CopyBack {
     for (const [group, entry] of Object.entries(limited)) table.starts.adoptEntry(group, entry);
     // A client may have committed during the copy, and an offset above a limit would void that limit.
     table.clampTo(store);
-    await Promise.all([table.starts.saved(), table.saved()]);
+    const saves = [table.starts.saved(), table.saved()];
+    // A master that is held back tries again. Any other must start on a full disk too, and leaves it to the periodic save.
+    await (this.#lead === undefined ? Promise.allSettled(saves) : Promise.all(saves));
   }
 
   /**
