@@ -177,7 +177,7 @@ export const ERROR_PAGE: ReadonlyArray<string | CodeTable> = [
       ['SUBSCRIPTION_PARSE_FAILED', "The expression can't be read."],
       [
         'SUBSCRIPTION_NOT_EXIST SUBSCRIPTION_NOT_LATEST',
-        "The broker does not know the client's subscription, or knows an older one. A heartbeat repairs that.",
+        "The broker does not know the client's subscription, or knows an older one. A heartbeat repairs that. If a Java client logs `lock heartBeat, but failed`, it has skipped the heartbeat of a rebalance, and waits up to 30 s for its next.",
       ],
       ['FILTER_DATA_NOT_EXIST FILTER_DATA_NOT_LATEST', 'The same holds for an SQL92 filter.'],
       ['CONSUMER_NOT_ONLINE', "An administrator's request needs a client of the group, and none is connected."],
