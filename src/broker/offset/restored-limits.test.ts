@@ -320,3 +320,11 @@ test('a client that connects anew for each pull does not fill the list of checke
   const pull = await member(t, broker, 'a', 'CLUSTERING');
   for (const offset of [3, 6]) assert.deepEqual(await pull(offset), [SUCCESS, 8]);
 });
+
+test('a repeated attempt to set the limits adds none', async (t) => {
+  const { store } = (await restored(t, 3)).broker.internals;
+  const progress = { offsets: new Map([[`${TOPIC}@${GROUP}`, { 0: 3 }]]), asOfMs: 0 };
+  const limit = (starts: unknown) => startsWithLimits(store, () => ({ readQueueNums: 1 }), { ...progress, starts });
+  const starts = await limit(await limit({}));
+  assert.deepEqual(starts[GROUP]!.topics[TOPIC]!.limits, [{ queueId: 0, offset: 8 }]);
+});

@@ -127,7 +127,9 @@ export async function startsWithLimits(store: MessageStore, topicOf: Topics, pro
         const byTime = () =>
           store.offsetInQueueByTime(topic, id, ms, 'LOWER').catch(() => store.older.localMin(topic, id));
         const end = isLightQueue(topic) || committed !== undefined ? store.maxOffsetInQueue(topic, id) : await byTime();
-        start.limits.push({ queueId: id, offset: end });
+        // A master that cannot save repeats this step every second, which must not grow the list.
+        const isKnown = start.limits.some(({ endMs, offset, queueId }) => queueId === id && offset === end && !endMs);
+        if (!isKnown) start.limits.push({ queueId: id, offset: end });
       }
     }
   }
