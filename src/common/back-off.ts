@@ -8,13 +8,15 @@ export interface BackOffRange {
 
 /** The pause for work that keeps no count of its failures, since each attempt is cheap. `QUICK` ends at the same. */
 export const RETRY_MS = 1000;
+/** The same for attempts that are expensive. `STEADY` ends at it. */
+export const SLOW_RETRY_MS = 5000;
 
 /** The ranges by what an attempt costs. */
 export const BackOffs: Readonly<Record<'QUICK' | 'STEADY' | 'PATIENT', BackOffRange>> = {
   /** For a disk or a server of the cluster. Work resumes within a second after the fault has ended. */
   QUICK: { firstMs: 100, maxMs: RETRY_MS },
   /** For attempts that are expensive, or that burden a service which is not ours. */
-  STEADY: { firstMs: 1000, maxMs: 5000 },
+  STEADY: { firstMs: 1000, maxMs: SLOW_RETRY_MS },
   /** For faults that usually last until a person acts. */
   PATIENT: { firstMs: 1000, maxMs: 60_000 },
 };

@@ -15,8 +15,10 @@ import {
   type Logger,
   listText,
   parseJson,
+  RETRY_MS,
   Rounds,
   raiseFinding,
+  SLOW_RETRY_MS,
 } from '../../common/index.ts';
 import { type Credentials, type Invoke, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { readInteger } from '../json-fields.ts';
@@ -38,8 +40,6 @@ type Kind = 'name server' | 'controller';
 
 const FINDING = 'password-lags';
 const PERIOD_MS = 30_000;
-/** This is the pause after a server has failed, and that of a broker which is not the master. */
-const RETRY_MS = 3000;
 const TIMEOUT_MS = 3000;
 const PROCEDURE = 'docs/reference/access-control.md#change-a-password';
 
@@ -88,7 +88,7 @@ export class SuperUserPush {
     this.#reported = addresses;
     const results = await Promise.allSettled(asked.map(([address, kind]) => this.#tell(address, kind)));
     // Other findings name a server that can't be reached.
-    if (results.some(({ status }) => status === 'rejected')) this.#pauseMs = Math.min(this.#pauseMs, RETRY_MS);
+    if (results.some(({ status }) => status === 'rejected')) this.#pauseMs = Math.min(this.#pauseMs, SLOW_RETRY_MS);
   }
 
   #checkOwnSettings(): void {
@@ -119,7 +119,7 @@ export class SuperUserPush {
       );
     }
     if (response.code !== ResponseCode.SUCCESS) {
-      this.#pauseMs = Math.min(this.#pauseMs, RETRY_MS);
+      this.#pauseMs = Math.min(this.#pauseMs, SLOW_RETRY_MS);
       const text = `${server} does not take the super users of this broker: ${response.remark}.`;
       return this.#report(address, text, 'Remove that cause; until then it takes the passwords that it has');
     }

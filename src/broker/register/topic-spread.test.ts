@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { CollectingLogger, FakeClock, GantryError } from '../../common/index.ts';
+import { CollectingLogger, FakeClock, GantryError, SLOW_RETRY_MS } from '../../common/index.ts';
 import { type ExtFields, type RemotingResponse, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
 import { TopicConfig } from '../topic/topic-config.ts';
 import { TopicSpread } from './topic-spread.ts';
-import { MAX_WAITING, SECOND_TRY_MS } from './two-tries.ts';
+import { MAX_WAITING } from './two-tries.ts';
 
 const NAME_SERVER = 'n:1';
 const CODES: Record<number, string> = {
@@ -168,7 +168,7 @@ test('nothing is asked where nobody can be: no name server, no route of TBW102',
   world.answers.set('n:1 route', { code: ResponseCode.TOPIC_NOT_EXIST });
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route']);
-  world.clock.advance(SECOND_TRY_MS);
+  world.clock.advance(SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), []);
   assert.deepEqual([...alone.logger.lines, ...world.logger.lines], []);
 });
@@ -245,17 +245,17 @@ test('what failed is tried once more, with what has come since, and then forgott
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route', 'b:1 settings']);
   assert.deepEqual(world.logger.texts(), ['new topics do not spread to b at b:1: cannot connect to b:1']);
-  world.clock.advance(SECOND_TRY_MS - 1);
+  world.clock.advance(SLOW_RETRY_MS - 1);
   assert.deepEqual(await world.settle(), []);
   world.clock.advance(1);
   assert.deepEqual(await world.settle(), ['b:1 settings']);
-  world.clock.advance(10 * SECOND_TRY_MS);
+  world.clock.advance(10 * SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), []);
   assert.equal(world.logger.lines.length, 1);
   world.create('U');
   await world.settle();
   world.dead.clear();
-  world.clock.advance(SECOND_TRY_MS);
+  world.clock.advance(SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), ['b:1 settings', 'b:1 topic U', 'b:1 create U']);
 });
 
@@ -265,9 +265,9 @@ test('a name server that fails is asked once more', async () => {
   world.create('T');
   assert.deepEqual(await world.settle(), ['n:1 route']);
   world.answers.set('n:1 route', { body: Buffer.from('[]') });
-  world.clock.advance(SECOND_TRY_MS);
+  world.clock.advance(SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), ['n:1 route']);
-  world.clock.advance(10 * SECOND_TRY_MS);
+  world.clock.advance(10 * SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), []);
   assert.deepEqual(world.logger.texts(), ['new topics do not spread, as other brokers are not found: n:1: code 1, no']);
 });
@@ -280,7 +280,7 @@ test('one topic that is refused does not stop those behind it; one that cannot b
   const both = ['b:1 settings', 'b:1 topic T', 'b:1 create T', 'b:1 topic U', 'b:1 create U'];
   assert.deepEqual(await world.settle(), ['n:1 route', ...both]);
   assert.deepEqual(world.logger.texts(), ['new topics do not spread to b at b:1: T: code 1, slave broker']);
-  world.clock.advance(SECOND_TRY_MS);
+  world.clock.advance(SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), both);
   world.answers.set('b:1 topic', { code: ResponseCode.REQUEST_CODE_NOT_SUPPORTED });
   world.create('V');
@@ -299,7 +299,7 @@ test('a stop ends it: nothing more is asked or said', async () => {
   world.dead.add('b:1');
   world.release();
   world.create('W');
-  world.clock.advance(10 * SECOND_TRY_MS);
+  world.clock.advance(10 * SLOW_RETRY_MS);
   assert.deepEqual(await world.settle(), []);
   assert.deepEqual(world.logger.lines, []);
 });

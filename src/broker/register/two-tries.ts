@@ -1,13 +1,11 @@
 // A queue of topics for work that may fail. One round at a time handles all waiting topics. Failed ones get a second
 // try some seconds later, and are then dropped. At most 1000 topics wait.
 
-import type { Clock, Timer } from '../../common/index.ts';
+import { type Clock, SLOW_RETRY_MS, type Timer } from '../../common/index.ts';
 import type { TopicConfig } from '../topic/topic-config.ts';
 
 /** At most this many topics wait. Further ones are refused. */
 export const MAX_WAITING = 1_000;
-/** The second try comes after this time. */
-export const SECOND_TRY_MS = 5_000;
 
 export class TwoTries {
   readonly #clock: Clock;
@@ -61,7 +59,7 @@ export class TwoTries {
       if (!this.#stopped) this.#failed.push(...failed.filter((topic) => round.get(topic) === false));
     }
     this.#running = false;
-    if (this.#failed.length > 0) this.#timer ??= this.#clock.after(SECOND_TRY_MS, () => this.#tryAgain());
+    if (this.#failed.length > 0) this.#timer ??= this.#clock.after(SLOW_RETRY_MS, () => this.#tryAgain());
   }
 
   #tryAgain(): void {

@@ -17,7 +17,7 @@
 // timed out, lets messages overtake a refused one in asynchronous mode, and retries undeliverable messages for ever.
 // Here undeliverable messages are set aside, logged and counted.
 
-import { errorText, type GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
+import { BackOffs, errorText, type GantryError, SeldomWarning, type Timer, viewOf } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { RecordOutcome, RecordView, readRecord, toMessage, Verify } from '../../message/index.ts';
 import { SCHEDULE_TOPIC } from '../../protocol/index.ts';
@@ -38,10 +38,6 @@ import { DelayDelivery, RETRY, type ScheduleDependencies } from './delay-deliver
 import { DelayLevel, type PendingRun, RUN_MESSAGES } from './delay-level.ts';
 import { DelayOffsets } from './delay-offsets.ts';
 
-/** The time in ms until a failed step is repeated. */
-const RETRY_MS = 100;
-/** Two tries of an asynchronous delivery are at most this far apart. */
-const MAX_RETRY_MS = 60_000;
 /** At most this many messages are delivered in one event-loop turn. */
 const TURN_MESSAGES = 256;
 /** At most this many deliveries of a level may wait for the disk, unless they are asynchronous. */
@@ -252,7 +248,7 @@ export class ScheduleMessageService implements RetentionFloor {
   #fail(level: DelayLevel, error: unknown): void {
     const name = `delay level ${level.level}`;
     this.#seldom.warn(name, `${name} cannot be read (${errorText(error)}); it is tried again`);
-    this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
+    this.#rest(level, this.#configDeps.clock.now() + BackOffs.QUICK.firstMs);
   }
 
   /** Reads the next messages of a level and delivers those that are due. */
@@ -379,7 +375,7 @@ export class ScheduleMessageService implements RetentionFloor {
     if (run !== undefined) this.#whenDurable(level, run);
     if (level.offset === reached) this.#goOn(level, until);
     // The store has lost deliveries meanwhile, and `#lost` has set the level back.
-    else this.#rest(level, now + RETRY_MS);
+    else this.#rest(level, now + BackOffs.QUICK.firstMs);
   }
 
   /**
@@ -395,8 +391,9 @@ export class ScheduleMessageService implements RetentionFloor {
   #retryMs(level: DelayLevel): number {
     const { enableScheduleAsyncDeliver, scheduleAsyncDeliverMaxResendNum2Blocked } = this.#deps.config;
     level.tries++;
-    if (!enableScheduleAsyncDeliver || level.tries <= scheduleAsyncDeliverMaxResendNum2Blocked) return RETRY_MS;
-    return Math.min(level.tries * RETRY_MS, MAX_RETRY_MS);
+    if (!enableScheduleAsyncDeliver || level.tries <= scheduleAsyncDeliverMaxResendNum2Blocked)
+      return BackOffs.QUICK.firstMs;
+    return Math.min(level.tries * BackOffs.QUICK.firstMs, BackOffs.PATIENT.maxMs);
   }
 
   /** Continues at `untilMs`, unless too many deliveries wait for the disk. */
@@ -432,7 +429,7 @@ export class ScheduleMessageService implements RetentionFloor {
    * would deliver them twice. The delivered offset passes them only once they are confirmed.
    */
   #waitForFlush(level: DelayLevel, run: PendingRun): void {
-    this.#configDeps.clock.after(RETRY_MS, () => {
+    this.#configDeps.clock.after(BackOffs.QUICK.firstMs, () => {
       if (!this.#running || !level.runs.includes(run)) return;
       if (this.log.watermarks.flushed >= run.end) this.#written(level, run);
       else this.#waitForFlush(level, run);
@@ -459,6 +456,6 @@ export class ScheduleMessageService implements RetentionFloor {
     level.heldUntilMs = undefined;
     level.timer?.cancel();
     level.timer = undefined;
-    this.#rest(level, this.#configDeps.clock.now() + RETRY_MS);
+    this.#rest(level, this.#configDeps.clock.now() + BackOffs.QUICK.firstMs);
   }
 }

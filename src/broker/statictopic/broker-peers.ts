@@ -2,7 +2,7 @@
 // them. Addresses come from the name servers: they are asked for an unknown broker, and again after a broker didn't
 // answer. Unlike Gantry, RocketMQ asks for the whole cluster every few seconds, even if nothing is forwarded.
 
-import { type Clock, GantryError, SharedRun } from '../../common/index.ts';
+import { type Clock, GantryError, RETRY_MS, SharedRun } from '../../common/index.ts';
 import {
   type ExtFields,
   MASTER_ID,
@@ -18,9 +18,6 @@ import { refuse } from '../requests/handler-registry.ts';
 export interface BrokerPeersDependencies extends NameServers {
   readonly clock: Clock;
 }
-
-/** The name servers are asked at most this often. */
-const ASK_AGAIN_MS = 1_000;
 
 export class BrokerPeers {
   readonly #deps: BrokerPeersDependencies;
@@ -65,7 +62,7 @@ export class BrokerPeers {
 
   async #ask(brokerName: string, timeoutMs: number): Promise<string> {
     const now = this.#deps.clock.monotonic();
-    if (this.#asking.current === undefined && now - this.#askedAt >= ASK_AGAIN_MS) {
+    if (this.#asking.current === undefined && now - this.#askedAt >= RETRY_MS) {
       this.#askedAt = now;
       void this.#asking.run(() => this.#learn(timeoutMs));
     }

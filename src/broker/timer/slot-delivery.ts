@@ -1,7 +1,7 @@
 // Delivers the messages of a slot whose time is over, oldest first. A message is left out if a delete order in the same
 // slot names it.
 
-import { errorText } from '../../common/index.ts';
+import { errorText, RETRY_MS } from '../../common/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TimerSlot } from '../../store/index.ts';
 import { type DueUnits, dueUnits } from './due-units.ts';
@@ -12,7 +12,7 @@ import { DROPPED, RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { deleteKey } from './timer-put.ts';
 import type { TimerQueue } from './timer-queue.ts';
 import { TimerRecord } from './timer-record.ts';
-import { RETRY_MS, type TimerState } from './timer-state.ts';
+import type { TimerState } from './timer-state.ts';
 
 /** A stop waits this long for the slot in progress. */
 const STOP_MS = 1500;

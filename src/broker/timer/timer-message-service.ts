@@ -21,6 +21,7 @@ import {
   everyLive,
   GantryError,
   type JsonObject,
+  RETRY_MS,
   SeldomWarning,
   type Timer,
   waitFor,
@@ -44,7 +45,7 @@ import { timerPrecision } from './timer-put.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { TimerRetention } from './timer-retention.ts';
 import { TimerSaving } from './timer-saving.ts';
-import { RETRY_MS, type TimerDependencies, TimerState } from './timer-state.ts';
+import { type TimerDependencies, TimerState } from './timer-state.ts';
 
 /** This many ticks are searched for the next slot with messages. */
 const HORIZON_TICKS = 4096;

@@ -1,6 +1,6 @@
 // Reads the messages of the timer's topic in order, and puts them into the timer wheel.
 
-import { assert, errorText, type Timer } from '../../common/index.ts';
+import { assert, errorText, RETRY_MS, type Timer } from '../../common/index.ts';
 import { MATCH_ALL } from '../../filter/index.ts';
 import { nameBytes, PropertyName } from '../../message/index.ts';
 import { TIMER_TOPIC } from '../../protocol/index.ts';
@@ -8,7 +8,7 @@ import { GetMessageStatus, GetResult, type RecoveredTimer } from '../../store/in
 import { RolledCopies } from './rolled-copies.ts';
 import { RETRY, type TimerDelivery } from './timer-delivery.ts';
 import { NO_TOPIC, TimerRecord } from './timer-record.ts';
-import { RETRY_MS, type TimerState } from './timer-state.ts';
+import type { TimerState } from './timer-state.ts';
 
 /** The time in ms between a put and the next read. */
 const LOOK_MS = 5;

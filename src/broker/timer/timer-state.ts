@@ -13,9 +13,6 @@ import type { TimerFigures } from './timer-figures.ts';
 import type { TimerMetrics } from './timer-metrics.ts';
 import { TimerSlots } from './timer-slots.ts';
 
-/** The time in ms until a failed step is repeated. */
-export const RETRY_MS = 500;
-
 export interface TimerDependencies extends PutDependencies {
   readonly stats: BrokerStats;
 }

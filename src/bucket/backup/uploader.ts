@@ -3,6 +3,7 @@
 // reports the cause, and tries again.
 
 import {
+  BackOffs,
   backOffMs,
   clearFinding,
   errorText,
@@ -28,7 +29,6 @@ const LOOK_MS = 100;
  * requests. With the default of 10 s and two PUTs in a round, a quiet broker makes at most 18 PUTs in a minute.
  */
 const ROUND_PART = 0.7;
-const FIRST_RETRY_MS = 500;
 /** A master that is not allowed to write tries again this many rounds later. */
 const REFUSED_ROUNDS = 4;
 /**
@@ -325,7 +325,7 @@ export class Uploader {
       raiseFinding(logger, { id: 'backup-failing', severity: 'warning', text, advice: adviceOn(error, bucket) });
     }
     return backOffMs(count, {
-      firstMs: FIRST_RETRY_MS,
+      ...BackOffs.STEADY,
       maxMs: this.#roundMs * MAX_PAUSE_ROUNDS[fault === 'away' ? 'away' : 'other'],
     });
   }

@@ -1,6 +1,7 @@
 // A restore takes hours, and should outlast a short outage of the bucket.
 
 import {
+  BackOffs,
   backOffMs,
   type Clock,
   durationText,
@@ -10,8 +11,6 @@ import {
   SeldomWarning,
 } from '../../common/index.ts';
 import { type Bucket, BucketError, faultOf, intercept } from '../target/index.ts';
-
-const PAUSES = { firstMs: 250, maxMs: 8000 };
 
 /**
  * Returns a read-only view of `bucket` that retries for `patienceMs` while the bucket is unreachable. If the bucket has
@@ -31,7 +30,7 @@ export function patientReader(bucket: Bucket, patienceMs: number, deps: { clock:
       } catch (error) {
         if (faultOf(error) !== 'away' || !hasAnswered || clock.monotonic() >= giveUpAt) throw error;
         seldom.warn('away', `${errorText(error)}; this is tried again for ${durationText(patienceMs)}`);
-        await pause(clock, backOffMs(failures, PAUSES));
+        await pause(clock, backOffMs(failures, BackOffs.STEADY));
       }
     }
   };

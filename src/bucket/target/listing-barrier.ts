@@ -5,7 +5,15 @@
 //
 // That costs requests, so it begins only when a listing has lacked one of this client's objects.
 
-import { backOffMs, type Clock, durationText, type Logger, pause } from '../../common/index.ts';
+import {
+  BackOffs,
+  backOffMs,
+  type Clock,
+  durationText,
+  type Logger,
+  pause,
+  SLOW_RETRY_MS,
+} from '../../common/index.ts';
 import {
   type Bucket,
   BucketError,
@@ -17,7 +25,7 @@ import {
   MAX_PAGE_OBJECTS,
 } from './bucket.ts';
 
-const PAUSES = { firstMs: 100, maxMs: 5000 };
+const PAUSES = { ...BackOffs.QUICK, maxMs: SLOW_RETRY_MS };
 /** Once the pauses are this long, a GET checks that the object still exists. */
 const DOUBT_PAUSE_MS = 1600;
 /** A listing fails if an object has not appeared in this time. */

@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto';
 import aws4 from 'aws4';
-import { type Clock, errorText, type Logger, loopShare, type Random, Waiter } from '../../common/index.ts';
+import { backOffMs, type Clock, errorText, type Logger, loopShare, type Random, Waiter } from '../../common/index.ts';
 import {
   type BucketCounts,
   BucketError,
@@ -46,8 +46,8 @@ const KINDS = {
   deletes: { method: 'DELETE', verb: 'remove', maxAnswerBytes: 1024 ** 2 },
 } as const;
 
-/** The longest pauses before the second and third attempt. The caller handles longer outages. */
-const PAUSES_MS = [200, 800];
+/** The caller handles outages that outlast these attempts. */
+const MAX_ATTEMPTS = 3;
 const UNKNOWN_AUTHORITY = /SELF_SIGNED|UNABLE_TO_VERIFY|UNABLE_TO_GET_ISSUER/;
 const UNKNOWN_PARAMETER = /^(NotImplemented|InvalidArgument|InvalidRequest)$/;
 const SHA256_OF_NOTHING = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';
@@ -218,14 +218,15 @@ export class S3Client {
   }
 
   async #call<T>(call: Call<T>): Promise<T> {
-    for (let attempt = 0; ; attempt++) {
+    for (let attempt = 1; ; attempt++) {
       const outcome = await this.#attempt(call);
       if ('value' in outcome) return outcome.value;
       const { error, mayRepeat } = outcome;
       if (error.fault !== 'missing') this.#counts.failures++;
-      if (!mayRepeat || attempt === PAUSES_MS.length || this.#isClosed) throw error;
+      if (!mayRepeat || attempt === MAX_ATTEMPTS || this.#isClosed) throw error;
+      // With so few attempts, each takes two steps of the back-off.
       if (error.fault === 'away')
-        await this.#pauses.sleep(PAUSES_MS[attempt]! * (0.5 + this.#deps.random.fraction() / 2));
+        await this.#pauses.sleep(backOffMs(2 * attempt) * (0.5 + this.#deps.random.fraction() / 2));
     }
   }
 

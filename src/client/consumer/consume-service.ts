@@ -1,7 +1,7 @@
 // Calls the listener, with many calls running concurrently, and sends back the messages that it could not consume.
 // RocketMQ calls this ConsumeMessageConcurrentlyService.
 
-import { errorText, type Timer } from '../../common/index.ts';
+import { errorText, SLOW_RETRY_MS, type Timer } from '../../common/index.ts';
 import type { MessageModel } from '../connection/heartbeat.ts';
 import type { ProcessQueue } from '../fetch/process-queue.ts';
 import type { ReceivedMessage } from '../message/message-types.ts';
@@ -33,8 +33,6 @@ export interface ConsumeContext {
 /** Consumes messages. A rejection is treated as RECONSUME_LATER. */
 export type MessageListener = (messages: readonly ReceivedMessage[], context: ConsumeContext) => Promise<ConsumeStatus>;
 
-/** If a failed message can't be sent back to the broker, this consumer calls the listener again after this time. */
-const RETRY_HERE_MS = 5000;
 const MAX_EXPIRED_AT_ONCE = 16;
 /**
  * As in RocketMQ, a message whose listener takes too long is sent back with this delay level. By default, that is ten
@@ -149,7 +147,7 @@ export class ConsumeService {
     const finished = again.length === 0 ? messages : messages.filter((message) => !again.includes(message));
     this.#commit(taken, taken.remove(finished));
     if (again.length === 0) return;
-    this.#options.clock.after(RETRY_HERE_MS, () => {
+    this.#options.clock.after(SLOW_RETRY_MS, () => {
       if (!taken.dropped) this.submit(taken, again);
     });
   }

@@ -69,7 +69,6 @@ export interface PullLoopOwner {
 
 const TIMEOUT_MS = 30_000;
 const MAX_BYTES = 262_144;
-const ROUTE_RETRY_MS = 3000;
 const BROKER_FLOW_CONTROL_MS = 20;
 const FLOW_CONTROL_MS = 50;
 /** While a queue is not pulled from, the broker is asked this often whether the group was reset. */
@@ -226,7 +225,7 @@ export class PullLoop {
   async #topicGone(taken: ProcessQueue): Promise<void> {
     const { queue } = taken;
     try {
-      if (await this.#client.routes.refreshIfOlder(queue.topic, ROUTE_RETRY_MS)) void this.#client.rebalanceNow();
+      if (await this.#client.routes.refreshIfOlder(queue.topic, RETRY_MS)) void this.#client.rebalanceNow();
       // If a queue ends before the offset that was already pulled, it is a new queue with the same name.
       const isNew = taken.nextOffset > 0 && (await maxOffset(this.#client, queue)) < taken.nextOffset;
       if (isNew && this.#goesOn(taken)) this.#owner.startOver(taken);

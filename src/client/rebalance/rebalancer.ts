@@ -2,7 +2,7 @@
 // (allocate-averagely.ts), drops the queues that belong to others now and takes new ones. RocketMQ calls this
 // RebalanceImpl.
 
-import { errorText, groupBy } from '../../common/index.ts';
+import { errorText, groupBy, RETRY_MS } from '../../common/index.ts';
 import { isRetryTopic, retryTopic } from '../../protocol/index.ts';
 import { parseJson, RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { expectSuccess } from '../connection/client-errors.ts';
@@ -20,8 +20,6 @@ import { UnsharedTopics } from './unshared-topics.ts';
  * RocketMQ calls this pull.pullMaxIdleTime.
  */
 const PULL_IDLE_MS = 120_000;
-/** If a topic has no route, the name server is asked again after this time. */
-const ROUTE_RETRY_MS = 3000;
 /** This many rounds follow each other quickly while the group's retry topic is all that is missing. */
 const RETRY_TOPIC_ROUNDS = 10;
 
@@ -166,7 +164,7 @@ export class Rebalancer {
   async #rebalanceTopic(topic: string): Promise<boolean> {
     let all = this.#client.routes.subscribeQueues(topic);
     if (all.length === 0) {
-      await this.#client.routes.refreshIfOlder(topic, ROUTE_RETRY_MS);
+      await this.#client.routes.refreshIfOlder(topic, RETRY_MS);
       all = this.#client.routes.subscribeQueues(topic);
     }
     if (all.length === 0) {

@@ -8,7 +8,7 @@
 // index have them; if too many wait, sends are refused. Bytes that wait for replicas may leave the memory, and are then
 // read back from the disk (log-window.ts).
 
-import { assert, errorText } from '../../common/index.ts';
+import { assert, errorText, RETRY_MS } from '../../common/index.ts';
 import { isCounted, RecordOutcome, RecordView, readFrame, SysFlag, Verify } from '../../message/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
 import { keyHash } from '../index-file/index.ts';
@@ -24,9 +24,6 @@ export interface KeyIndex {
   beginMessage(physicalOffset: number): boolean;
   putKey(hash: number, physicalOffset: number, storeTimestamp: number): void;
 }
-
-/** A failed index is tried again after this time. */
-const INDEX_RETRY_MS = 500;
 
 export interface DispatcherDependencies extends QueueDispatchDependencies {
   /** Returns the physical offset below which records belong to a deleted topic of this name. */
@@ -209,7 +206,7 @@ export class LogDispatcher {
       );
       // Recovery does not advance `indexed`, so the place to continue at is noted here.
       this.indexed = record.frameOffset;
-      this.#indexRetryAt = this.#deps.clock.monotonic() + INDEX_RETRY_MS;
+      this.#indexRetryAt = this.#deps.clock.monotonic() + RETRY_MS;
     }
   }
 

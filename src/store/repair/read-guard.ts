@@ -8,6 +8,7 @@ import {
   type Logger,
   promised,
   reportBroken,
+  SLOW_RETRY_MS,
   viewOf,
 } from '../../common/index.ts';
 import type { Done } from '../../io/index.ts';
@@ -18,7 +19,7 @@ import { Found, LogReader, recordStarts } from '../scan/log-reader.ts';
 import { type Ready, segmentAt } from '../segment/index.ts';
 import type { Place } from './damage-book.ts';
 import type { LogCheck } from './log-check.ts';
-import { RETRY_MS, type Repairer } from './repairer.ts';
+import type { Repairer } from './repairer.ts';
 import { Rest } from './sum-table.ts';
 
 /** A checked read gives up if its bytes are still damaged after this many repairs. */
@@ -66,7 +67,7 @@ export class RepairingGuard implements ReadGuard {
   holds(offset: number, size: number, ready: Ready): boolean {
     const now = this.#clock.monotonic();
     // If the record is still damaged right after a try, it is left out, or it would hold up its queue for ever.
-    if (now - (this.#tried.get(offset) ?? Number.NEGATIVE_INFINITY) < RETRY_MS) return false;
+    if (now - (this.#tried.get(offset) ?? Number.NEGATIVE_INFINITY) < SLOW_RETRY_MS) return false;
     const tried = (): void => {
       if (this.#tried.size >= MAX_TRIED) this.#tried.delete(this.#tried.keys().next().value!);
       this.#tried.set(offset, this.#clock.monotonic());

@@ -10,7 +10,7 @@
 // time. The log may be truncated or lose files while a repair waits for a source. So each write is preceded by
 // `lookAgain`, which returns the file, or throws OVERTAKEN if the log has changed.
 
-import { errorText, GantryError, sameBytes, viewOf, WorkQueue } from '../../common/index.ts';
+import { errorText, GantryError, SLOW_RETRY_MS, sameBytes, viewOf, WorkQueue } from '../../common/index.ts';
 import type { DiskDependencies } from '../../io/index.ts';
 import { contradicts, isSameRecord, WITNESS_BYTES } from '../../log-history/index.ts';
 import { BLANK_BYTES, headBytesAt, MIN_RECORD_BYTES, Verify } from '../../message/index.ts';
@@ -23,8 +23,6 @@ import { KeptBytes, MAX_KEPT_BYTES } from './kept-bytes.ts';
 import { type FindSources, type LogSource, readFrom } from './log-source.ts';
 import { BLOCK_BYTES, type BlockSum, fitsSum, isZeros, Rest, type SumTable, sumOf } from './sum-table.ts';
 
-/** A place that could not be repaired, and a source that has failed to answer, are left alone for this long. */
-export const RETRY_MS = 10_000;
 /** The sources are looked up again after this time. */
 const SOURCES_MS = 2000;
 /** A failure that took this long was a wait for a source that is unreachable. */
@@ -155,7 +153,7 @@ export class Repairer {
 
   hasFailedLately(place: Place): boolean {
     const open = this.book.open.get(keyOf(place));
-    return open !== undefined && this.#deps.clock.monotonic() - open.triedAt < RETRY_MS;
+    return open !== undefined && this.#deps.clock.monotonic() - open.triedAt < SLOW_RETRY_MS;
   }
 
   /** Reads bytes of one file. A block that the disk cannot read comes back as zeros, and so counts as damaged. */
@@ -418,7 +416,7 @@ export class Repairer {
   async #fetch(source: LogSource, offset: number, length: number): Promise<Uint8Array> {
     const { clock } = this.#deps;
     const [askedAt, away] = [clock.monotonic(), this.#away.get(source.name)];
-    if (away !== undefined && askedAt - away.at < RETRY_MS) throw new SourceFailure(away.why);
+    if (away !== undefined && askedAt - away.at < SLOW_RETRY_MS) throw new SourceFailure(away.why);
     this.#away.delete(source.name);
     try {
       return await this.#unlessStopped(readFrom(source, offset, length));

@@ -12,7 +12,7 @@
 // checked before each mapping and each second, and a short file stops the log. RocketMQ's counterpart is
 // DefaultMappedFile.
 
-import { attempt, type BaseDependencies, GantryError, SeldomWarning } from '../../common/index.ts';
+import { attempt, type BaseDependencies, GantryError, SeldomWarning, SLOW_RETRY_MS } from '../../common/index.ts';
 import type { FileMapper, Mapping } from '../../io/index.ts';
 import type { SegmentFile } from './segment-directory.ts';
 import { BufferedMemory, type Chunk, type SegmentMemory } from './segment-memory.ts';
@@ -23,8 +23,6 @@ const OVERLAP_BYTES = 64 * 1024;
 /** This many panes are ready or being prepared ahead of the log's end. */
 const PANES_AHEAD = 4;
 const LOOK_MS = 1000;
-/** After the disk was full, the next try waits this long. */
-const RETRY_MS = 10_000;
 
 interface Pane {
   file: SegmentFile;
@@ -180,7 +178,7 @@ export class MappedMemory implements SegmentMemory {
     if (pane.wanted) this.#preparedTo = -1;
     if (this.#off) return;
     if (error.code === 'DISK_FULL') {
-      this.#notBefore = this.#deps.clock.monotonic() + RETRY_MS;
+      this.#notBefore = this.#deps.clock.monotonic() + SLOW_RETRY_MS;
       return this.#deps.onDiskFull(error);
     }
     this.#off = true;
