@@ -219,6 +219,7 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
   const locks = new RebalanceLockManager(peerClock, logger, config);
   const broadcasts = new BroadcastOffsetManager(config, clock, consumers, offsets);
   store.watchLog({ cut: () => broadcasts.forget(), topicDeleted: (topic) => broadcasts.forget(topic) });
+  const beginnings = new Beginnings({ ...shared, mappings, consumers });
   const coldLimits = new EntryTable(deps, 'gantryColdLimits.json');
   const context = {
     ...shared,
@@ -239,8 +240,8 @@ export function createBrokerContext(options: BrokerContextOptions): BrokerContex
       locks,
       noteFilters: (...names) => noteFilters({ config, consumers, offsets }, ...names),
     }),
-    beginnings: new Beginnings({ ...shared, mappings, consumers }),
-    limits: new OffsetLimits({ ...shared, consumers, orders }),
+    beginnings,
+    limits: new OffsetLimits({ ...shared, beginnings, consumers, orders }),
     unordered: new UnorderedReaders({ clock: peerClock, logger, consumers, locks }),
     schedule,
     transactions,

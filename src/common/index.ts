@@ -47,7 +47,7 @@ export {
 } from './events.ts';
 export { requireSaved, saveFailed, saveSucceeded } from './failed-saves.ts';
 export { Fifo } from './fifo.ts';
-export { clearFinding, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
+export { clearFinding, MAX_SUBJECTS, raiseFinding, type StandingFinding, withFindings } from './findings.ts';
 export { firstFindings } from './first-findings.ts';
 export { Histogram } from './histogram.ts';
 export { systemLookup } from './host-lookup.ts';

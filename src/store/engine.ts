@@ -21,7 +21,7 @@ import type { FolderUsage } from './folders/index.ts';
 import { EntryWriter } from './ledger/entry-writer.ts';
 import { Ledger } from './ledger/ledger.ts';
 import type { StoreParts } from './load-store.ts';
-import { isSameBoot, markBoot } from './notes/boot.ts';
+import { isCopiedStore, isSameBoot, markBoot } from './notes/boot.ts';
 import { LostEnd } from './notes/lost-end.ts';
 import { MessageAppender, PutMessageStatus, StageTimes } from './put/index.ts';
 import { MessageReader } from './read/message-reader.ts';
@@ -142,6 +142,7 @@ export class Engine {
     const cutting: ReplicationDependencies = {
       ...all,
       deletion: this.deletion,
+      lostEnd: this.lostEnd,
       cutIdleIndex: (offset) => deps.cutIdleIndex(offset).then(() => this.#rows?.beforeCut(offset)),
       beforeCut: (offset) => {
         this.deletion.finishRemovals();
@@ -221,6 +222,7 @@ export class Engine {
   /** Notes a loss that recovery has found. The death of the process is none. Returns false if the note is not durable. */
   #noteLostEnd(): boolean {
     const { config, fs, report } = this.#deps;
+    if (isCopiedStore(fs, config.storePathRootDir)) return this.lostEnd.note('copy');
     if (report.clean) return report.aside === undefined || this.lostEnd.note('truncation');
     const showsOnlySynced =
       isConfirmedByOthers(config) && config.flushDiskType === 'SYNC_FLUSH' && !config.readUnCommitted;

@@ -40,7 +40,7 @@ export type { StoreDependencies } from './load-store.ts';
 export { MessageStore, type Watermarks } from './message-store.ts';
 export { nameRulesOf, sharedFolders, sharingText, withTopicFolders } from './names/index.ts';
 export { DeletedTopics } from './notes/deleted-topics.ts';
-export { LOSS_CAUSES, type LossCause, writeLostEnd } from './notes/lost-end.ts';
+export { LOSS_CAUSES, type LossCause, type ShortenedQueues, writeLostEnd } from './notes/lost-end.ts';
 export { loadQueueBounds, noBounds, type QueueBeginning, type QueueBounds } from './notes/queue-bounds.ts';
 export { type QueueSides, readQueueSides } from './notes/queue-sides.ts';
 export { seedStore } from './notes/seed.ts';

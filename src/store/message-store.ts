@@ -48,6 +48,7 @@ import type { Retention } from './retention/index.ts';
 import type { MessageRows } from './rows/index.ts';
 import type { Ready } from './segment/index.ts';
 import { defaultStoreConfig, type MessageStoreConfig } from './store-config.ts';
+import { offsetAtPosition } from './truncation/offset-at-position.ts';
 
 /** The watermarks say how far the log has come. All are physical offsets, each the end of what its name says. */
 export interface Watermarks {
@@ -420,6 +421,11 @@ export class MessageStore {
     const queue = this.#kinds.find(topic, queueId);
     if (queue === undefined) return queueOffset(0);
     return queueOffset(committed ? queue.maxOffset : queue.nextOffset);
+  }
+
+  /** Returns where a queue ended when the log ended at the physical offset `position`. It may block on the disk. */
+  offsetAtPosition(topic: string, queueId: number, position: number): QueueOffset {
+    return queueOffset(offsetAtPosition(this.#kinds, topic, queueId, position));
   }
 
   /**

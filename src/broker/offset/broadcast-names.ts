@@ -13,3 +13,8 @@ export function broadcastGroup(group: string): string {
 export function isBroadcast(group: string): boolean {
   return group.endsWith(BROADCAST_SUFFIX);
 }
+
+/** Returns the name of a group without the suffix of a broadcasting one. */
+export function groupOfOwner(owner: string): string {
+  return isBroadcast(owner) ? owner.slice(0, -BROADCAST_SUFFIX.length) : owner;
+}

@@ -36,6 +36,7 @@ export function registerConsumerManage(registry: HeaderHandlerRegistry, context:
     const topic = request.header.required('topic');
     const queueId = request.header.int('queueId');
     const offset = context.store.maxOffsetInQueue(topic, queueId);
+    context.limits.asked(request.channel, '', topic, queueId);
     request.respond(ResponseCode.SUCCESS, null, { offset });
   });
   registry.register(RequestCode.GET_MIN_OFFSET, (request) => {
@@ -121,17 +122,18 @@ function queryConsumerOffset(context: Context, request: HeaderRequest): void {
   const sinceMs = header.get(BEGAN_MS_AGO) === undefined ? undefined : beginnings.sinceMs(group, topic);
   const began = sinceMs === undefined ? {} : { [BEGAN_MS_AGO]: Math.max(0, clock.now() - sinceMs) };
   const offset = offsets.query(group, topic, queueId);
+  limits.offsetAsked(group, topic);
   if (offset >= 0) {
     request.respond(ResponseCode.SUCCESS, null, { offset, ...began });
     return;
   }
+  limits.asked(channel, group, topic, queueId);
   if (!header.bool('setZeroIfNotFound', true)) {
     request.respond(ResponseCode.QUERY_NOT_FOUND, 'Not found, do not set to zero, maybe this group boot first', began);
     return;
   }
   const end = store.maxOffsetInQueue(topic, queueId);
   const isMember = consumers.find(group)?.channels.has(channel) === true;
-  if (isMember) limits.began(group, topic, queueId);
   const wantsNewOnly =
     !isRetryTopic(topic) && (header.bool('gantryNewOnly', false) || (isMember && beginsAtEnd(consumers.find(group)!)));
   answerLater(request, async (responder) => {
@@ -174,6 +176,7 @@ function searchOffset(context: Context, request: HeaderRequest): void {
   const queueId = header.int('queueId');
   const timestamp = header.long('timestamp');
   const boundary = header.get('boundaryType')?.toUpperCase() === 'UPPER' ? 'UPPER' : 'LOWER';
+  context.limits.asked(request.channel, '', topic, queueId);
   answerLater(request, async (responder) => {
     const offset = await context.store.offsetInQueueByTime(topic, queueId, timestamp, boundary);
     responder.respond(ResponseCode.SUCCESS, null, { offset });

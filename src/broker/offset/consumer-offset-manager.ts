@@ -33,6 +33,7 @@ import type { TrafficCount } from '../traffic-stats.ts';
 import { isBroadcast } from './broadcast-names.ts';
 import { GroupHistory } from './group-history.ts';
 import { GroupStarts } from './group-starts.ts';
+import { Losses } from './losses.ts';
 
 type QueueEnds = Pick<MessageStore, 'maxOffsetInQueue'>;
 
@@ -88,6 +89,7 @@ export class ConsumerOffsetManager extends ConfigManager {
   /** An entry has the offset of each queue's pending reset. It is loaded and saved like `starts`. */
   readonly pendingResets: EntryTable;
   readonly history: GroupHistory;
+  readonly losses: Losses;
   readonly #changeListeners: Array<(offsets: GroupOffsets, isCommit: boolean) => void> = [];
   readonly #resetListeners: Array<(group: string, topic: string, queueId: number) => void> = [];
   readonly #config: BrokerConfig;
@@ -105,6 +107,7 @@ export class ConsumerOffsetManager extends ConfigManager {
     this.starts = new GroupStarts(deps);
     this.pendingResets = new EntryTable(deps, 'gantryResets.json', { isReadOffline: true });
     this.history = new GroupHistory(deps, 'gantryGroupHistory.json');
+    this.losses = new Losses(deps);
     this.pendingResets.whenChanged((key) => this.#mirrorResets(key));
   }
 

@@ -1,57 +1,11 @@
 // One broker with ASYNC_FLUSH loses the end of its log in a power failure, and its consumers run on.
 
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
-import { silentLogger, systemClock } from '../../common/index.ts';
-import type { MemoryFileSystem } from '../../io/index.ts';
-import { type ExtFields, RemotingClient, RequestCode, ResponseCode, toJsonBytes } from '../../remoting/index.ts';
+import { test } from 'node:test';
+import { RequestCode, ResponseCode } from '../../remoting/index.ts';
 import { MessageStore } from '../../store/index.ts';
-import type { Broker } from '../broker.ts';
-import { GROUP, Group, HOUR_MS, offsetOf, TOPIC } from '../replication/role/group.test.support.ts';
-
-const ASYNC = { flushDiskType: 'ASYNC_FLUSH' } as const;
-const QUEUE = { consumerGroup: GROUP, topic: TOPIC, queueId: 0 };
-
-/** A client on a connection of its own. With an id, it sends a heartbeat. */
-async function connect(t: TestContext, { address }: Broker, clientID?: string, messageModel = 'BROADCASTING') {
-  const client = new RemotingClient({ clock: systemClock, logger: silentLogger });
-  t.after(() => client.close());
-  const ask = (code: number, ext: ExtFields, body: Uint8Array | null = null) =>
-    client.invoke(address, code, ext, body, HOUR_MS);
-  const consumerDataSet = [{ groupName: GROUP, consumeType: 'CONSUME_ACTIVELY', messageModel }];
-  if (clientID !== undefined) await ask(RequestCode.HEART_BEAT, {}, toJsonBytes({ clientID, consumerDataSet }));
-  const nextAfter = async (queueOffset: number): Promise<number> => {
-    const fields = { ...QUEUE, queueOffset, maxMsgNums: 32, sysFlag: 4, subscription: '*' };
-    return Number((await ask(RequestCode.PULL_MESSAGE, fields)).ext['nextBeginOffset']);
-  };
-  const commit = (commitOffset: number) => ask(RequestCode.UPDATE_CONSUMER_OFFSET, { ...QUEUE, commitOffset });
-  return { ask, nextAfter, commit };
-}
-
-/** Returns the disk of a running broker that has three messages, as its sudden end would leave it. */
-async function diskAfter(t: TestContext, read: (broker: Broker) => Promise<unknown>, losesPower = true) {
-  const group = new Group(t);
-  const first = await group.start({}, ASYNC);
-  for (let i = 0; i < 3; i++) await group.send(first);
-  group.aheadMs += 1000;
-  await read(first);
-  await first.stop();
-  const fs = first.internals.fs as MemoryFileSystem;
-  fs.open('/store/abort', 'create').close();
-  if (losesPower) fs.remove('/store/gantry/boot');
-  /** Starts the broker again, which then gets five new messages. */
-  const restart = async (): Promise<Broker> => {
-    const broker = await group.start({}, ASYNC, first);
-    for (let i = 0; i < 5; i++) await group.send(broker);
-    return broker;
-  };
-  return { group, fs, restart, config: first.internals.store.config };
-}
-
-const committing = (t: TestContext) => async (broker: Broker) =>
-  (await connect(t, broker, 'first', 'CLUSTERING')).commit(2);
-const findings = ({ internals }: Broker) =>
-  internals.logger.findings!.list().filter(({ id }) => id === 'consumers-may-skip');
+import { GROUP, HOUR_MS, offsetOf, TOPIC } from '../replication/role/group.test.support.ts';
+import { ASYNC, committing, connect, diskAfter, findings, QUEUE } from './loss.test.support.ts';
 
 test('after a power failure, a consumer that had read lost messages skips no new one', async (t) => {
   const broker = await (await diskAfter(t, committing(t))).restart();
@@ -75,7 +29,7 @@ test('a power failure is not forgotten if the store is opened and closed before 
 test('a job that keeps its own offsets is moved however late it returns, but only from beyond the end', async (t) => {
   const { group, restart } = await diskAfter(t, async (broker) => (await connect(t, broker)).nextAfter(3));
   const broker = await restart();
-  group.aheadMs += 24 * HOUR_MS;
+  group.aheadMs += 60 * 24 * HOUR_MS;
   broker.internals.limits.tidy();
   const { ask, nextAfter } = await connect(t, broker, 'job', 'CLUSTERING');
   await ask(RequestCode.QUERY_CONSUMER_OFFSET, QUEUE);
@@ -87,7 +41,7 @@ test('a group whose beginning was lost too is moved, and a new group is not', as
   const broker = await restart();
   const { commit, nextAfter } = await connect(t, broker);
   await commit(5);
-  assert.deepEqual([await nextAfter(5), offsetOf(broker)], [3, 3]);
+  assert.deepEqual([await nextAfter(5), offsetOf(broker)], [3, -1]);
 
   const fresh = await connect(t, await (await diskAfter(t, async () => {})).restart(), 'new', 'CLUSTERING');
   await fresh.ask(RequestCode.QUERY_CONSUMER_OFFSET, QUEUE);
@@ -105,7 +59,9 @@ test('each broadcasting member is moved, before its heartbeat or long after the 
   }
   group.aheadMs += 24 * HOUR_MS;
   broker.internals.limits.tidy();
-  assert.equal(await (await connect(t, broker, 'new')).nextAfter(5), 8);
+  const fresh = await connect(t, broker, 'new');
+  await fresh.ask(RequestCode.GET_MAX_OFFSET, QUEUE);
+  assert.deepEqual([await fresh.nextAfter(5), findings(broker)], [8, []]);
   assert.equal(await (await connect(t, broker, 'late')).nextAfter(5), 3);
 });
 

@@ -2,24 +2,28 @@
 // would skip those. A power failure, a failover to a replica that lags, a copy back, a restore and the deletion of a
 // topic are all this one event. It sets a limit for each group that reads the queue: the queue's new end. A client
 // beyond its limit is moved back, and its commits are ignored until it has pulled from a valid offset. A group whose
-// client does not follow is named in a finding. RocketMQ has no such check.
+// client can't be moved is named in a finding. RocketMQ has no such check.
 //
-//   store.lostEnd.note(cause) ─► beforeLeading ─┐
-//                                topicDeleted ──┴─► limits in GroupStarts, saved and copied ─► atPull, atCommit
+//   store.lostEnd.note(cause) ─► beforeLeading ─┬─► limits in GroupStarts, saved and copied ─► atPull, atCommit
+//                                topicDeleted ──┤
+//            a group that the tables lacked ────┘   (noteReader, from the table of losses)
 //
-// limit-rules.ts has the rules of a single limit. Pops need none, because the broker keeps their offsets.
+// limit-rules.ts has the rules of a single limit, and limit-checks.ts applies them. Pops need none, because the broker
+// keeps their offsets.
 
-import { type BaseDependencies, clearFinding, listText, raiseFinding, recordEvent } from '../../common/index.ts';
+import { type BaseDependencies, recordEvent } from '../../common/index.ts';
 import { isLightQueue, isRetryTopic, isSystemPullGroup, LIGHT_QUEUE_PREFIX } from '../../protocol/index.ts';
 import type { Channel } from '../../remoting/index.ts';
-import { LOSS_CAUSES, type MessageStore } from '../../store/index.ts';
-import { BROADCAST_SUFFIX } from '../../tables/index.ts';
+import { LOSS_CAUSES, type MessageStore, type ShortenedQueues } from '../../store/index.ts';
 import type { ConsumerManager } from '../client/consumer-manager.ts';
 import type { TopicConfigManager } from '../topic/topic-config-manager.ts';
-import { broadcastGroup, isBroadcast } from './broadcast-names.ts';
+import type { Beginnings } from './beginnings.ts';
+import { broadcastGroup, groupOfOwner, isBroadcast } from './broadcast-names.ts';
 import type { ConsumerOffsetManager } from './consumer-offset-manager.ts';
-import { changeOf, isOver, NAMED_MS, type OffsetLimit, targetOf, type Visit, verdictOf } from './limit-rules.ts';
-import { RecentEnds } from './recent-ends.ts';
+import { LimitChecks, onlyCommits, type Position } from './limit-checks.ts';
+import { MEMBERS_RETURN_MS, NAMED_MS, type OffsetLimit } from './limit-rules.ts';
+import { RecentQuestions } from './recent-questions.ts';
+import { SkippingGroups } from './skipping-groups.ts';
 
 type QueueEnds = (topic: string, queueId: number) => number;
 
@@ -29,17 +33,9 @@ export interface LimitDependencies extends BaseDependencies {
   readonly topics: TopicConfigManager;
   readonly offsets: ConsumerOffsetManager;
   readonly consumers: ConsumerManager;
+  readonly beginnings: Pick<Beginnings, 'noteReading'>;
   /** The state of ordered pops. */
   readonly orders: { clearBeyond(endOf: QueueEnds): void; saved(): Promise<void> };
-}
-
-/** Where a client stands. `broadcaster` is its id if a proxy has named it as a member of a broadcasting group. */
-interface Position {
-  readonly group: string;
-  readonly topic: string;
-  readonly queueId: number;
-  readonly offset: number;
-  readonly broadcaster?: string | undefined;
 }
 
 /** A group that reads a topic. The name of a broadcasting one ends in `@broadcast`. */
@@ -53,19 +49,24 @@ interface Reader {
 
 /** A group that has not committed this long after a message keeps its offsets elsewhere, and must not reread it. */
 const FIRST_COMMIT_MS = 60_000;
-const FINDING = 'consumers-may-skip';
-const NAMED_QUEUES = 16;
 
 export class OffsetLimits {
   readonly #deps: LimitDependencies;
-  readonly #recent: RecentEnds;
+  readonly #questions: RecentQuestions;
+  readonly #skipping: SkippingGroups;
+  readonly #checks: LimitChecks;
   /** Whether the limits of the store's noted loss are set, but could not be saved yet. */
   #isUnsaved = false;
+  /** Where the log ended when this broker last began to lead. */
+  #ledFrom = Number.POSITIVE_INFINITY;
 
   constructor(deps: LimitDependencies) {
     this.#deps = deps;
-    this.#recent = new RecentEnds(deps.clock);
-    deps.offsets.whenReset((group, topic, queueId) => this.#wasReset(group, topic, queueId));
+    this.#questions = new RecentQuestions(deps.clock);
+    this.#skipping = new SkippingGroups(deps.logger, () => deps.config.brokerName);
+    this.#checks = new LimitChecks({ ...deps, questions: this.#questions, skipping: this.#skipping });
+    deps.offsets.whenReset((group, topic, queueId) => this.#checks.wasReset(group, topic, queueId));
+    deps.store.lostEnd.whenUncovered((queues) => this.#nameReaders(queues));
   }
 
   // --- The event
@@ -75,10 +76,11 @@ export class OffsetLimits {
    * failed save is repeated by `tidy`, because a broker must start on a full disk too.
    */
   async beforeLeading(): Promise<void> {
-    const { logger, offsets, orders, store } = this.#deps;
-    for (const [owner, topic] of offsets.starts.limited()) this.#report(owner, topic);
+    const { clock, logger, offsets, orders, store } = this.#deps;
+    this.#ledFrom = store.watermarks.wrote;
+    for (const [owner, topic] of offsets.starts.limited()) this.#checks.report(owner, topic);
     const { cause } = store.lostEnd;
-    if (cause === undefined) return;
+    if (cause === undefined) return store.lostEnd.clear();
     const readers: Reader[] = [];
     for (const reader of this.#readers()) readers.push({ ...reader, resumeAt: await this.#resumeOffsets(reader) });
     // Nothing waits from here to the save. A commit in between could void a limit.
@@ -86,11 +88,11 @@ export class OffsetLimits {
     offsets.clampTo(store);
     orders.clearBeyond(endOf);
     for (const reader of readers) this.#limit(reader, endOf);
-    this.#recent.add(store, new Set(readers.map(({ owner, topic }) => `${topic}@${owner}`)));
+    offsets.losses.add({ atMs: Math.floor(clock.now()), position: this.#ledFrom });
     logger.warn(`queues may have lost their ends ${LOSS_CAUSES[cause]}; consumers that are beyond them are moved back`);
     if (cause === 'power-failure') this.#recordPowerFailure();
     this.#isUnsaved = true;
-    const saves = await Promise.allSettled([offsets.starts.saved(), offsets.saved(), orders.saved()]);
+    const saves = await Promise.allSettled([offsets.starts, offsets.losses, offsets, orders].map((one) => one.saved()));
     this.#noteSaved(saves.every(({ status }) => status === 'fulfilled'));
   }
 
@@ -122,24 +124,25 @@ export class OffsetLimits {
     // An earlier attempt may have removed the offsets without journaling that. So the removal is made a change again.
     for (const { owner } of readers) offsets.of(owner, topic);
     offsets.removeTopic(topic);
-    this.#recent.topicDeleted(topic);
     for (const reader of readers) {
       offsets.starts.topicDeleted(reader.owner, topic);
       this.#limit(reader, () => 0);
-      this.#report(reader.owner, topic);
+      this.#checks.report(reader.owner, topic);
     }
   }
 
-  #limit({ owner, queueIds, resumeAt, topic }: Reader, endOf: QueueEnds): void {
+  /** @param lostMs the time of the loss, if that is earlier than now */
+  #limit({ owner, queueIds, resumeAt, topic }: Reader, endOf: QueueEnds, lostMs?: number): void {
     const { clock, offsets } = this.#deps;
-    const atMs = Math.floor(clock.now());
+    const atMs = lostMs ?? Math.floor(clock.now());
+    const endMs = lostMs === undefined ? undefined : lostMs + MEMBERS_RETURN_MS;
     const members = offsets.starts.members(owner, topic);
     const awaited = members.length > 0 ? members : undefined;
-    this.#forgetOver(owner, topic);
+    this.#checks.forgetOver(owner, topic);
     const limits = Array.from(queueIds, (queueId): OffsetLimit => {
       const offset = endOf(topic, queueId);
       const earlier = resumeAt?.get(queueId) ?? offset;
-      return { queueId, offset, resumeAt: earlier < offset ? earlier : undefined, atMs, awaited };
+      return { queueId, offset, resumeAt: earlier < offset ? earlier : undefined, atMs, endMs, awaited };
     });
     offsets.starts.addLimits(owner, topic, limits);
   }
@@ -150,9 +153,9 @@ export class OffsetLimits {
     const pairs = new Map<string, [owner: string, topic: string]>();
     for (const [owner, topic] of offsets.starts.entries()) pairs.set(`${topic}@${owner}`, [owner, topic]);
     for (const { committed, group, key, pulled, topic, wasPulled } of offsets.entries()) {
-      // Lite topics are popped, and an MQTT gateway commits under names that it never pulls with.
-      const mayOnlyCommit = isLightQueue(topic) && (isLightQueue(group) || topic.startsWith(`${LIGHT_QUEUE_PREFIX}$`));
-      if (wasPulled || pulled.size > 0 || (committed.size > 0 && !mayOnlyCommit)) pairs.set(key, [group, topic]);
+      // Lite topics are popped.
+      const isLite = topic.startsWith(`${LIGHT_QUEUE_PREFIX}$`);
+      if (wasPulled || pulled.size > 0 || (committed.size > 0 && !isLite)) pairs.set(key, [group, topic]);
     }
     return [...pairs.values()]
       .filter(([owner, topic]) => !isSystemPullGroup(owner) && (isLightQueue(topic) || topics.has(topic)))
@@ -184,143 +187,131 @@ export class OffsetLimits {
     return found;
   }
 
+  /** Names the groups of queues that this replica has truncated to follow a master which sets no limits. */
+  #nameReaders(shortened: ShortenedQueues): void {
+    for (const { owner, topic } of this.#readers()) {
+      const queues = Array.from(shortened.get(topic) ?? [], ([queueId, offset]) => ({ queueId, offset }));
+      if (queues.length === 0) continue;
+      const group = groupOfOwner(owner);
+      const reason = 'the master runs RocketMQ or an older Gantry, which may not move its consumers back';
+      this.#skipping.name(`${topic}@${group} under another master`, { group, topic, queues, reason, forMs: NAMED_MS });
+    }
+  }
+
   // --- Clients
+
+  /** Notes that a client has asked for an offset in a queue. `group` is empty if the request names none. */
+  asked(channel: Channel, group: string, topic: string, queueId: number): void {
+    this.#questions.note(channel, group, topic, queueId);
+  }
+
+  /** Notes that a client has asked for its group's offset. A gateway does so when it begins a session anew. */
+  offsetAsked(group: string, topic: string): void {
+    const { offsets } = this.#deps;
+    if (onlyCommits(offsets, group, topic))
+      offsets.starts.dropLimits(group, topic, (one) => one.passedMs === undefined);
+  }
+
+  /**
+   * Sets the limits that a group lacks although its queues have lost their ends. Call this for each pull, before the
+   * group's beginning is noted.
+   */
+  noteReader(channel: Channel, group: string, topic: string, queueId: number, offset: number): void {
+    const { consumers, offsets, store } = this.#deps;
+    if (offsets.find(group, topic)?.flows?.has(queueId) || isSystemPullGroup(group)) return;
+    if (this.#isUnknown(group, topic)) return this.#limitUnknown({ group, topic, queueId, offset }, 0);
+    // A member beyond the end of its queue shows a loss that the store could not notice, such as a disk's rollback.
+    const isBeyond = consumers.find(group) !== undefined && offset > store.maxOffsetInQueue(topic, queueId, false);
+    if (isBeyond && !this.#questions.has(channel, group, topic, queueId))
+      this.#limitUnnoticed(this.#ownerOf(group), topic, queueId);
+  }
+
+  #ownerOf(group: string): string {
+    return this.#deps.consumers.find(group)?.isBroadcasting ? broadcastGroup(group) : group;
+  }
+
+  #isUnknown(group: string, topic: string): boolean {
+    const { offsets } = this.#deps;
+    const entry = offsets.find(group, topic);
+    if (entry?.committed.size || entry?.pulled.size || entry?.wasPulled || isSystemPullGroup(group)) return false;
+    return [group, broadcastGroup(group)].every((name) => offsets.starts.sinceMs(name, topic) === undefined);
+  }
+
+  /** Sets a limit for each loss since `sinceMs`. A group that is really new asks where to begin, and passes them. */
+  #limitUnknown({ group, offset, queueId, topic }: Position, sinceMs: number): void {
+    const { beginnings, offsets, store } = this.#deps;
+    const owner = this.#ownerOf(group);
+    for (const { atMs, position } of offsets.losses.list().filter(({ atMs }) => atMs >= sinceMs)) {
+      const queueIds = this.#queueIds(owner, topic);
+      const endOf = (_: string, id: number): number => store.offsetAtPosition(topic, id, position);
+      // There are too many light queues and retry topics to give each of their new readers a limit.
+      if ((isLightQueue(topic) || isRetryTopic(topic)) && offset <= endOf(topic, queueId)) continue;
+      beginnings.noteReading(group, topic);
+      this.#limit({ owner, topic, queueIds }, endOf, atMs);
+    }
+  }
+
+  #limitUnnoticed(owner: string, topic: string, queueId: number): void {
+    const { logger, offsets, store } = this.#deps;
+    const isLimited = offsets.starts.limitsOf(owner, topic)?.some((one) => one.queueId === queueId && !one.checked);
+    if (store.config.brokerRole === 'SLAVE' || isLimited || offsets.hasReset(owner, topic, queueId)) return;
+    const endOf = (_: string, id: number): number => store.offsetAtPosition(topic, id, this.#ledFrom);
+    const { committed, flows } = offsets.find(owner, topic) ?? {};
+    const queueIds = this.#queueIds(owner, topic).filter(
+      (id) => !flows?.has(id) && !offsets.hasReset(owner, topic, id),
+    );
+    // The member's commits may have come before its first pull.
+    for (const id of queueIds)
+      if ((committed?.get(id) ?? -1) > endOf(topic, id)) offsets.commit('a limit', owner, topic, id, endOf(topic, id));
+    this.#limit({ owner, topic, queueIds }, endOf);
+    logger.warn(
+      `group ${groupOfOwner(owner)} is beyond the end of ${topic} queue ${queueId}, and is moved back; if this store was rolled back, other groups may skip messages`,
+    );
+  }
 
   /**
    * Returns where a client must go on if its offset may stem from lost messages, and otherwise -1.
    * @param floor where the queue begins, if that is not at its first message, as in a static topic
    */
   atPull(channel: Channel, position: Position, floor = 0): number {
-    return this.#check(channel, position, true, floor);
+    return this.#checks.check(channel, position, true, floor);
   }
 
   /** Returns where a client must pull before its commit counts, or -1 if it counts. */
   atCommit(channel: Channel, position: Position): number {
-    return this.#check(channel, position, false, 0);
-  }
-
-  /** Notes that a member has asked where to begin in a queue without an offset. So it has none from before a loss. */
-  began(group: string, topic: string, queueId: number): void {
-    if (!this.#recent.isEmpty) this.#recent.take(group, topic, queueId);
-  }
-
-  #check(channel: Channel, position: Position, isPull: boolean, floor: number): number {
-    const { clock, consumers, offsets, store } = this.#deps;
-    const { broadcaster, group, offset, queueId, topic } = position;
-    const info = consumers.find(group);
-    const id = broadcaster ?? info?.channels.get(channel)?.clientId;
-    const isBroadcasting = broadcaster !== undefined || (info?.isBroadcasting ?? this.#hasBroadcast(group, topic));
-    const hadBroadcast = isBroadcasting && offsets.starts.sinceMs(broadcastGroup(group), topic) !== undefined;
-    // A group may have pulled before its first heartbeat said that it broadcasts.
-    const hasOwn = isBroadcasting && !hadBroadcast && offsets.starts.limitsOf(group, topic) !== undefined;
-    const owner = isBroadcasting && !hasOwn ? broadcastGroup(group) : group;
-    if (isPull && !this.#recent.isEmpty) this.#limitLate(owner, position);
-    if (isPull && isBroadcasting && !hasOwn && id !== undefined && !isLightQueue(topic))
-      offsets.starts.noteMember(group, topic, id);
-    const limits = offsets.starts.limitsOf(owner, topic);
-    if (!limits?.some((limit) => limit.queueId === queueId)) return -1;
-    const { committed, pulled } = offsets.find(group, topic) ?? {};
-    const visit: Visit = {
-      offset,
-      floor: Math.max(floor, store.minOffsetInQueue(topic, queueId)),
-      id,
-      isIdShared:
-        isBroadcasting && [...(info?.channels.values() ?? [])].filter(({ clientId }) => clientId === id).length > 1,
-      address: channel.remoteAddress,
-      isBroadcasting,
-      committed: committed?.get(queueId) ?? -1,
-      pulled: pulled?.get(queueId) ?? -1,
-      nowMs: Math.floor(clock.now()),
-    };
-    let target = Number.POSITIVE_INFINITY;
-    for (const limit of limits.filter((one) => one.queueId === queueId)) {
-      const verdict = verdictOf(limit, visit);
-      if (verdict === 'stale') target = Math.min(target, targetOf(limit, visit));
-      const change = changeOf(limit, visit, verdict, isPull);
-      if (change === undefined) continue;
-      Object.assign(limit, change);
-      // If a crash loses the check of a clustering member, it only repeats what it has not committed.
-      offsets.starts.groupChanged(owner, isBroadcasting || verdict === 'passes');
-      if (verdict === 'passes') this.#report(owner, topic);
+    const { clock, offsets } = this.#deps;
+    const { group, queueId, topic } = position;
+    if (offsets.losses.size > 0 && this.#isUnknown(group, topic)) {
+      // A gateway's new session may commit long after it has asked where to begin, and must not be named for that.
+      if (!onlyCommits(offsets, group, topic)) this.#limitUnknown(position, 0);
+      else if (!this.#questions.has(channel, group, topic, queueId))
+        this.#limitUnknown(position, clock.now() - MEMBERS_RETURN_MS);
     }
-    return Number.isFinite(target) ? target : -1;
-  }
-
-  /** Tells from the tables whether a group broadcasts, for the time before its first heartbeat. */
-  #hasBroadcast(group: string, topic: string): boolean {
-    const { offsets } = this.#deps;
-    if (offsets.find(group, topic)?.committed.size) return false;
-    return offsets.starts.sinceMs(broadcastGroup(group), topic) !== undefined;
-  }
-
-  /** Sets the limit of a group that the tables did not know when the loss was handled. */
-  #limitLate(owner: string, { group, offset, queueId, topic }: Position): void {
-    const { offsets } = this.#deps;
-    const end = isSystemPullGroup(group) ? undefined : this.#recent.take(owner, topic, queueId);
-    if (end === undefined || (offset <= end && owner === group)) return;
-    if (offsets.query(group, topic, queueId) > end) offsets.commit('a limit', group, topic, queueId, end);
-    this.#limit({ owner, topic, queueIds: [queueId] }, () => end);
+    return this.#checks.check(channel, position, false, 0);
   }
 
   /** Ends the limits of a queue whose members were all told their new offset. */
   membersWereReset(group: string, topic: string, queueId: number): void {
     for (const owner of [group, broadcastGroup(group)]) {
-      this.began(owner, topic, queueId);
       this.#deps.offsets.starts.dropLimits(owner, topic, (limit) => limit.queueId === queueId);
-      this.#report(owner, topic);
+      this.#checks.report(owner, topic);
     }
-  }
-
-  #wasReset(group: string, topic: string, queueId: number): void {
-    this.began(group, topic, queueId);
-    const isSettled = (limit: OffsetLimit): boolean => limit.queueId === queueId && limit.passedMs !== undefined;
-    if (this.#deps.offsets.starts.dropLimits(group, topic, isSettled)) this.#report(group, topic);
   }
 
   // --- Upkeep
 
   /** Call this every few seconds. Limits name clients for each queue, which would slow every save. */
   tidy(): void {
-    const { starts } = this.#deps.offsets;
-    this.#recent.expire();
-    this.#noteSaved(!starts.changed);
+    const { losses, starts } = this.#deps.offsets;
+    this.#noteSaved(!starts.changed && !losses.changed);
     starts.forgetAbsentMembers();
-    for (const [owner, topic] of starts.limited()) this.#forgetOver(owner, topic);
+    losses.forgetOld(this.#deps.clock.now());
+    this.#checks.tidy();
   }
 
   #noteSaved(isSaved: boolean): void {
     if (!this.#isUnsaved || !isSaved) return;
     this.#isUnsaved = false;
     this.#deps.store.lostEnd.clear();
-  }
-
-  #forgetOver(owner: string, topic: string): void {
-    const { clock, offsets } = this.#deps;
-    // The offset of a broadcasting group is that of its slowest member, and voids nothing.
-    const committed = isBroadcast(owner) ? undefined : offsets.find(owner, topic)?.committed;
-    const now = clock.now();
-    offsets.starts.dropLimits(owner, topic, (limit) => isOver(limit, committed?.get(limit.queueId) ?? -1, now));
-  }
-
-  /** Raises or clears the finding about a group that has gone past its limits. */
-  #report(owner: string, topic: string): void {
-    const { clock, config, logger, offsets } = this.#deps;
-    const group = isBroadcast(owner) ? owner.slice(0, -BROADCAST_SUFFIX.length) : owner;
-    const limits = [group, broadcastGroup(group)].flatMap((name) => offsets.starts.limitsOf(name, topic) ?? []);
-    const passed = limits.filter(({ passedMs }) => passedMs !== undefined);
-    const subject = `${topic}@${group}`;
-    if (passed.length === 0) return clearFinding(logger, FINDING, subject);
-    const commands = passed.map(
-      ({ offset, queueId }) =>
-        `"gantry reset ${group} ${topic} -b ${config.brokerName} --queue ${queueId} --offset ${offset} --yes"`,
-    );
-    raiseFinding(logger, {
-      id: FINDING,
-      subject,
-      severity: 'warning',
-      text: `Group ${group} may have skipped messages of topic ${topic}. They have the offsets of lost ones, and a client of the group did not go back when it was told to.`,
-      advice: `Run ${listText(commands, NAMED_QUEUES)}. A consumer that keeps its own offsets must also seek there.`,
-      forMs: Math.max(...passed.map(({ passedMs = 0 }) => passedMs)) + NAMED_MS - clock.now(),
-    });
   }
 }

@@ -11,6 +11,8 @@ import { RemotingClient, RequestCode, ResponseCode, toJsonBytes } from '../../re
 import type { Broker } from '../broker.ts';
 import { GROUP, Group, HOUR_MS, offsetOf, TOPIC } from '../replication/role/group.test.support.ts';
 
+import { namedGroups } from './loss.test.support.ts';
+
 const { PULL_OFFSET_MOVED, SUCCESS } = ResponseCode;
 
 const LIGHT_QUEUE = '%LMQ%room';
@@ -75,7 +77,9 @@ async function member(
   };
   const commit = (commitOffset: number, bname?: string) =>
     client.invoke(address, RequestCode.UPDATE_CONSUMER_OFFSET, { ...QUEUE, commitOffset, bname }, null, HOUR_MS);
-  return Object.assign(pull, { commit });
+  const askEnd = (bname?: string) =>
+    client.invoke(address, RequestCode.GET_MAX_OFFSET, { ...QUEUE, bname }, null, HOUR_MS);
+  return Object.assign(pull, { commit, askEnd });
 }
 
 async function proxyOf(t: TestContext, group: Group, broker: Broker, mode: string) {
@@ -167,22 +171,36 @@ test('each broadcasting member that had read what a restore lost is moved back o
   assert.deepEqual(await (await member(t, heir, 'behind'))(1), [SUCCESS, 8]);
 });
 
-test('a broadcasting member counts as new once its group has been back for an hour', async (t) => {
+test('once a broadcasting group has been back for a while, a member that has asked for the end counts as new', async (t) => {
   const { group, broker } = await restoredBroadcast(t);
   group.aheadMs += 2 * HOUR_MS;
   const first = await member(t, broker, 'a');
   assert.deepEqual(await first(6), [PULL_OFFSET_MOVED, 3]);
   await first(3);
   group.aheadMs += 2 * HOUR_MS;
-  assert.deepEqual(await (await member(t, broker, 'new'))(6), [SUCCESS, 8]);
+  const fresh = await member(t, broker, 'new');
+  await fresh.askEnd();
+  assert.deepEqual([await fresh(6), namedGroups(broker)], [[SUCCESS, 8], []]);
 });
+
+for (const mode of ['local', 'cluster']) {
+  test(`a late new broadcasting member is neither moved nor named behind a ${mode} proxy`, async (t) => {
+    const { group, broker } = await restoredBroadcast(t);
+    const proxy = await proxyOf(t, group, broker, mode);
+    await (await member(t, proxy, 'a'))(3, proxy.bname);
+    group.aheadMs += HOUR_MS;
+    const fresh = await member(t, proxy, 'new');
+    await fresh.askEnd(proxy.bname);
+    assert.deepEqual([await fresh(6, proxy.bname), namedGroups(broker)], [[SUCCESS, 8], []]);
+  });
+}
 
 for (const [consumerGroup, pulls] of [
   [GROUP, true],
   ['%LMQ%reader', true],
   ['%LMQ%device', false],
 ] as const) {
-  test(`a restore limits a group in a light queue unless it only commits: ${consumerGroup}`, async (t) => {
+  test(`a restore moves a group in a light queue, or names it if it only commits: ${consumerGroup}`, async (t) => {
     const fields = { ...PULL, consumerGroup, topic: LIGHT_QUEUE };
     const { group, broker } = await restoredAfter(
       t,
@@ -197,6 +215,7 @@ for (const [consumerGroup, pulls] of [
     );
     await group.ask(broker, RequestCode.UPDATE_CONSUMER_OFFSET, { ...fields, commitOffset: 6 });
     assert.equal(broker.internals.offsets.query(consumerGroup, LIGHT_QUEUE, 0), pulls ? 1 : 6);
+    assert.deepEqual(namedGroups(broker), pulls ? [] : [consumerGroup]);
     if (!pulls) return;
     for (const [queueOffset, next] of [
       [6, 1],
@@ -267,7 +286,7 @@ for (const mode of ['direct', 'local', 'cluster']) {
   });
 }
 
-test('clustering members are checked one by one for a while, whoever leads', async (t) => {
+test('clustering members are checked one by one, whoever leads and however late they come', async (t) => {
   const { group, broker } = await restored(t, 3);
   // This member's first pull precedes its heartbeat.
   assert.deepEqual(await (await member(t, broker, 'b', 'CLUSTERING', 3))(6), [SUCCESS, 8]);
@@ -275,7 +294,7 @@ test('clustering members are checked one by one for a while, whoever leads', asy
   assert.deepEqual(await (await member(t, heir, 'b', 'CLUSTERING'))(6), [SUCCESS, 8]);
   assert.deepEqual(await (await member(t, heir, 'a', 'CLUSTERING'))(6), [PULL_OFFSET_MOVED, 3]);
   group.aheadMs += HOUR_MS;
-  assert.deepEqual(await (await member(t, heir, 'late', 'CLUSTERING'))(6), [SUCCESS, 8]);
+  assert.deepEqual(await (await member(t, heir, 'late', 'CLUSTERING'))(6), [PULL_OFFSET_MOVED, 3]);
 });
 
 test('the checked members are forgotten once a limit has expired', async (t) => {
@@ -284,9 +303,10 @@ test('the checked members are forgotten once a limit has expired', async (t) => 
   await pull(3);
   limits.tidy();
   assert.match(offsets.starts.text(), /checked/);
-  group.aheadMs += HOUR_MS;
+  group.aheadMs += 31 * 24 * HOUR_MS;
   limits.tidy();
   assert.doesNotMatch(offsets.starts.text(), /limits|checked/);
+  assert.equal(offsets.losses.size, 0);
 });
 
 test('a client that connects anew for each pull does not fill the list of checked members', async (t) => {

@@ -164,6 +164,9 @@ export class PullMessageProcessor {
     if (!ofGroup) restAfter(request.channel, this.#context.clock, this.#filters.compiledChars);
     if (refusal !== undefined) return refuse(request, refusal);
 
+    const lite = header.get('liteTopic');
+    const readTopic = lite === undefined || lite.trim() === '' ? topic : lightQueueOf(topic, lite);
+    this.#context.limits.noteReader(request.channel, group, readTopic, queueId, offset);
     this.#context.beginnings.noteReading(group, topic);
     this.#context.unordered.pulled(group, target.topic);
     const commits = (sysFlag & COMMIT_OFFSET) !== 0;
@@ -194,8 +197,7 @@ export class PullMessageProcessor {
     });
     if (!ofGroup) noteSentFilter(this.#context, pull.wants, expression, expressionType);
     if (config.enableBroadcastOffsetStore) this.#noteBroadcaster(request, pull.wants);
-    const lightQueue = header.get('liteTopic');
-    if (lightQueue !== undefined && lightQueue.trim() !== '') pull.wants.topic = lightQueueOf(topic, lightQueue);
+    pull.wants.topic = readTopic;
     pull.guard = this.#filters.guardOf(pull.wants, request.channel);
     pull.identify(request, this.#context);
     request.takeOver();

@@ -41,7 +41,7 @@ sends: it can acknowledge some that its successor lacks. Shut it down instead.`,
   });
   withTarget(electing, '<id>').action(onBroker(elect));
   const acknowledging = controllerCommand(replicas, 'acknowledge', 'Clear the warning of an unclean election.', {
-    notes: 'First reset the consumer groups, as "gantry doctor" says.',
+    notes: 'First follow the advice of "gantry doctor".',
     examples: ['gantry replicas acknowledge -b broker-a'],
   });
   withTarget(acknowledging).action(onBroker(acknowledge));

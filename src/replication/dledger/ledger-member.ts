@@ -18,7 +18,7 @@ import {
   TICK_MS,
   TICKS_PER_SECOND,
 } from './protocol.ts';
-import { castVote, votePacket, voteReply } from './votes.ts';
+import { castVote, mayHaveLostEnd, votePacket, voteReply } from './votes.ts';
 
 export interface MemberOptions extends DiskDependencies {
   /** The store must be opened with enableDLegerCommitLog. */
@@ -218,7 +218,7 @@ export class LedgerMember {
     const cast = (): void => {
       const voteResult = castVote(this.#election, candidate, packet);
       this.#ballots.save(this.#election.ballot);
-      reply(this.#options.store.lostEnd.cause === undefined ? { voteResult } : { voteResult, gantryLostEnd: true });
+      reply({ voteResult, gantryLostEnd: this.#options.store.lostEnd.cause !== undefined });
     };
     // The question of a member on probation is answered immediately, or two such members would ask each other for ever.
     const isQuestion = (packet.gantryPreVoteTerm ?? packet.term ?? -1) < 0;
@@ -256,8 +256,9 @@ export class LedgerMember {
     this.#send(to, LedgerRequest.VOTE, votePacket(request), (answer) => {
       if (answer.voteResult === undefined) return;
       // A voter that has lost committed entries, as under ASYNC_FLUSH, can help to elect a member that never had them.
-      if (!request.pre && answer.gantryLostEnd === true && this.#election.role === 'candidate')
-        this.#options.store.lostEnd.note('failover');
+      const { store } = this.#options;
+      if (!request.pre && this.#election.role === 'candidate' && mayHaveLostEnd(answer, store.config.flushDiskType))
+        store.lostEnd.note('failover');
       if (answer.voteResult !== 'REJECT_TERM_NOT_READY') return this.#election.voted(to, voteReply(request, answer));
       // A Java member moves to a new term in another thread, and wants to be asked again.
       this.#options.clock.after(TICK_MS, () => {

@@ -66,7 +66,7 @@ export interface Packet {
   /** The sender is a Gantry broker. Java ignores this field and the next ones. */
   readonly gantry?: boolean;
   readonly gantryPreVoteTerm?: number;
-  /** In a vote, this says that the voter's log may have lost its end. */
+  /** In a vote, this says whether the voter's log may have lost its end. */
   readonly gantryLostEnd?: boolean;
   /** In the answer to a heartbeat, this says that the member's disk is full or has failed. */
   readonly gantryUnfit?: boolean;

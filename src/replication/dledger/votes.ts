@@ -23,3 +23,11 @@ export function castVote(election: Election, candidate: string, packet: Packet):
   if (request.term < election.term) return 'REJECT_EXPIRED_VOTE_TERM';
   return election.leader === undefined ? 'REJECT_ALREADY_VOTED' : 'REJECT_ALREADY_HAS_LEADER';
 }
+
+/**
+ * Returns whether a voter may have lost committed entries. A Java member does not say, and acknowledges entries before
+ * it has synced them. Version 0.4.0 does not say either, and is assumed to have the candidate's flush mode.
+ */
+export function mayHaveLostEnd({ gantry, gantryLostEnd }: Packet, flushDiskType: string): boolean {
+  return gantryLostEnd ?? (gantry !== true || flushDiskType !== 'SYNC_FLUSH');
+}

@@ -2,7 +2,7 @@
 // Whoever learns of such a loss notes it here. The note stays in `<root>/gantry/lost-end` until a master has saved what
 // protects its consumers (broker/offset/offset-limits.ts), so a further crash does not forget it.
 
-import { errorText, GantryError, type Logger } from '../../common/index.ts';
+import { errorText, GantryError, innerMap, type Logger } from '../../common/index.ts';
 import { type FileSystem, makeDirectoryDurably, readWhole, removeDurably, writeWhole } from '../../io/index.ts';
 
 /** Each text completes "Queues may have lost their ends ...". */
@@ -18,6 +18,9 @@ export const LOSS_CAUSES = {
 
 export type LossCause = keyof typeof LOSS_CAUSES;
 
+/** The new ends of queues, by topic and queue id. */
+export type ShortenedQueues = ReadonlyMap<string, ReadonlyMap<number, number>>;
+
 /** @throws GantryError IO, DISK_FULL */
 export function writeLostEnd(fs: FileSystem, root: string, cause: LossCause): void {
   makeDirectoryDurably(fs, `${root}/gantry`);
@@ -30,6 +33,8 @@ export class LostEnd {
   readonly #logger: Logger;
   readonly #root: string;
   #cause: LossCause | undefined;
+  readonly #shortened = new Map<string, Map<number, number>>();
+  #onUncovered: ((queues: ShortenedQueues) => void) | undefined;
 
   /** @throws GantryError IO */
   constructor(fs: FileSystem, logger: Logger, root: string) {
@@ -54,8 +59,26 @@ export class LostEnd {
     return this.#attempt(() => writeLostEnd(this.#fs, this.#root, cause));
   }
 
-  /** Call this when consumers are protected: by saved limits, or because this log has caught up with a master's. */
+  /** Notes that a truncation has removed messages which consumers could read. */
+  shortened(topic: string, queueId: number, end: number): void {
+    const ends = innerMap(this.#shortened, topic);
+    ends.set(queueId, Math.min(end, ends.get(queueId) ?? end));
+  }
+
+  /** Calls `listener` if this log was truncated to follow a master that does not protect its consumers. */
+  whenUncovered(listener: (queues: ShortenedQueues) => void): void {
+    this.#onUncovered = listener;
+  }
+
+  /** Call this when the log has caught up with a master's. The limits of that master, if it sets any, cover the loss. */
+  caughtUp(setsLimits: boolean): void {
+    if (!setsLimits && this.#shortened.size > 0) this.#onUncovered?.(this.#shortened);
+    this.clear();
+  }
+
+  /** Call this when the limits are saved. */
   clear(): void {
+    this.#shortened.clear();
     if (this.#cause === undefined) return;
     this.#cause = undefined;
     this.#attempt(() => removeDurably(this.#fs, `${this.#root}/gantry/lost-end`));

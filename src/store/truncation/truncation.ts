@@ -4,7 +4,7 @@
 import { assert, GantryError, type Logger } from '../../common/index.ts';
 import type { StoreCheckpoint } from '../checkpoint/index.ts';
 import type { CommitLog } from '../commit-log/commit-log.ts';
-import type { QueueKinds } from '../consume-queue/index.ts';
+import type { AnyQueue, QueueKinds } from '../consume-queue/index.ts';
 import type { LogDispatcher } from '../dispatch/dispatcher.ts';
 import type { IndexService } from '../index-file/index.ts';
 import type { DeletedTopics } from '../notes/deleted-topics.ts';
@@ -34,6 +34,7 @@ export interface TruncationOptions {
   dispatcher: LogDispatcher;
   acks: { progress(committed: number, flushed: number): void };
   replicas: { readonly isShared: boolean; limit: number };
+  lostEnd: { shortened(topic: string, queueId: number, end: number): void };
   /** Called right before the log is truncated, while it still has its bytes. */
   beforeCut: (offset: number) => void;
   /** Called when the log is truncated, before dispatch resumes. */
@@ -61,8 +62,10 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     if (replicas.isShared) checkpoint.confirmPhyOffset = Math.min(checkpoint.confirmPhyOffset, offset);
     await derived.logCutTo(offset);
     await derived.writeCheckpoint();
+    const shortened = base === undefined ? queuesBeyond(kinds, offset) : [];
     for (const queue of kinds.queues.all()) cutToLog(kinds, queue, offset, logger);
     for (const queue of kinds.batch.all()) kinds.batch.cutToLog(queue, offset, log.minimum);
+    for (const { maxOffset, queueId, topic } of shortened) options.lostEnd.shortened(topic, queueId, maxOffset);
     kinds.queues.doubtFrom?.(offset);
     await kinds.queues.syncCuts?.();
     await index?.truncateTo(offset);
@@ -101,6 +104,10 @@ export async function truncate(options: TruncationOptions, offset: number, base?
     if (log.syncFailure === undefined) checkpoint.mark?.release();
     goOn();
   }
+}
+
+function queuesBeyond(kinds: QueueKinds, offset: number): AnyQueue[] {
+  return [...kinds.all()].filter(({ maxPhysicalEnd }) => maxPhysicalEnd > offset);
 }
 
 function moveEmptyLog({ log, kinds, replicas }: TruncationOptions, base: number): void {

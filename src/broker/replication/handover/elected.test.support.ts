@@ -6,6 +6,7 @@ import { silentLogger, systemClock, systemRandom } from '../../../common/index.t
 import { Controller } from '../../../controller/index.ts';
 import { MemoryFileSystem } from '../../../io/index.ts';
 import { type ExtFields, RemotingServer, RequestCode } from '../../../remoting/index.ts';
+import type { MessageStoreConfig } from '../../../store/index.ts';
 import type { Broker } from '../../broker.ts';
 import type { Group } from '../role/group.test.support.ts';
 import type { HandoverState } from './types.ts';
@@ -21,9 +22,14 @@ export async function controlledPair(t: TestContext, group: Group): Promise<[Bro
   return pair;
 }
 
-/** Starts a controller, and returns a function that adds a broker to its group. */
-export async function controlledGroup(t: TestContext, group: Group): Promise<() => Promise<Broker>> {
-  const text = 'controllerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-127.0.0.1:0';
+/** Starts a controller, and returns a function that adds a broker to its group, on the disk of `before` if that is given. */
+export async function controlledGroup(
+  t: TestContext,
+  group: Group,
+  settings: Partial<MessageStoreConfig> = {},
+  controllerSettings = '',
+): Promise<(before?: Broker) => Promise<Broker>> {
+  const text = `controllerDLegerSelfId=n0\ncontrollerDLegerPeers=n0-127.0.0.1:0\n${controllerSettings}`;
   const fs = new MemoryFileSystem({ clock: systemClock });
   const controller = await Controller.start({
     settings: readNamesrvSettings({ file: { path: 'controller.conf', text } }),
@@ -31,16 +37,21 @@ export async function controlledGroup(t: TestContext, group: Group): Promise<() 
     deps: { fs, clock: systemClock, logger: group.logger, random: systemRandom },
   });
   t.after(() => controller.stop());
-  return async (): Promise<Broker> => {
-    const store = { enableControllerMode: true, allAckInSyncStateSet: true, minInSyncReplicas: 2 };
-    const broker = await group.start({ controllerAddr: controller.address, slaveReadEnable: false }, store);
+  return async (before) => {
+    const store = { enableControllerMode: true, allAckInSyncStateSet: true, minInSyncReplicas: 2, ...settings };
+    const broker = await group.start({ controllerAddr: controller.address, slaveReadEnable: false }, store, before);
     await group.until(() => broker.internals.role.isOnline);
     return broker;
   };
 }
 
 /** The members start on `disks`, or on empty ones. */
-export async function ledgerGroup(t: TestContext, group: Group, disks: MemoryFileSystem[] = []): Promise<Broker[]> {
+export async function ledgerGroup(
+  t: TestContext,
+  group: Group,
+  disks: MemoryFileSystem[] = [],
+  settings: Partial<MessageStoreConfig> = {},
+): Promise<Broker[]> {
   // Each port stays taken until its broker needs it.
   const holders = [0, 1, 2].map(() => new RemotingServer({ clock: systemClock, logger: silentLogger }));
   t.after(() => Promise.all(holders.map((holder) => holder.close(0))));
@@ -49,7 +60,7 @@ export async function ledgerGroup(t: TestContext, group: Group, disks: MemoryFil
   const brokers: Broker[] = [];
   for (const [i, holder] of holders.entries()) {
     await holder.close(0);
-    const store = { enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` };
+    const store = { ...settings, enableDLegerCommitLog: true, dLegerGroup: 'g', dLegerPeers, dLegerSelfId: `n${i}` };
     brokers.push(await group.start({}, store, disks[i] && { internals: { fs: disks[i] } }));
   }
   return brokers;

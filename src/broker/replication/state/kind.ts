@@ -80,3 +80,6 @@ export function adoptEntries(clock: Clock, part: Part, table: KeyedTable): Promi
 export function wholePart(entries: JsonObject | undefined, fields: JsonObject = {}): Part {
   return { entries: Object.assign(Object.create(null), entries), isWhole: true, fields };
 }
+
+/** A master that has this kind moves consumers back after any loss. RocketMQ and version 0.4.0 lack it. */
+export const LOSSES = 'losses';

@@ -15,7 +15,7 @@ import type { DelayOffsets } from '../../schedule/delay-offsets.ts';
 import { checkpointOfProgress } from '../../timer/peer-progress.ts';
 import type { TimerMessageService } from '../../timer/timer-message-service.ts';
 import { TABLE_TIMEOUT_MS } from '../role/peer-broker.ts';
-import { adoptEntries, type KeyedTable, type Part, type StateKind, wholePart } from './kind.ts';
+import { adoptEntries, type KeyedTable, LOSSES, type Part, type StateKind, wholePart } from './kind.ts';
 import { tableFile, tableKind } from './registry.ts';
 
 export interface ProgressDependencies {
@@ -45,6 +45,7 @@ export function progressKinds(deps: ProgressDependencies): StateKind[] {
       advance: (part) => adoptEntries(clock, { ...part, isWhole: false }, orders),
     },
     progress('groupStarts', 'starts of groups', offsets.starts),
+    progress(LOSSES, 'past losses', offsets.losses),
     offsetKind(deps),
     progress('resets', 'pending resets', offsets.pendingResets),
     {

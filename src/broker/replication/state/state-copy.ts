@@ -9,7 +9,7 @@ import { GantryError, RETRY_MS, Rounds, waitFor } from '../../../common/index.ts
 import type { PeerDependencies } from '../../dependencies.ts';
 import { NO_MASTER, type PeerBroker } from '../role/peer-broker.ts';
 import { CopyStatus, isAway } from './copy-status.ts';
-import type { StateKind } from './kind.ts';
+import { LOSSES, type StateKind } from './kind.ts';
 import { addPart, type Pass, StateReader } from './state-reader.ts';
 
 /** The broker's side of a copy. Each function returns the kinds that have failed, with their errors. */
@@ -195,9 +195,8 @@ export class StateCopy {
       this.#waiting.shift();
       for (const [kind, error] of failures) pass.failures.set(kind, error);
       this.#report(pass, pass.askedAtMs, true);
-      // This log has caught up with the master's, whose limits now cover whatever it had lost.
       if (pass.failures.size === 0) {
-        store.lostEnd.clear();
+        store.lostEnd.caughtUp(this.#reader.isFed({ name: LOSSES }));
         continue;
       }
       this.#hasFailed = true;

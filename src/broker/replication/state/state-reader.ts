@@ -69,7 +69,7 @@ export class StateReader {
     return this.#kinds.filter((kind) => kind.fetch === undefined && !this.isFed(kind));
   }
 
-  isFed({ name }: StateKind): boolean {
+  isFed({ name }: Pick<StateKind, 'name'>): boolean {
     return this.#fed.includes(name);
   }
 
