@@ -23,7 +23,7 @@ test('the figures of all suites are added up', options, () => {
   const result = summaryOf(
     String.raw`suite node 1m printf '# pass 5\n# fail 0\n'`,
     "background seeds 1m echo '20 passed, 0 failed, 3 s'",
-    'suite silent 1m true',
+    'in_spare_time silent 1m true',
   );
   const summary = ['node: 5 passed, 0 failed', 'seeds: 20 passed, 0 failed', 'silent: 1 passed, 0 failed'];
   assert.deepEqual(result, { status: 0, summary: [...summary, '26 passed, 0 failed'] });
