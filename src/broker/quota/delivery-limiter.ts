@@ -8,9 +8,10 @@
 
 import { type Clock, type Timer, viewOf } from '../../common/index.ts';
 import { SysFlag } from '../../message/index.ts';
-import { BUILT_IN_GROUP } from '../../protocol/index.ts';
+import { BUILT_IN_GROUP, isDeadLetterTopic, REPLAY_GROUP_PREFIX } from '../../protocol/index.ts';
 import type { WaitingRequest } from '../longpolling/waiting-request.ts';
 import type { ReadRequest } from '../requests/read-request.ts';
+import type { Rights } from '../rights.ts';
 import { FairMeter, type Turn } from './fair-meter.ts';
 import { LIMITED_MS } from './meter.ts';
 import { type MeterDependencies, Meters } from './meters.ts';
@@ -69,14 +70,16 @@ export class DeliveryLimiter {
   isOn = false;
   readonly meters: Readonly<Record<'users' | 'groups' | 'topics', Meters<FairMeter>>>;
   readonly #clock: Clock;
+  readonly #rights: Rights;
   readonly #waits = new Set<Wait>();
   /** The meter that has last held back a group in a topic, by `topic@group`. */
   readonly #slowed = new Map<string, { readonly meter: FairMeter; readonly atMs: number }>();
   #sweepAt = MIN_SWEPT;
 
-  constructor(deps: MeterDependencies) {
+  constructor(deps: MeterDependencies & { readonly rights: Rights }) {
     const create = (resource: string): FairMeter => new FairMeter(resource, deps.peerClock);
     this.#clock = deps.peerClock;
+    this.#rights = deps.rights;
     this.meters = {
       users: new Meters(deps, 'User', 'deliver', create),
       groups: new Meters(deps, 'Group', 'deliver', create),
@@ -101,8 +104,7 @@ export class DeliveryLimiter {
     if (reader.ration !== undefined || wanted <= 0) return true;
     const { groups, topics, users } = this.meters;
     const ofUser = reader.caller?.username ? users.of(reader.caller.username) : undefined;
-    // Tools read with these groups.
-    const shared = BUILT_IN_GROUP.test(reader.group) ? [] : [groups.of(reader.group), topics.of(topic)];
+    const shared = this.#isTool(reader, topic) ? [] : [groups.of(reader.group), topics.of(topic)];
     const meters = [ofUser, ...shared].filter((meter) => meter !== undefined);
     if (meters.length === 0) return true;
     let messages = wanted;
@@ -138,6 +140,12 @@ export class DeliveryLimiter {
   /** Drops all waiting requests without an answer, as `WaitingRoom.stop` does. */
   stop(): void {
     for (const wait of [...this.#waits]) this.#giveUp(wait, (reader) => reader.forget());
+  }
+
+  /** Anybody can give a group the name of a tool's, so the name alone lifts no quota where users are known. */
+  #isTool({ caller, group }: Reader, topic: string): boolean {
+    if (group.startsWith(REPLAY_GROUP_PREFIX)) return isDeadLetterTopic(topic);
+    return BUILT_IN_GROUP.test(group) && (caller === undefined || this.#rights.isSuper(caller.username));
   }
 
   /** Passes the remaining meters. Returns false if the request stands in the line of one. */

@@ -208,3 +208,18 @@ test('a waiting pull goes on as soon as its quota is deleted, and tools are not 
   await run(STEP_MS);
   assert.equal((await waiting).code, ResponseCode.SUCCESS);
 });
+
+test('the name of a tool lifts no quota for an application', async (t) => {
+  const { consumer, context, run } = await open(t, { 'Topic:T': { deliverMessages: 10 } }, 400);
+  const replaying = consumer(1, 'gantry-replay-G');
+  replaying.pull(0);
+  await run(2000);
+  assertNear(replaying.messages, 20, 0.2);
+
+  t.mock.method(context.rights, 'callerOf', () => ({ username: 'shop', sourceIp: '127.0.0.1', isChecked: false }));
+  t.mock.method(context.rights, 'refusalOfRead', () => undefined);
+  const named = consumer(2, 'TOOLS_CONSUMER');
+  named.pull(1);
+  await run(2000);
+  assertNear(named.messages, 10, 0.2);
+});

@@ -49,7 +49,7 @@ export class Quotas {
     this.#deps = deps;
     this.table = table;
     this.sends = new SendLimiter({ peerClock, table, rights, isSystemTopic });
-    this.deliveries = new DeliveryLimiter({ peerClock, table });
+    this.deliveries = new DeliveryLimiter({ peerClock, table, rights });
     table.whenChanged(() => this.#changed());
     // The default quota doesn't hold for super users.
     rights.whenUserChanged(() => table.size > 0 && this.#changed());
@@ -73,7 +73,7 @@ export class Quotas {
     if (kind === 'User' && typeof limits.connections === 'number' && rights.isSuper(name))
       refuse(INVALID_PARAMETER, 'the connections of a super user cannot be limited');
     if (kind === 'Group' && BUILT_IN_GROUP.test(name) && Object.values(limits).some(isLimit))
-      refuse(INVALID_PARAMETER, 'the groups of tools cannot be limited; limit the user who runs the tool');
+      refuse(INVALID_PARAMETER, 'the groups of tools cannot be limited by name; limit the user who runs the tool');
     if (old === undefined && this.table.size >= MAX_QUOTAS)
       refuse(INVALID_PARAMETER, `a broker keeps ${MAX_QUOTAS} quotas at most; use the default ${kind}:*`);
     this.#put(resource, Object.keys(limits).length === 0 ? undefined : (limits as JsonObject));
