@@ -26,12 +26,15 @@ export async function compareWith(
   effort: Effort,
   say: (line: string) => void,
 ): Promise<boolean> {
-  const commit = word === 'release' ? RELEASES.at(-1)!.commit : word;
-  say(`building ${commit}`);
+  const [commit, later] = (word === 'release' ? RELEASES.at(-1)!.commit : word).split('..') as [string, string?];
+  const binOf = async (revision: string): Promise<string> => {
+    say(`building ${revision}`);
+    return (await build(revision)).bin;
+  };
   const ports = new Ports();
   const systems = [
-    new GantrySystem(ports, join(base, 'old'), (await build(commit)).bin),
-    new GantrySystem(ports, base),
+    new GantrySystem(ports, join(base, 'old'), await binOf(commit)),
+    new GantrySystem(ports, base, later === undefined ? undefined : await binOf(later)),
   ];
   let failed = 0;
   for (const name of names) {
@@ -43,7 +46,7 @@ export async function compareWith(
         brokers.push(await startShared(system, workload.setup, join(base, `store-${i}`)));
       const rounds = await measure(workload, brokers, effort);
       line = costsOf(rounds[0]![0]!)
-        .map((cost) => verdictOn(cost, rounds, commit))
+        .map((cost) => verdictOn(cost, rounds, commit, later))
         .join('\n  ');
     } catch (error) {
       line = `FAILED: ${errorText(error)}`;
@@ -56,11 +59,11 @@ export async function compareWith(
   return failed === 0;
 }
 
-function verdictOn(cost: string, rounds: readonly Figures[][], commit: string): string {
+function verdictOn(cost: string, rounds: readonly Figures[][], commit: string, later?: string): string {
   const [before, after] = [0, 1].map((broker) => rounds.map((round) => round[broker]![cost]!)) as [number[], number[]];
   const { median, mostRounds } = costRatio(before, after);
   const [old, now] = [before, after].map((costs) => spread(costs)!.median.toPrecision(3));
-  const line = `${cost}: ${old} in ${commit}, ${now} now; by round ${median.toFixed(2)} times as much`;
+  const line = `${cost}: ${old} in ${commit}, ${now} ${later ? `in ${later}` : 'now'}; by round ${median.toFixed(2)} times as much`;
   return mostRounds > MAX_RATIO ? `${line}: FAILED, the limit is ${MAX_RATIO}` : line;
 }
 

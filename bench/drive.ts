@@ -15,6 +15,7 @@ import {
   type SendShape,
 } from '../src/cli/bench/index.ts';
 import type { Credentials } from '../src/remoting/index.ts';
+import { prepareGo } from '../test/interop/toolchain.ts';
 import type { DelayFigures, DelayOptions } from './delay-load.ts';
 import type { PopFigures, PopOptions } from './pop-load.ts';
 import type { TransactionFigures, TransactionOptions } from './transaction-load.ts';
@@ -31,7 +32,10 @@ export interface Security {
 }
 
 /** Messages have either keys or a tag. */
-export interface SendOptions extends Run, Omit<SendShape, 'tags'> {}
+export interface SendOptions extends Run, Omit<SendShape, 'tags'> {
+  /** Uses test/interop/peers/sender, which is cheaper. It always sends with keys to all queues, one message in flight. */
+  usesGo?: boolean;
+}
 
 /** The queues are read from their start, again and again. */
 export interface PullOptions extends Run, Pick<ReadShape, 'topic' | 'queues' | 'conns' | 'batch'> {}
@@ -85,11 +89,16 @@ export async function drive(
   options: SendOptions | PullOptions,
   loadgen: string | undefined,
 ): Promise<DrivenFigures> {
-  return await withPeakMemory(options.pid, async () =>
-    loadgen === undefined
-      ? (JSON.parse(await runToEnd(process.execPath, [GENERATOR, command, JSON.stringify(options)])) as LoadFigures)
-      : loadgenFigures(JSON.parse(await runToEnd(loadgen, loadgenWords(command, options))) as LoadgenReport),
-  );
+  return await withPeakMemory(options.pid, async () => {
+    if (loadgen !== undefined)
+      return loadgenFigures(JSON.parse(await runToEnd(loadgen, loadgenWords(command, options))) as LoadgenReport);
+    const json = JSON.stringify(options);
+    const output =
+      'usesGo' in options && options.usesGo
+        ? runToEnd(prepareGo(console.error, 'peers/sender'), [json])
+        : runToEnd(process.execPath, [GENERATOR, command, json]);
+    return JSON.parse(await output) as LoadFigures;
+  });
 }
 
 /** Adds to the result of `work` the most memory that a process had meanwhile. */

@@ -8,6 +8,7 @@ import type { BrokerOptions } from '../test/interop/system.ts';
 import { ACL_CONF, ADMIN, createShop, createTopic, grant, SHOP, STATEFUL, World } from '../test/security/world.ts';
 import { loadOn, type Security, withPeakMemory } from './drive.ts';
 import type { WorkloadResult } from './report.ts';
+import { setQuota } from './requests.ts';
 import type { RowDependencies } from './rows.ts';
 import { type SharedBroker, startShared } from './shared-brokers.ts';
 import { type Figures, SEND, sendFigures } from './workloads.ts';
@@ -19,6 +20,8 @@ export interface Feature {
   /** `bucket` is the URL of an empty directory. */
   conf?(bucket: string): BrokerOptions['conf'];
   security?: Security;
+  /** Sets up the broker that has the feature. */
+  prepare?(addr: string): Promise<void>;
 }
 
 /** The user SHOP may use topics whose names begin so. */
@@ -26,6 +29,7 @@ const TOPIC = 'orders-bench';
 const TURNS_PER_ROUND = 3;
 /** After this long, the code is compiled and the backup uploads at the pace of the sends. */
 const WARM_SECONDS = 6;
+const UNREACHED = { sendMessages: 1e8, sendBytes: 1e11 };
 
 export const FEATURES: readonly Feature[] = [
   { name: 'acl', sizes: [128, 1024], conf: () => ACL_CONF, security: { credentials: SHOP } },
@@ -36,6 +40,7 @@ export const FEATURES: readonly Feature[] = [
     security: { credentials: SHOP },
   },
   { name: 'tls', sizes: [128, 1024], security: { usesTls: true } },
+  { name: 'quota', sizes: [128], prepare: (addr) => setQuota(addr, `Topic:${TOPIC}`, UNREACHED) },
   { name: 'bucket', sizes: [1024], conf: (gantryBucket) => ({ gantryBucket }) },
   {
     // Indexing can't wait if the disk is to keep next to nothing. A short run must finish several files.
@@ -61,6 +66,7 @@ export async function measureFeature(feature: Feature, deps: RowDependencies): P
         createForShop(broker.addr, [TOPIC], SEND.queues, conf?.['authenticationEnabled'] !== undefined),
       );
     }
+    await brokers[1]!.run(async () => feature.prepare?.(brokers[1]!.addr));
     for (const size of feature.sizes) {
       const turnOf = (seconds: number) => async (broker: SharedBroker) => {
         const { addr, pid } = broker;

@@ -24,6 +24,7 @@ import { type Effort, workloads } from './workloads.ts';
 const USAGE = `usage: npm run bench -- [options] [ROW…]
   --table            the rows of docs/internals/performance.md in short rounds; records them, and writes that page
   --against COMMIT   compare the CPU time for a message with that of a commit, or with \`release\`, the latest one.
+                     OLD..NEW compares two commits.
                      The exit code is 1 if a row takes over 5 % more in three rounds of four
   --page             measure nothing, only write the page from the record
   --record FILE      add each row to this JSON file when it is done (with --table or --page: bench/results.json)

@@ -80,6 +80,11 @@ export async function createTopic(addr: string, topic: string, queues: number, a
   if (answer.code !== 0) throw new Error(`topic ${topic} was not created: code ${answer.code} ${answer.remark ?? ''}`);
 }
 
+export async function setQuota(addr: string, resource: string, limits: Record<string, number | null>): Promise<void> {
+  const answer = await call(addr, RequestCode.GANTRY_SET_QUOTA, { resource }, Buffer.from(JSON.stringify(limits)));
+  if (answer.code !== 0) throw new Error(`the quota of ${resource} was not set: ${answer.remark ?? answer.code}`);
+}
+
 export async function createAll(addr: string, topics: Topics): Promise<void> {
   for (const topic of topicNames(topics)) await createTopic(addr, topic, topics.queues);
 }

@@ -19,6 +19,7 @@ import { measureKeyLookups } from './key-lookups.ts';
 import { measureLight } from './light-queues.ts';
 import { measureEcho, measureLoop, measureWrite } from './limits.ts';
 import { measureMixed } from './mixed.ts';
+import { measureNeighbour } from './neighbour.ts';
 import { KAFKA, measurePeer, NATS } from './peers.ts';
 import { measureProduction } from './production.ts';
 import { measureQueueStores } from './queue-stores.ts';
@@ -28,6 +29,7 @@ import type { WorkloadResult } from './report.ts';
 import { startTimed } from './requests.ts';
 import { measureQueues, measureRestart, type RestartEffort } from './restart.ts';
 import type { Setup, SharedBroker } from './shared-brokers.ts';
+import { measureSlowDisk } from './slow-disk.ts';
 import { type Effort, type Figures, REFUSED, type Workload, workloads } from './workloads.ts';
 
 export interface RowDependencies {
@@ -90,9 +92,11 @@ const TABLE: readonly Row[] = [
   ...tableRows(2, 'batch', 'pull', 'pop'),
   { ...mixedRow('mixed', 'async', 'async flush'), tableRounds: 1 },
   { ...clientRow('remoting', 'async'), tableRounds: 2 },
-  ...tableRows(3, 'pull-4k', 'job-1k', 'job-4k', 'job-64k', '4k', '64k'),
+  { name: 'neighbour', setup: 'async', tableRounds: 3, run: measureNeighbour },
+  ...tableRows(3, 'latency', 'pull-4k', 'job-1k', 'job-4k', 'job-64k', 'job-3s', '4k', '64k'),
+  { name: 'slow-disk', tableRounds: 2, run: measureSlowDisk },
   { name: 'production', tableRounds: 3, tableWarmSeconds: 60, run: measureProduction },
-  ...['acl', 'tls', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
+  ...['acl', 'tls', 'quota', 'bucket'].map((name) => ({ ...featureRow(name), tableRounds: 2 })),
   { name: 'start', tableRounds: 1, run: measureStarts },
   { name: 'nats', tableRounds: 2, run: (d) => measurePeer(NATS, d) },
   { name: 'grpc', setup: 'grpc', tableRounds: 1, run: (d) => measureGrpc(d.brokers, d.effort, d.say) },

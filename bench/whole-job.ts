@@ -13,11 +13,20 @@ const KEYED = { batch: 1, keys: true, tags: false, mixQueues: true };
 
 const cpuOf = ({ serverCpuMicros, messages }: LoadFigures): number => serverCpuMicros / messages;
 
-export function wholeJob(name: string, size: number, window: number, count: number): Workload {
+/** A burst ends after `count` messages, or after `seconds`. */
+interface Burst {
+  size: number;
+  window: number;
+  count?: number;
+  seconds?: number;
+}
+
+export function wholeJob(name: string, burst: Burst): Workload {
+  const length = burst.count === undefined ? `${burst.seconds} s of` : `${burst.count} ×`;
   let jobs = 0;
   return {
     name,
-    title: `a burst of ${count} × ${size} B, read by a new group, and again beside ${BESIDE.rate} sends/s`,
+    title: `a burst of ${length} ${burst.size} B, read by a new group, and again beside ${BESIDE.rate} sends/s`,
     setup: 'async',
     warmShare: 0.12,
     prepare: (target) => createTopic(target.addr, BESIDE.topic, QUEUES),
@@ -25,22 +34,18 @@ export function wholeJob(name: string, size: number, window: number, count: numb
     async run(target: Target, { seconds }: Effort): Promise<Figures> {
       const end = performance.now() + 1000 * seconds;
       for (;;) {
-        const figures = await runJob(target, `Bench${name}-${++jobs}`, { size, window, count });
+        const figures = await runJob(target, `Bench${name}-${++jobs}`, burst);
         if (performance.now() >= end) return figures;
       }
     },
   };
 }
 
-async function runJob(
-  target: Target,
-  topic: string,
-  burst: { size: number; window: number; count: number },
-): Promise<Figures> {
+async function runJob(target: Target, topic: string, { seconds = MAX_SECONDS, ...burst }: Burst): Promise<Figures> {
   const topics = { topic, topics: 1, queues: QUEUES };
   const whole = { warmup: 0, seconds: MAX_SECONDS };
   await createTopic(target.addr, topics.topic, QUEUES);
-  const { sends } = await loadOn(target, { ...whole, send: { ...topics, ...KEYED, conns: 8, ...burst } });
+  const { sends } = await loadOn(target, { ...whole, seconds, send: { ...topics, ...KEYED, conns: 8, ...burst } });
   const began = performance.now();
   await untilDispatched(target.addr, topics.topic, QUEUES, sends.accepted);
   const dispatchSeconds = (performance.now() - began) / 1000;

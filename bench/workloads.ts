@@ -7,6 +7,7 @@ import { maxOffset, storedMessages } from '../test/interop/probe.ts';
 import type { SendOptions } from './drive.ts';
 import { type DrivenFigures, drive, driveDelays, drivePops, driveTransactions } from './drive.ts';
 import type { Limit } from './limits.ts';
+import { follow, PACED } from './paced.ts';
 import { createTopic, untilDispatched } from './requests.ts';
 import type { Setup } from './shared-brokers.ts';
 import { wholeJob } from './whole-job.ts';
@@ -137,7 +138,7 @@ function delaying(name: string, title: string, property: [string, string], setup
 
 /** Sends with keys to all queues in turn, as applications do, beside the limit for such a load. */
 function limited(name: string, conns: number, window: number, size: number, kind: Limit): Workload {
-  const shape = { topic: `Bench${name}`, conns, window, size, keys: true, mixQueues: true };
+  const shape = { topic: `Bench${name}`, conns, window, size, keys: true, mixQueues: true, usesGo: window === 1 };
   return { ...sending(name, `${conns} × ${window} in flight, ${size} B, keys`, shape), limit: { kind, shape } };
 }
 
@@ -185,9 +186,27 @@ export const workloads: readonly Workload[] = [
   limited('4k', 8, 64, 4096, 'write'),
   limited('64k', 8, 8, 65_536, 'write'),
   pulling('pull-4k', 4096, 50_000),
-  wholeJob('job-1k', 1024, 64, 600_000),
-  wholeJob('job-4k', 4096, 64, 300_000),
-  wholeJob('job-64k', 65_536, 8, 20_000),
+  wholeJob('job-1k', { size: 1024, window: 64, count: 600_000 }),
+  wholeJob('job-4k', { size: 4096, window: 64, count: 300_000 }),
+  wholeJob('job-64k', { size: 65_536, window: 8, count: 20_000 }),
+  wholeJob('job-3s', { size: 4096, window: 64, seconds: 3 }),
+  {
+    name: 'latency',
+    title: `from send to consumer at ${PACED.rate}/s, 1 KiB`,
+    setup: 'async',
+    warmShare: 0.25,
+    prepare: (target) => createTopic(target.addr, 'BenchLatency', PACED.queues),
+    async run(target, effort) {
+      const { sends, reads } = await follow(target, { ...PACED, topic: 'BenchLatency' }, effort);
+      const [sent, read] = [sends.figures(), reads.figures()];
+      return {
+        'p50 ms': read.p50Ms,
+        'p99 ms': read.p99Ms,
+        'broker CPU µs/msg': sent.serverCpuMicros / sent.messages,
+        [REFUSED]: refused(sent),
+      };
+    },
+  },
   sending('replica-sync', 'sends that wait for a slave, 8 × 64 in flight, 128 B', {}, 'replica'),
   sending('send', 'async flush, 8 × 64 in flight, 128 B', {}),
   sending('send-keys', 'the same with keys, all queues in turn', { topic: 'BenchKeys', keys: true, mixQueues: true }),

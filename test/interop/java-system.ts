@@ -109,7 +109,7 @@ export class JavaSystem implements System {
       grpcPort === undefined
         ? ['org.apache.rocketmq.broker.BrokerStartup', '-c', confFile]
         : [PROXY, '-pm', 'local', '-bc', confFile, '-pc', writeProxyConf(dir, grpcPort, namesrvAddr, options)];
-    const child = this.#java('Java broker', dir, this.#brokerOptions, words);
+    const child = this.#java('Java broker', dir, [...this.#brokerOptions, ...(options.javaOptions ?? [])], words);
     options.spawned?.(brokerAddr);
     await untilReady(child, 'is registered', async () => {
       if (await isRegistered(namesrvAddr, brokerAddr)) return true;

@@ -52,6 +52,8 @@ export interface BrokerOptions {
   plain?: boolean;
   /** Called as soon as the process runs, long before it is ready. */
   spawned?: (brokerAddr: string) => void;
+  /** Java only: more options of the JVM. */
+  javaOptions?: readonly string[];
   /** Files so small that a test fills many of them. */
   smallFiles?: boolean;
   /** More lines of broker.conf. */

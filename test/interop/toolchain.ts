@@ -242,7 +242,7 @@ function tooOldGo(): string | undefined {
 /** The Go program of a folder, built unless the cache has it. */
 export function prepareGo(
   log: (line: string) => void,
-  program: 'go' | 'grpc/go' | 'h2spec' | 'peers/echo' | 'peers/reads' = 'go',
+  program: 'go' | 'grpc/go' | 'h2spec' | `peers/${'echo' | 'reads' | 'sender'}` = 'go',
 ): string {
   const source = join(ROOT, 'test/interop', program);
   const files = ['go.mod', 'go.sum', 'main.go'].map((name) => join(source, name));

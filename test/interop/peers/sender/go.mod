@@ -1,0 +1,3 @@
+module gantry/peers/sender
+
+go 1.21
