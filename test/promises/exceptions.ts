@@ -23,6 +23,12 @@ const WRONG_RESULTS: readonly Exception[] = [
     reason:
       'The minimum offset of a compacted queue left out the messages that only its compaction log had, so a reset skipped them.',
   },
+  {
+    releases: ['4327c724'],
+    ids: [/^default of \w+ gantryPageCacheKeptBytes$/],
+    reason:
+      'The default dropped pages that consumers were about to read, which changed nothing but speed. A value that is set acts as before.',
+  },
 ];
 
 const OPEN_SETS: readonly Exception[] = [

@@ -156,10 +156,10 @@ export const PUTS_AND_READS = {
   },
   gantryPageCacheKeptBytes: {
     type: 'long',
-    default: 1_073_741_824,
+    default: 0,
     unit: 'bytes',
     min: 0,
-    text: 'How much of the newest CommitLog stays in the page cache. Older pages are reused for appends while the write rate is high, new pages are expensive (as in some virtual machines), consumers have kept up with those pages, and no reader is far behind. 0 leaves the page cache to the operating system.',
+    text: 'With 0, the page cache is left to the operating system. Otherwise this much of the newest CommitLog stays in it. Older pages are reused for appends while the write rate is high, new pages are expensive (as in some virtual machines), consumers have kept up with those pages, and no reader is far behind. That speeds up sends, and slows a group that returns after an absence.',
   },
   gantryColdReadBytesInFlight: {
     type: 'long',
